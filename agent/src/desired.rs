@@ -244,6 +244,9 @@ pub struct Snapshot {
     pub volumes: Vec<Uuid>,
     /// It was there: if it is not, it is lost.
     pub taken: bool,
+    /// A running guest freezes its file systems for it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub quiesce: bool,
 }
 
 /// A volume is to become what it was.

@@ -15,6 +15,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
+mod quiesce;
+
+pub use quiesce::QuiesceError;
+
 /// The ledger, shared between the session that fills it and the core that acts upon it. Its lock is held while the
 /// disk syncs, so it is only taken where blocking is allowed.
 #[derive(Debug, Clone)]
@@ -83,6 +87,9 @@ pub enum ActionError {
     /// The volume is encrypted, and no controller has given its key since this agent started.
     #[error("no controller has given the key of volume {0} yet")]
     KeyMissing(Uuid),
+    /// Freezing or thawing a guest.
+    #[error(transparent)]
+    Quiesce(#[from] QuiesceError),
     /// The agent itself failed: a bug.
     #[error("the step ended in a panic: {0}")]
     Panicked(String),
@@ -120,7 +127,8 @@ impl Executor {
             Action::RestoreBackup { volume, size_bytes } => {
                 self.disks.restore_backup(*volume, *size_bytes)?
             }
-            Action::TakeSnapshot { snapshot, volumes } => {
+            Action::Thaw(uid) => self.thaw(*uid)?,
+            Action::TakeSnapshot { snapshot, volumes, quiesce } => {
                 // What an attempt that was broken off has left is of another moment.
                 self.drop_snapshot(*snapshot, volumes)?;
                 for (volume, _) in volumes.iter().filter(|(_, guest)| guest.is_none()) {
@@ -131,7 +139,13 @@ impl Executor {
                     let of_it = volumes.iter().filter(|(_, user)| *user == Some(guest));
                     let files: Vec<_> =
                         of_it.map(|(volume, _)| self.host.data.volume_file(*volume)).collect();
-                    self.hypervisor.take_snapshot(guest, *snapshot, &files)?;
+                    let take = || self.hypervisor.take_snapshot(guest, *snapshot, &files);
+                    if !quiesce {
+                        take()?;
+                    } else if let Err(error) = self.while_frozen(guest, take) {
+                        self.drop_snapshot(*snapshot, volumes)?;
+                        return Err(error);
+                    }
                 }
             }
             Action::DropSnapshot { snapshot, volumes } => self.drop_snapshot(*snapshot, volumes)?,

@@ -211,6 +211,11 @@ impl DataDir {
         self.root.join("guests")
     }
 
+    /// There while the file systems of an instance may be frozen.
+    pub fn frozen_file(&self, instance: Uuid) -> PathBuf {
+        self.run_dir(instance).join("frozen")
+    }
+
     /// Directory for sockets, serial log and firmware variables of an instance.
     pub fn run_dir(&self, instance: Uuid) -> PathBuf {
         self.guests_dir().join(instance.hyphenated().to_string())

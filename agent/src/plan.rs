@@ -119,7 +119,11 @@ pub enum Action {
         snapshot: Uuid,
         /// Of which volumes.
         volumes: Vec<(Uuid, Option<Uuid>)>,
+        /// Guests freeze their file systems meanwhile.
+        quiesce: bool,
     },
+    /// Thaws a guest that an interrupted snapshot may have left frozen.
+    Thaw(Uuid),
     /// Deletes a snapshot from volumes, each with the guest that has it.
     DropSnapshot {
         /// Which snapshot.
@@ -212,6 +216,7 @@ impl Action {
             Self::CopySnapshot { .. } => "copy snapshot",
             Self::RestoreBackup { .. } => "restore backup",
             Self::TakeSnapshot { .. } => "take snapshot",
+            Self::Thaw(_) => "thaw",
             Self::DropSnapshot { .. } => "drop snapshot",
             Self::RestoreVolume { .. } => "restore volume",
             Self::DeleteVolume(_) => "delete volume",

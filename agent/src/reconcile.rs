@@ -220,9 +220,9 @@ impl Core {
         for (object, plan) in plans {
             let presence = ledger.record(*object).map(|record| record.wish().presence);
             let gone = plan.progress == Progress::Reached && presence != Some(Presence::Present);
-            // Nor is a snapshot, which may be on its way into the volume.
+            // Nor is a snapshot, which may be on its way into the volume; and one that took too long for a frozen guest goes again.
             let loses = matches!(object, Object::Volume(uid) if ledger.volumes.get(uid).is_some_and(|record| {
-                record.volume.snapshots.iter().any(|snapshot| snapshot.presence == Presence::Absent)
+                record.volume.snapshots.iter().any(|snapshot| snapshot.presence == Presence::Absent || snapshot.quiesce && !snapshot.taken)
             }));
             if (gone || loses) && self.claimed.contains(&Claim::on(*object)) {
                 plan.progress = Progress::Working;

@@ -33,6 +33,8 @@ pub struct World {
     pub seeds: BTreeMap<Uuid, String>,
     /// Instances with a directory for sockets and firmware variables.
     pub run_dirs: BTreeSet<Uuid>,
+    /// Instances whose file systems may be frozen.
+    pub frozen: BTreeSet<Uuid>,
     /// NICs whose guests have asked for an address since they started, or have not for so long that they will not.
     pub silent: BTreeMap<Uuid, bool>,
     /// How full the file system with the volumes is: looked at with the whole, and where a guest waits for room.
@@ -102,6 +104,9 @@ impl World {
         for uid in ledger.instances.keys() {
             if let Some(fingerprint) = disks.seed(*uid) {
                 world.seeds.insert(*uid, fingerprint);
+            }
+            if disks.is_frozen(*uid) {
+                world.frozen.insert(*uid);
             }
             if disks.has_run_dir(*uid) {
                 world.run_dirs.insert(*uid);

@@ -19,6 +19,9 @@ pub struct SnapshotSpec {
     /// The instance whose volumes; immutable. It may run, and is free to go afterwards.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_ref: Option<Reference>,
+    /// A running guest is asked to write out and freeze its file systems for that moment; immutable. It needs qemu-guest-agent.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub quiesce: bool,
 }
 
 /// A snapshot as it is.

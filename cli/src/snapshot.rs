@@ -21,7 +21,7 @@ pub(crate) enum Command {
 Examples: rempart snapshot create before-upgrade --instance db-1
           rempart snapshot create monday --volume data
 
-It shows what was on the disks, as a power cut would leave it: what programs had only in memory is missing.")]
+Without --quiesce it shows what was on the disks, as a power cut would leave it: what programs had only in memory is missing.")]
     Create(Create),
     /// Make volumes what they were in a snapshot; their instance has to be off
     #[command(after_help = "Example: rempart snapshot restore before-upgrade --yes")]
@@ -45,6 +45,9 @@ pub(crate) struct Create {
     /// The instance
     #[arg(long, value_name = "NAME", value_parser = argument::target)]
     instance: Option<String>,
+    /// Have the guest write out and freeze its file systems, for 5 s at most; it needs qemu-guest-agent
+    #[arg(long)]
+    quiesce: bool,
     #[command(flatten)]
     patience: Patience,
 }
@@ -92,11 +95,12 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
 async fn create(session: &Session<'_>, format: Format, create: &Create) -> Result<()> {
     let snapshot = session.urn(Kind::Snapshot, &create.name)?;
     let of = |kind, name| session.urn(kind, name).map(|urn| Reference::to_urn(&urn));
-    let spec = match (&create.instance, &create.volume) {
+    let mut spec = match (&create.instance, &create.volume) {
         (Some(instance), _) => json!({ "instanceRef": of(Kind::Instance, instance)? }),
         (None, Some(volume)) => json!({ "blockStorageRef": of(Kind::BlockStorage, volume)? }),
         (None, None) => return Err(Failure::usage("a snapshot is of a --volume or an --instance")),
     };
+    spec["quiesce"] = json!(create.quiesce);
     let view = session.create(&snapshot, &json!({ "spec": spec })).await?;
     if create.patience.no_wait {
         session.screen.note(&format!("{} is being taken.", full_name(&snapshot)));

@@ -4,7 +4,7 @@
 
 KERNEL_META_PACKAGE="linux-image-cloud-amd64"
 # Downloaded like the kernel, so that the machine that builds need not have them installed.
-GUEST_PACKAGES=(dropbear-bin dhcpcd-base libtomcrypt1 libtommath1 libgmp10 libcrypt1 zlib1g)
+GUEST_PACKAGES=(dropbear-bin dhcpcd-base qemu-guest-agent libtomcrypt1 libtommath1 libgmp10 libcrypt1 zlib1g)
 # The packages whose content or working shapes the image: their versions are part of the key.
 INPUT_PACKAGES=(busybox-static jq libjq1 libonig5 libc6 grub-common grub-pc-bin grub-efi-amd64-bin
     mtools dosfstools cpio zstd kmod fdisk qemu-utils)
@@ -106,7 +106,7 @@ make_initramfs() {
     local work=$1 root=$1/root program
     mkdir -p "$root"/{bin,dev,etc,proc,run,sys,tmp,var/lib/dhcpcd}
     install_modules "$work" "$root"
-    for program in /usr/bin/jq "$work"/debian/usr/{sbin/dropbear,bin/dropbearkey,sbin/dhcpcd}; do
+    for program in /usr/bin/jq "$work"/debian/usr/{sbin/dropbear,bin/dropbearkey,sbin/dhcpcd,sbin/qemu-ga}; do
         install_program "$work" "$root" "$program"
     done
     install -m 0755 "$HERE/tiny/init" "$root/init"

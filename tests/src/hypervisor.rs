@@ -227,7 +227,7 @@ impl Agent {
         })
     }
 
-    /// What its ledger said last of an instance: `instance` (what is desired) or `power` (how far that got).
+    /// What its ledger said last of an object: `instance` or `volume` (what is desired), or `power` (how far that got).
     pub fn ledger(&self, what: &str, uid: &str) -> Option<Value> {
         let journal = fs::read_to_string(self.data_dir.join("ledger/journal")).ok()?;
         // A checksum, and what was written; the last line may still be.
@@ -237,7 +237,7 @@ impl Agent {
             let changes = line["changes"].as_array()?.iter().map(|change| &change[what]);
             changes.rev().find_map(|record| match what {
                 "power" => (record[0] == uid).then(|| record[1].clone()),
-                _ => (record["instance"]["uid"] == uid).then(|| record.clone()),
+                _ => (record[what]["uid"] == uid).then(|| record.clone()),
             })
         })
     }

@@ -207,6 +207,7 @@ fn snapshot(message: wire::Snapshot) -> Result<Snapshot, String> {
         presence: presence(message.presence())?,
         volumes: message.volume_uids.iter().map(|volume| uid(volume)).collect::<Result<_, _>>()?,
         taken: message.taken,
+        quiesce: message.quiesce,
     })
 }
 

@@ -150,6 +150,16 @@ impl Disks for Local {
         durable::remove(&path).map_err(DiskError::at(&path))
     }
 
+    fn is_frozen(&self, instance: Uuid) -> bool {
+        self.data.frozen_file(instance).exists()
+    }
+
+    fn note_frozen(&self, instance: Uuid, frozen: bool) -> Result<(), DiskError> {
+        let path = self.data.frozen_file(instance);
+        // Not synced: no guest is frozen after a power cut.
+        if frozen { fs::write(&path, []) } else { durable::remove(&path) }.map_err(DiskError::at(&path))
+    }
+
     fn has_run_dir(&self, instance: Uuid) -> bool {
         self.data.run_dir(instance).is_dir()
     }

@@ -86,6 +86,11 @@ pub trait Disks: Send + Sync + 'static {
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
     /// Deletes that directory with what is in it; one that is not there is fine.
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
+
+    /// Whether it is noted that a guest's file systems may be frozen.
+    fn is_frozen(&self, instance: Uuid) -> bool;
+    /// Notes that for the next agent, or takes the note back.
+    fn note_frozen(&self, instance: Uuid, frozen: bool) -> Result<(), DiskError>;
 }
 
 /// Reads at `offset`; less than asked for only at the end of the file.

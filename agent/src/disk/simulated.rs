@@ -209,6 +209,15 @@ impl Disks for SimulatedDisks {
         Ok(())
     }
 
+    /// Simulated guests have no file systems.
+    fn is_frozen(&self, _instance: Uuid) -> bool {
+        false
+    }
+
+    fn note_frozen(&self, _instance: Uuid, _frozen: bool) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     fn has_run_dir(&self, instance: Uuid) -> bool {
         self.lock().run_dirs.contains(&instance)
     }

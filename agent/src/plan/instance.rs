@@ -69,6 +69,10 @@ fn present(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domai
         // The definition and the seed of a running guest stay; what changed takes effect at its next start, but for its disks.
         let mut plan = ObjectPlan::new(power_actions(input, record, power.moves), claims(record));
         plan.wake_after = power.wake_after;
+        // A guest that is paused does not hear it.
+        if plan.actions.is_empty() && !domain.paused && input.world.frozen.contains(&uid) {
+            plan.actions.push(Action::Thaw(uid));
+        }
         let exchange = Exchange::of(input, record, domain, &waiting);
         plan.awaits_restart = exchange.awaits_restart;
         let is_done = exchange.steps.is_empty();
@@ -176,6 +180,9 @@ fn preparation(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
     let mut actions = Vec::new();
     if !input.world.run_dirs.contains(&uid) {
         actions.push(Action::CreateRunDir(uid));
+    }
+    if input.world.frozen.contains(&uid) {
+        actions.push(Action::Thaw(uid));
     }
     if input.world.seeds.get(&uid) != Some(&record.seed_fingerprint) {
         actions.push(Action::WriteSeed(uid, SharedSeed(record.clone())));

@@ -16,13 +16,12 @@ pub(super) fn plan(input: Input<'_>, volume: &Volume, file: &VolumeFile) -> Opti
     let gone = |snapshot: &&Snapshot| {
         snapshot.presence == Presence::Absent && file.snapshots.contains_key(&snapshot.uid)
     };
-    let drop = volume.snapshots.iter().find(gone).map(|snapshot| (snapshot.uid, vec![volume.uid]));
-    let take = || {
-        let missing = volume.snapshots.iter().find(|snapshot| is_to_be_taken(input, volume.uid, snapshot))?;
-        Some((missing.uid, missing.volumes.clone()))
-    };
-    let is_drop = drop.is_some();
-    let (snapshot, volumes) = drop.or_else(take)?;
+    let drop = volume.snapshots.iter().find(gone);
+    let missing = volume.snapshots.iter().filter(|snapshot| is_to_be_taken(input, volume.uid, snapshot));
+    // A guest that does not freeze holds up no snapshot that does without.
+    let wish = drop.or_else(|| missing.min_by_key(|snapshot| snapshot.quiesce))?;
+    let (snapshot, is_drop) = (wish.uid, drop.is_some());
+    let volumes = if is_drop { vec![volume.uid] } else { wish.volumes.clone() };
     let volumes: Vec<_> =
         volumes.into_iter().map(|uid| Some((uid, guest_of(input, uid)?))).collect::<Option<_>>()?;
     let mut claims: BTreeSet<_> =
@@ -31,7 +30,7 @@ pub(super) fn plan(input: Input<'_>, volume: &Volume, file: &VolumeFile) -> Opti
     let action = if is_drop {
         Action::DropSnapshot { snapshot, volumes }
     } else {
-        Action::TakeSnapshot { snapshot, volumes }
+        Action::TakeSnapshot { snapshot, volumes, quiesce: wish.quiesce }
     };
     Some(ObjectPlan { progress: Progress::Reached, ..ObjectPlan::new(vec![action], claims) })
 }

@@ -273,7 +273,8 @@ impl Stage {
                 let former = self.world.volumes.insert(*volume, VolumeState::File(file));
                 assert_eq!(former, None, "overwritten");
             }
-            Action::TakeSnapshot { snapshot, volumes } => {
+            Action::Thaw(uid) => _ = self.world.frozen.remove(uid),
+            Action::TakeSnapshot { snapshot, volumes, .. } => {
                 self.moment += 1;
                 let (moment, running) = (self.moment, self.is_running());
                 for (volume, guest) in volumes {

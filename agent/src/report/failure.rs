@@ -4,7 +4,7 @@
 
 use crate::desired::wire::Invalid;
 use crate::disk::{DiskError, usage};
-use crate::execute::ActionError;
+use crate::execute::{ActionError, QuiesceError};
 use crate::plan::Obstacle;
 use crate::vm::HypervisorError;
 use rempart_proto::agent::v1::{DiskUsage, Failure};
@@ -77,6 +77,7 @@ pub fn of_error(error: &ActionError) -> Failure {
             failure(refusal(action), "The hypervisor refused the operation; it is tried again.", error)
         }
         ActionError::KeyMissing(_) => of_obstacle(&Obstacle::KeyMissing),
+        ActionError::Quiesce(error) => of_quiesce_error(error),
         ActionError::InUse { .. } => {
             failure("VolumeInUse", "The volume is still in use; it is tried again.", error)
         }
@@ -88,6 +89,24 @@ pub fn of_error(error: &ActionError) -> Failure {
             failure("AgentFault", "An internal error occurred; it is tried again.", error)
         }
     }
+}
+
+fn of_quiesce_error(error: &QuiesceError) -> Failure {
+    let (reason, message) = match error {
+        QuiesceError::NoAgent(_) => (
+            "GuestAgentMissing",
+            "No qemu-guest-agent answers in the guest. Install and start it there, or delete this and do without quiesce.",
+        ),
+        QuiesceError::NotFrozen(_) | QuiesceError::TooLong => (
+            "FreezeFailed",
+            "The guest could not be frozen and copied within 5 seconds. If this lasts, delete this and do without quiesce.",
+        ),
+        QuiesceError::NotThawed(_) => (
+            "GuestFrozen",
+            "Its file systems may still be frozen: its qemu-guest-agent does not answer. If this lasts, restart the instance.",
+        ),
+    };
+    failure(reason, message, error)
 }
 
 fn refusal(action: &str) -> &'static str {

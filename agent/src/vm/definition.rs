@@ -9,9 +9,10 @@
 
 use super::{Acceleration, Firmware, Guest, GuestDisk, GuestNic};
 use devices::{
-    Audio, Balloon, Boot, Controller, Devices, Disk, DiskDriver, DiskTarget, Encryption, File, Graphics,
-    Input, Interface, InterfaceModel, IoTune, KeyOf, Listen, Log, MacAddress, Mtu, Named, PortTarget, Rng,
-    RngBackend, Secret, Serial, SerialTarget, SocketSource, TapTarget, Usage, Video, VideoModel,
+    Audio, Balloon, Boot, Channel, ChannelTarget, Controller, Devices, Disk, DiskDriver, DiskTarget,
+    Encryption, File, Graphics, Input, Interface, InterfaceModel, IoTune, KeyOf, Listen, Log, MacAddress,
+    Mtu, Named, PortTarget, Rng, RngBackend, Secret, Serial, SerialTarget, SocketSource, TapTarget, Usage,
+    Video, VideoModel,
 };
 use domain::{
     Clock, Cpu, CpuFeature, CpuModel, Domain, Empty, Enabled, Features, Loader, Mebibytes, Metadata, Nvram,
@@ -229,6 +230,11 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, Undefinable> {
             log: Log { path: in_run_dir(guest, "serial.log")?, append: "on" },
             target: SerialTarget { kind: "isa-serial", port: 0, model: Named { name: "isa-serial" } },
         },
+        // Its socket is libvirt's own.
+        channel: Channel {
+            kind: "unix",
+            target: ChannelTarget { kind: "virtio", name: "org.qemu.guest_agent.0" },
+        },
         input: vec![input("mouse"), input("keyboard")],
         // A socket in libvirt's own directory: QEMU binds it by itself, and its user may write nowhere else. Who is
         // to see the screen gets a file descriptor from libvirt (virDomainOpenGraphicsFD).
@@ -260,6 +266,10 @@ fn controllers(highest_slot: u32) -> Vec<Controller> {
     [bare("usb", None, "none"), bare("pci", Some(0), "pcie-root")]
         .into_iter()
         .chain(Port::all(highest_slot).map(port))
+        .chain([Controller {
+            address: Some(pci::channel_address()),
+            ..bare("virtio-serial", Some(0), "virtio")
+        }])
         .collect()
 }
 

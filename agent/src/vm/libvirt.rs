@@ -14,7 +14,8 @@
 
 use super::definition::{self, Undefinable};
 use super::{
-    ChangedDomains, Domain, Guest, GuestDisk, HostShutdown, Hypervisor, HypervisorError, Running, Survey,
+    ChangedDomains, Domain, Guest, GuestDisk, GuestRequest, HostShutdown, Hypervisor, HypervisorError,
+    Running, Survey,
 };
 use crate::keys::Key;
 use call::{Lanes, Patience};
@@ -53,6 +54,9 @@ const UNDEFINE_FLAGS: u32 = sys::VIR_DOMAIN_UNDEFINE_NVRAM
     | sys::VIR_DOMAIN_UNDEFINE_MANAGED_SAVE
     | sys::VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA
     | sys::VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA;
+
+/// How long the agent inside a guest may take to answer.
+const GUEST_SECONDS: i32 = 4;
 
 /// libvirt at one URI.
 #[derive(Debug)]
@@ -279,6 +283,18 @@ impl Hypervisor for Libvirt {
         let unknown = Err(Failure::refused("it is not defined"));
         self.ask_domain("take a snapshot", uuid, unknown, move |domain| {
             monitor::take_snapshot(domain, snapshot, &disks)
+        })
+    }
+
+    fn ask_guest(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError> {
+        let (action, command) = match request {
+            GuestRequest::Ping => ("reach the guest agent", r#"{"execute":"guest-ping"}"#),
+            GuestRequest::Freeze => ("freeze", r#"{"execute":"guest-fsfreeze-freeze"}"#),
+            GuestRequest::Thaw => ("thaw", r#"{"execute":"guest-fsfreeze-thaw"}"#),
+        };
+        self.ask_domain(action, uuid, Ok(()), move |domain| {
+            let answered = domain.qemu_agent_command(command, GUEST_SECONDS, 0);
+            answered.map(drop).or_else(|error| off_after_all(domain, error))
         })
     }
 

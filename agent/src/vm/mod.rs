@@ -70,6 +70,8 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
     /// Takes a snapshot of disks of a running guest, all at one moment. The guest is not paused.
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError>;
+    /// Asks the agent inside a guest, and waits a few seconds at most. A guest that is off has nothing to do.
+    fn ask_guest(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError>;
     /// Deletes a snapshot of a disk of a running guest.
     fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, disk: &Path) -> Result<(), HypervisorError>;
     /// A new connection to a running guest's screen, as a VNC client has one after its password. None while it is off.
@@ -146,6 +148,17 @@ impl Running {
     pub fn uses(&self, name: &str) -> bool {
         self.definition.contains(name)
     }
+}
+
+/// What qemu-guest-agent is asked. Nothing else ever is, and its answers are not read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GuestRequest {
+    /// Whether it is there.
+    Ping,
+    /// To write out all file systems, and hold back further writes.
+    Freeze,
+    /// To let writes go on.
+    Thaw,
 }
 
 /// Why a domain is off.

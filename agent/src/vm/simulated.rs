@@ -305,6 +305,10 @@ impl Hypervisor for Simulated {
         self.change_disks(uuid, |attached| attached.limit(disk))
     }
 
+    fn ask_guest(&self, _uuid: Uuid, _request: super::GuestRequest) -> Result<(), HypervisorError> {
+        Ok(())
+    }
+
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError> {
         disks.iter().try_for_each(|disk| {
             self.change_file(

@@ -147,6 +147,8 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
     for name in ["give key", "limit disk", "restore backup"] {
         assert!(all.remove(name));
     }
+    // Needs a system in the guest: `tests/tests/volumes/quiesce.rs`.
+    assert!(all.remove("thaw"));
     assert!(all.len() >= 20, "{all:?}");
     for (when, tried) in ["after", "during"].iter().zip(&tried) {
         assert_eq!(&all, tried, "an agent died {when} each kind of step");
@@ -233,7 +235,7 @@ impl Wanted {
 
     fn want_snapshot(&mut self, presence: Presence) {
         let volumes: Vec<_> = self.volumes[..2].iter().map(|volume| volume.uid).collect();
-        let snapshot = Snapshot { uid: self.snapshot, presence, volumes, taken: false };
+        let snapshot = Snapshot { uid: self.snapshot, presence, volumes, taken: false, quiesce: false };
         for volume in &mut self.volumes[..2] {
             volume.snapshots = vec![snapshot.clone()];
         }

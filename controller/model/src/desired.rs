@@ -78,6 +78,8 @@ pub struct DesiredSnapshot {
     pub present: bool,
     /// It was there: if it is not, it is lost, and not taken again.
     pub taken: bool,
+    /// A running guest freezes its file systems for it.
+    pub quiesce: bool,
 }
 
 /// What the row of an object says that its host does not need, and keeps: should the row be lost, the host can tell.
@@ -265,6 +267,7 @@ fn wish(snapshot: &Object) -> DesiredSnapshot {
         volumes: snapshot.kept().iter().map(|kept| kept.uid).collect(),
         present: !snapshot.is_deleting() && !is_over,
         taken,
+        quiesce: matches!(&snapshot.spec, Spec::Snapshot(spec) if spec.quiesce),
     }
 }
 

@@ -263,6 +263,7 @@ fn snapshot(snapshot: DesiredSnapshot) -> proto::Snapshot {
         presence: presence(snapshot.present),
         volume_uids: snapshot.volumes.iter().map(Uuid::to_string).collect(),
         taken: snapshot.taken,
+        quiesce: snapshot.quiesce,
     }
 }
 

@@ -4,6 +4,7 @@
 mod backups;
 mod encryption;
 mod leaving;
+mod quiesce;
 
 use std::io::Write as _;
 use std::net::Shutdown;

@@ -384,7 +384,7 @@ const SNAPSHOT: Uuid = Uuid::from_u128(0xe);
 
 /// A snapshot of both volumes.
 fn wish(presence: Presence, taken: bool) -> crate::desired::Snapshot {
-    crate::desired::Snapshot { uid: SNAPSHOT, presence, volumes: vec![VOLUME, OTHER], taken }
+    crate::desired::Snapshot { uid: SNAPSHOT, presence, volumes: vec![VOLUME, OTHER], taken, quiesce: false }
 }
 
 fn want_snapshot(stage: &mut Stage, presence: Presence, taken: bool) {

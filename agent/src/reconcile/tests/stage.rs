@@ -174,6 +174,10 @@ impl Hypervisor for StageHypervisor {
         self.simulated.limit_disk(uuid, disk)
     }
 
+    fn ask_guest(&self, uuid: Uuid, request: crate::vm::GuestRequest) -> Result<(), HypervisorError> {
+        self.simulated.ask_guest(uuid, request)
+    }
+
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError> {
         self.simulated.take_snapshot(uuid, snapshot, disks)
     }

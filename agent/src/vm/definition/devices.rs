@@ -11,6 +11,7 @@ pub(super) struct Devices<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) interface: Vec<Interface<'a>>,
     pub(super) serial: Serial,
+    pub(super) channel: Channel,
     pub(super) input: Vec<Input>,
     pub(super) graphics: Graphics,
     pub(super) audio: Audio,
@@ -189,6 +190,21 @@ pub(super) struct Serial {
     pub(super) source: SocketSource,
     pub(super) log: Log,
     pub(super) target: SerialTarget,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Channel {
+    #[serde(rename = "@type")]
+    pub(super) kind: &'static str,
+    pub(super) target: ChannelTarget,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct ChannelTarget {
+    #[serde(rename = "@type")]
+    pub(super) kind: &'static str,
+    #[serde(rename = "@name")]
+    pub(super) name: &'static str,
 }
 
 #[derive(Debug, Serialize)]

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// Of the way definitions are written. Raise it when [`super::write`] changes what it makes of the same guest: every
 /// guest is then defined anew at its next start (a golden test reminds you).
-const LAYOUT: u64 = 1;
+const LAYOUT: u64 = 2;
 
 impl Guest {
     /// Fingerprint of the definition that this guest gets: equal guests have equal ones, others do not (it

@@ -8,6 +8,7 @@
 //!         ...
 //!         0d.0-7  root ports of slots 80-87
 //!         1a.0-2  root ports of the system: seed, rng, balloon
+//!         1b      virtio-serial, for the guest agent
 //!         0e-19   free; for system ports to come
 //!         1f      LPC bridge, SATA, SMBus            (q35's own)
 //! ```
@@ -98,6 +99,11 @@ pub(super) fn slot_of_bus(bus: u32) -> Option<u32> {
 /// How many slots have a port in a guest that uses slots up to `highest`.
 pub(super) fn ports_of(highest: u32) -> u32 {
     highest.saturating_add(1 + HOT_PLUG_RESERVE).min(SLOTS).next_multiple_of(PORTS_PER_GROUP)
+}
+
+/// Address of the controller that carries the guest agent's channel. It has no port: that would renumber the buses of running guests.
+pub(super) fn channel_address() -> PciAddress {
+    PciAddress::new(0, 0x1b, 0, None)
 }
 
 /// Address of the VGA adapter.

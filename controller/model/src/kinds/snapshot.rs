@@ -3,7 +3,7 @@
 use rempart_api::Kind;
 use rempart_api::snapshot::SnapshotSpec;
 
-use super::{Link, Rules, Strength};
+use super::{Link, Rules, Strength, check_same};
 use crate::object::Detail;
 use crate::refusal::FieldError;
 use crate::state::State;
@@ -16,6 +16,10 @@ impl Rules for SnapshotSpec {
             _ => return,
         };
         faults.push(FieldError::new("/spec", why));
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/quiesce", &old.quiesce, &self.quiesce);
     }
 
     fn links(&self) -> Vec<Link<'_>> {

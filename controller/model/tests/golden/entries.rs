@@ -737,6 +737,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         Spec::from(SnapshotSpec {
             block_storage_ref: Some(reference("block-storages/v")),
             instance_ref: Some(reference("instances/vm")),
+            quiesce: false,
         }),
         Spec::from(BackupTargetSpec {
             place: "s3://backups/site-1".into(),

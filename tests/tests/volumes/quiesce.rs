@@ -1,0 +1,58 @@
+//! Snapshots of frozen file systems, with the real qemu-guest-agent.
+
+use super::*;
+
+/// The guest agent runs this before it freezes and after it thaws. It holds up a freeze while `/run/hold` is there.
+const HOOK: &str = r"#!/bin/sh\necho hook-$1 >/dev/console\nwhile [ -e /run/hold ]; do sleep 0.1; done\n";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_guest_is_frozen_for_a_snapshot_and_thawed_whoever_dies() {
+    let mut lab = Lab::open(1).await;
+    let uid = running(&lab, "web").await;
+    let data = new_volume(&lab, "web", "data").await;
+    let write = "echo 0 >/proc/sys/vm/dirty_writeback_centisecs; mke2fs $d 8192 >/dev/null; mkdir /m; mount -t ext4 $d /m && \
+                 echo in-memory-$((1+1)) | tee /m/f";
+    Shell::open(&lab, &uid).run(&data, write, "in-memory-2").await;
+    let is_on_disk = |lab: &Lab| {
+        let file = std::fs::read(path_of(lab, &data)).expect("its file");
+        String::from_utf8_lossy(&file).contains("in-memory-2")
+    };
+
+    let quiesced = json!({ "spec": { "instanceRef": "instances/web", "quiesce": true } });
+    lab.alice.put(&snapshot("frozen"), &quiesced).await.expect("accepted");
+    lab.status(&snapshot("frozen"), "to say what it lacks", |status| reason(status) == "GuestAgentMissing")
+        .await;
+    take(&mut lab, "plain", json!({ "instanceRef": "instances/web" }), None).await;
+    assert!(!is_on_disk(&lab), "nobody asked the guest");
+
+    let start = format!(
+        "printf '{HOOK}' >/run/hook; chmod +x /run/hook; qemu-ga -d -p /dev/vport*p1 -t /run -f /run/qga.pid -F/run/hook"
+    );
+    Shell::open(&lab, &uid).run(&data, &start, "").await;
+    lab.active(&snapshot("frozen")).await;
+    assert!(is_on_disk(&lab));
+    let writes = "echo more >/m/g && sync && echo writes-$((1+1))";
+    Shell::open(&lab, &uid).run(&data, &format!("{writes}; touch /run/hold"), "writes-2").await;
+
+    // The agent dies in the middle of a freeze, and the next one does not take that snapshot.
+    let freezes = |lab: &Lab| console(&lab.agent, &uid).matches("hook-freeze").count();
+    let before = freezes(&lab);
+    lab.alice.put(&snapshot("torn"), &quiesced).await.expect("accepted");
+    until_some("the freeze to begin", PATIENCE, || async {
+        (freezes(&lab) > before).then_some(()).ok_or(String::new())
+    })
+    .await;
+    lab.kill_agent();
+    lab.hypervisor.stop_daemon().expect("it stops");
+    let frozen = "rm /run/hold; until [ -e /run/qga.state.isfrozen ]; do sleep 0.1; done";
+    Shell::open(&lab, &uid).run(&data, frozen, "").await;
+    lab.alice.delete(&snapshot("torn")).await.expect("accepted");
+    lab.start_agent();
+    until_some("the agent to hear of it", PATIENCE, || async {
+        let record = lab.agent.ledger("volume", &data).unwrap_or_default().to_string();
+        if record.contains("absent") || record.matches("quiesce").count() == 1 { Ok(()) } else { Err(record) }
+    })
+    .await;
+    lab.hypervisor.start_daemon().expect("it starts");
+    Shell::open(&lab, &uid).run(&data, writes, "writes-2").await;
+}
