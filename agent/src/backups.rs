@@ -26,8 +26,9 @@ use export::Export;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_client::BackupsClient;
 use rempart_proto::backup::v1::report_request::Event;
-use rempart_vault::index::{Head, time_name};
+use rempart_vault::index::{Head, Machine, time_name};
 use rempart_vault::{Output, VaultError};
+use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -108,6 +109,7 @@ impl Backups {
             wire::Work::Unspecified => "unknown",
         };
         let done = match work {
+            _ if task.disks.is_empty() => Err(Trouble::Invalid("the leader named no volume")),
             wire::Work::Store => self.store(&task).await,
             wire::Work::Check => self.check(&task).await,
             wire::Work::Remove => self.remove(&task).await,
@@ -140,52 +142,68 @@ impl Backups {
     }
 
     async fn store(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
-        let (vault, volume) = vaults::open(task.vault.as_ref(), &self.data).await?;
-        let snapshot = vaults::uid(&task.backup_uid)?;
-        let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket());
-        let key = self.keys.of(volume);
-        let opened = tokio::task::spawn_blocking(move || {
-            Export::open(Place { path: &file, key: key.as_ref() }, snapshot, &socket)
-        })
-        .await;
-        let export = opened.map_err(|_| Trouble::Invalid("opening the volume ended in a panic"))?;
-        let export = export.map_err(Trouble::Volume)?;
-        let head = Head {
-            volume,
-            name: task.name.clone(),
-            taken_unix_ms: task.taken_unix_ms,
-            size_bytes: task.size_bytes,
-        };
-        let taken = vault.take(head, export, Some(self.pace)).await?;
-        metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(taken.new_bytes);
-        tracing::info!(%volume, backup = %snapshot, new_bytes = taken.new_bytes, "backed up");
-        Ok(vec![(task.backup_uid.clone(), Event::StoredBytes(taken.new_bytes))])
+        let (snapshot, machine, mut new_bytes) = (vaults::uid(&task.backup_uid)?, machine(task)?, 0);
+        for disk in &task.disks {
+            let (vault, volume) = vaults::open(disk.vault.as_ref(), &self.data).await?;
+            let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket());
+            let key = self.keys.of(volume);
+            let opened = tokio::task::spawn_blocking(move || {
+                Export::open(Place { path: &file, key: key.as_ref() }, snapshot, &socket)
+            })
+            .await;
+            let export = opened.map_err(|_| Trouble::Invalid("opening the volume ended in a panic"))?;
+            let export = export.map_err(Trouble::Volume)?;
+            let head = Head {
+                volume,
+                name: disk.name.clone(),
+                taken_unix_ms: task.taken_unix_ms,
+                size_bytes: disk.size_bytes,
+                machine: machine.clone(),
+            };
+            let taken = vault.take(head, export, Some(self.pace)).await?;
+            metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(taken.new_bytes);
+            tracing::info!(%volume, backup = %snapshot, new_bytes = taken.new_bytes, "backed up");
+            new_bytes += taken.new_bytes;
+        }
+        Ok(vec![(task.backup_uid.clone(), Event::StoredBytes(new_bytes))])
     }
 
-    /// Looks at all backups of the volume: what they share is read once.
+    /// Looks at all backups of its volumes: what they share is read once.
     async fn check(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
-        let (vault, volume) = vaults::open(task.vault.as_ref(), &self.data).await?;
-        let siblings = task.siblings.iter().map(|one| (&one.backup_uid, one.taken_unix_ms));
-        let all: Vec<_> = siblings
-            .chain([(&task.backup_uid, task.taken_unix_ms)])
-            .map(|(uid, taken)| (uid.clone(), time_name(taken)))
-            .collect();
-        let times: Vec<String> = all.iter().map(|(_, time)| time.clone()).collect();
-        let checked = vault.check(&times).await?;
-        if !checked.broken.is_empty() {
-            tracing::error!(%volume, broken = ?checked.broken, "backups are damaged where they are stored");
+        let itself = wire::Sibling {
+            backup_uid: task.backup_uid.clone(),
+            taken_unix_ms: task.taken_unix_ms,
+            partly: false,
+        };
+        let mut whole = BTreeMap::new();
+        for disk in &task.disks {
+            let (vault, volume) = vaults::open(disk.vault.as_ref(), &self.data).await?;
+            let all = disk.siblings.iter().chain([&itself]);
+            let times: Vec<String> = all.clone().map(|one| time_name(one.taken_unix_ms)).collect();
+            let checked = vault.check(&times).await?;
+            if !checked.broken.is_empty() {
+                tracing::error!(%volume, broken = ?checked.broken, "backups are damaged where they are stored");
+            }
+            for (backup, time) in all.zip(&times) {
+                if checked.broken.contains_key(time) {
+                    whole.insert(backup.backup_uid.clone(), false);
+                } else if !backup.partly {
+                    whole.entry(backup.backup_uid.clone()).or_insert(true);
+                }
+            }
         }
-        let whole = |time: &String| Event::Whole(!checked.broken.contains_key(time));
-        Ok(all.iter().map(|(uid, time)| (uid.clone(), whole(time))).collect())
+        Ok(whole.into_iter().map(|(uid, whole)| (uid, Event::Whole(whole))).collect())
     }
 
     async fn remove(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
-        let (vault, _) = vaults::open(task.vault.as_ref(), &self.data).await?;
-        if task.last {
-            vault.destroy().await?;
-        } else {
-            vault.delete(&time_name(task.taken_unix_ms)).await?;
-            vault.sweep(GRACE).await?;
+        for disk in &task.disks {
+            let (vault, _) = vaults::open(disk.vault.as_ref(), &self.data).await?;
+            if disk.last {
+                vault.destroy().await?;
+            } else {
+                vault.delete(&time_name(task.taken_unix_ms)).await?;
+                vault.sweep(GRACE).await?;
+            }
         }
         Ok(vec![(task.backup_uid.clone(), Event::Removed(wire::Removed {}))])
     }
@@ -229,6 +247,12 @@ impl Backups {
             }
         })
     }
+}
+
+fn machine(task: &wire::Task) -> Result<Option<Machine>, Trouble> {
+    let Some(wire::Machine { name, vcpus, memory_mib, uefi }) = task.machine.clone() else { return Ok(None) };
+    let volumes = task.disks.iter().flat_map(|disk| &disk.vault).map(|vault| vaults::uid(&vault.volume_uid));
+    Ok(Some(Machine { name, vcpus, memory_mib, uefi, volumes: volumes.collect::<Result<_, _>>()? }))
 }
 
 fn unwritten(error: DiskError) -> Trouble {

@@ -1,29 +1,36 @@
 //! `backup create` and `backup restore`. Listing and deleting them is what `list` and `delete` do.
 
-use rempart_api::backup::RESTORED_FROM;
+use rempart_api::backup::{BackedUpInstance, BackedUpVolume, BackupStatus, RESTORED_FROM};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::Patience;
 use crate::argument;
+use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
+use crate::launch::make_instance;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
+use crate::snapshot::source;
+use crate::ssh::login;
 use crate::wait::{self, Goal};
 
 /// What to do with backups.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Back up a volume to where the operator keeps backups; its guest runs on
+    /// Back up a volume, or an instance with all its volumes at one moment; the guest runs on
     #[command(after_help = "\
-Example: rempart backup create monday --volume db-1-data
+Examples: rempart backup create monday --instance db-1
+          rempart backup create data-of-monday --volume db-1-data
 
-It shows what was on the disk, as a power cut would leave it. Unlike a snapshot, it outlives the volume and the machine that has it.")]
+Without --quiesce it shows what a power cut would leave. Unlike a snapshot, it outlives the volumes and the machine that has them.")]
     Create(Create),
-    /// Make a new volume from a backup; its data comes with the first instance that uses it
+    /// Make a new instance or volume from a backup
     #[command(after_help = "\
-Example: rempart backup restore monday data-of-monday
-         rempart volume attach db-1 data-of-monday")]
+Examples: rempart backup restore monday db-2
+          rempart backup restore monday old-data --volume db-1-data
+
+A new instance is off, and in the network \"default\". A new volume gets its data with the first instance that uses it.")]
     Restore(Restore),
 }
 
@@ -34,8 +41,14 @@ pub(crate) struct Create {
     #[arg(value_parser = argument::target)]
     name: String,
     /// The volume
+    #[arg(long, value_name = "NAME", value_parser = argument::target, required_unless_present = "instance", conflicts_with = "instance")]
+    volume: Option<String>,
+    /// The instance
     #[arg(long, value_name = "NAME", value_parser = argument::target)]
-    volume: String,
+    instance: Option<String>,
+    /// Have the guest write out and freeze its file systems, for 5 s at most; it needs qemu-guest-agent
+    #[arg(long)]
+    quiesce: bool,
     /// The operator's backup target; the first by name when not given
     #[arg(long, value_name = "NAME")]
     target: Option<String>,
@@ -49,9 +62,12 @@ pub(crate) struct Restore {
     /// Which backup
     #[arg(value_parser = argument::name)]
     name: String,
-    /// Name of the new volume
-    #[arg(value_name = "VOLUME", value_parser = argument::target)]
+    /// Name of the new instance or volume
+    #[arg(value_name = "NEW", value_parser = argument::target)]
     to: String,
+    /// Of the backup of an instance: this volume alone
+    #[arg(long, value_name = "NAME", value_parser = argument::name)]
+    volume: Option<String>,
     /// Size of the new volume in GB; as it was then, when not given
     #[arg(long, value_name = "GB", value_parser = argument::gigabytes)]
     size: Option<u32>,
@@ -66,15 +82,14 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
 
 async fn create(session: &Session<'_>, format: Format, create: &Create) -> Result<()> {
     let backup = session.urn(Kind::Backup, &create.name)?;
-    let volume = session.urn(Kind::BlockStorage, &create.volume)?;
-    let mut spec = json!({ "blockStorageRef": Reference::to_urn(&volume) });
+    let (field, source) = source(session, create.instance.as_deref(), create.volume.as_deref())?;
+    let mut spec = json!({ field: Reference::to_urn(&source), "quiesce": create.quiesce });
     if let Some(target) = &create.target {
         spec["target"] = json!(target);
     }
-    let is_of_it = |there: &ResourceView| {
-        referred(&there.spec["blockStorageRef"], Kind::BlockStorage, &backup).as_ref() == Some(&volume)
-    };
-    let view = make(session, &backup, &json!({ "spec": spec }), "is of another volume", is_of_it).await?;
+    let is_of_it =
+        |there: &ResourceView| referred(&there.spec[field], source.kind(), &backup).as_ref() == Some(&source);
+    let view = make(session, &backup, &json!({ "spec": spec }), "is of something else", is_of_it).await?;
     if create.patience.no_wait {
         session.screen.note(&format!("{} is being made.", full_name(&backup)));
         return show(session, format, Kind::Backup, &view);
@@ -87,32 +102,90 @@ async fn create(session: &Session<'_>, format: Format, create: &Create) -> Resul
 
 async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Result<()> {
     let backup = session.urn(Kind::Backup, &restore.name)?;
-    let to = session.urn(Kind::BlockStorage, &restore.to)?;
-    let view = session.get(&backup).await?;
-    let status = view.status.unwrap_or_default();
-    if status["storedMB"].is_null() {
+    let status =
+        serde_json::from_value::<BackupStatus>(session.get(&backup).await?.status.unwrap_or_default());
+    let Some(status) = status.ok().filter(|status| status.stored_mb.is_some()) else {
         return Err(Failure::usage(format!("{} is not there yet", full_name(&backup)))
             .next(format!("How it is: rempart explain backup {}", backup.name())));
-    }
-    let size = restore.size.map_or_else(|| status["sizeGB"].clone(), Value::from);
-    let body = json!({
-        "spec": { "sizeGB": size, "skuRef": status["skuRef"] },
-        "extensions": { RESTORED_FROM: backup.name() },
-    });
-    let is_of_it = |there: &ResourceView| {
-        there
-            .extensions
-            .as_ref()
-            .and_then(|all| all.get(RESTORED_FROM))
-            .is_some_and(|from| from == backup.name())
     };
-    let view = make(session, &to, &body, "was not made from this backup", is_of_it).await?;
+    let names: Vec<_> = status.volumes.iter().map(|volume| volume.name.as_str()).collect();
+    let which =
+        |why: String| Failure::usage(why).next(format!("Say which with --volume: {}", names.join(", ")));
+    if let (Some(instance), None) = (&status.instance, &restore.volume) {
+        if restore.size.is_some() {
+            return Err(which("--size is that of one volume".to_owned()));
+        }
+        let to = session.urn(Kind::Instance, &restore.to)?;
+        let view = restore_instance(session, &backup, instance, &status.volumes, &to).await?;
+        return show(session, format, Kind::Instance, &view);
+    }
+    let found =
+        status.volumes.iter().find(|volume| restore.volume.as_ref().is_none_or(|name| volume.name == *name));
+    let found = found.ok_or_else(|| which(format!("{} has no such volume", full_name(&backup))))?;
+    let to = session.urn(Kind::BlockStorage, &restore.to)?;
+    let view = restore_volume(session, &backup, found, &to, restore.size).await?;
     session.screen.note(&format!(
         "{} is there; its data comes from {} with the first instance that uses it.",
         full_name(&to),
         full_name(&backup)
     ));
     show(session, format, Kind::BlockStorage, &view)
+}
+
+/// Its volumes are called after it: `db-1-data` of `db-1` becomes `db-2-data` of `db-2`.
+async fn restore_instance(
+    session: &Session<'_>,
+    backup: &Urn,
+    was: &BackedUpInstance,
+    volumes: &[BackedUpVolume],
+    to: &Urn,
+) -> Result<ResourceView> {
+    if session.find(to).await?.is_some() {
+        return Err(Failure::new(Exit::Refused, format!("{} exists, and stays as it is", full_name(to)))
+            .next("Choose another name"));
+    }
+    let mut devices = Vec::new();
+    for (position, volume) in volumes.iter().enumerate() {
+        let short = volume
+            .name
+            .strip_prefix(&format!("{}-", was.name))
+            .filter(|short| volumes.iter().all(|other| other.name != *short));
+        let part = if position == 0 { "boot" } else { short.unwrap_or(&volume.name) };
+        let urn = to.sibling(Kind::BlockStorage, &format!("{}-{part}", to.name()));
+        restore_volume(session, backup, volume, &urn, None).await?;
+        devices.push(json!({ "deviceRef": { "resource": format!("block-storages/{}", urn.name()) } }));
+    }
+    let spec = json!({ "skuRef": was.sku_ref, "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": was.ssh_keys });
+    make_instance(session, to, spec, was.connected).await?;
+    session.screen.note(&format!(
+        "{} is being restored. To start it: rempart start {}",
+        full_name(to),
+        to.name()
+    ));
+    let Some(user) = was.annotations.get(login::ANNOTATION) else { return session.get(to).await };
+    modify(session, to, |body| {
+        body["annotations"][login::ANNOTATION] = json!(user);
+        Ok(())
+    })
+    .await
+}
+
+async fn restore_volume(
+    session: &Session<'_>,
+    backup: &Urn,
+    was: &BackedUpVolume,
+    to: &Urn,
+    size_gb: Option<u32>,
+) -> Result<ResourceView> {
+    let from = format!("{}/{}", backup.name(), was.name);
+    let body = json!({
+        "spec": { "sizeGB": size_gb.unwrap_or(was.size_gb), "skuRef": was.sku_ref },
+        "extensions": { RESTORED_FROM: from },
+    });
+    let is_of_it = |there: &ResourceView| {
+        there.extensions.as_ref().and_then(|all| all.get(RESTORED_FROM)) == Some(&from)
+    };
+    make(session, to, &body, "was not made from this backup", is_of_it).await
 }
 
 /// Makes a resource. One that is there already counts if `is_it`: the same command continues.

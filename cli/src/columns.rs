@@ -238,6 +238,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("SIZE", |row| with_unit(row.status("/sizeGB"), "GB")),
             ("VOLUME", |row| target(row.spec("/blockStorageRef"))),
             REASON,
+            ("INSTANCE", |row| target(row.spec("/instanceRef"))),
         ],
         Kind::BackupSchedule => &[
             NAME,
@@ -246,6 +247,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("KEEP", |row| word(row.spec("/keep")).into()),
             ("VOLUMES", |row| targets(row.spec("/blockStorageRefs"))),
             REASON,
+            ("INSTANCES", |row| targets(row.spec("/instanceRefs"))),
         ],
         Kind::BackupTarget => &[NAME, ("PLACE", |row| word(row.spec("/place")).into()), AGE],
         Kind::Image => &[

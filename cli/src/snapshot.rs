@@ -94,13 +94,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
 
 async fn create(session: &Session<'_>, format: Format, create: &Create) -> Result<()> {
     let snapshot = session.urn(Kind::Snapshot, &create.name)?;
-    let of = |kind, name| session.urn(kind, name).map(|urn| Reference::to_urn(&urn));
-    let mut spec = match (&create.instance, &create.volume) {
-        (Some(instance), _) => json!({ "instanceRef": of(Kind::Instance, instance)? }),
-        (None, Some(volume)) => json!({ "blockStorageRef": of(Kind::BlockStorage, volume)? }),
-        (None, None) => return Err(Failure::usage("a snapshot is of a --volume or an --instance")),
-    };
-    spec["quiesce"] = json!(create.quiesce);
+    let (field, source) = source(session, create.instance.as_deref(), create.volume.as_deref())?;
+    let spec = json!({ field: Reference::to_urn(&source), "quiesce": create.quiesce });
     let view = session.create(&snapshot, &json!({ "spec": spec })).await?;
     if create.patience.no_wait {
         session.screen.note(&format!("{} is being taken.", full_name(&snapshot)));
@@ -110,6 +105,19 @@ async fn create(session: &Session<'_>, format: Format, create: &Create) -> Resul
     let view = wait::until(session, &snapshot, Goal::Active, create.patience).await?.unwrap_or(view);
     session.screen.note(&format!("{} is there.", full_name(&snapshot)));
     show(session, format, Kind::Snapshot, &view)
+}
+
+/// What a snapshot or a backup is to be of, and the field that says so.
+pub(crate) fn source(
+    session: &Session<'_>,
+    instance: Option<&str>,
+    volume: Option<&str>,
+) -> Result<(&'static str, Urn)> {
+    match (instance, volume) {
+        (Some(name), _) => Ok(("instanceRef", session.urn(Kind::Instance, name)?)),
+        (None, Some(name)) => Ok(("blockStorageRef", session.urn(Kind::BlockStorage, name)?)),
+        (None, None) => Err(Failure::usage("say of which --volume or --instance")),
+    }
 }
 
 async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Result<()> {

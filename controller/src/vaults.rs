@@ -11,20 +11,19 @@
 //! What never happens: a host gets the private key of a volume that it does not restore; any key or credential leaves for somebody who is no
 //! host.
 
+mod described;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rempart_api::{Kind, Urn};
 use rempart_identity::require_host;
 use rempart_model::{
-    BackupCommand, BackupDetail, BackupEvent, BackupTask, Command, Detail, Failure, Object, Spec, State,
-    backup_task,
+    BackupCommand, BackupEvent, BackupTask, Command, Detail, Failure, Object, State, backup_task,
+    backups_to_check_again,
 };
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_server::{Backups as BackupsRpc, BackupsServer};
-use rempart_vault::key::Identity;
-use rempart_vault::seal::{host_keys, volume_key};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
@@ -32,6 +31,7 @@ use uuid::Uuid;
 use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
+use described::Described;
 
 /// How long a host that asks waits for something to do.
 const WAIT: Duration = Duration::from_secs(20);
@@ -39,6 +39,8 @@ const WAIT: Duration = Duration::from_secs(20);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How long something that is in one host's hand is given to no other.
 const IN_HAND: Duration = Duration::from_secs(3600);
+/// How often all backups are looked through for those that are to be verified again.
+const LOOK_FOR_UNCHECKED: Duration = Duration::from_secs(600);
 /// How long something rests that failed.
 const REST: Duration = Duration::from_secs(60);
 
@@ -51,19 +53,28 @@ struct Inner {
     replica: Replica,
     sealer: Arc<Sealer>,
     holds: Mutex<BTreeMap<Uuid, Hold>>,
+    unchecked: Mutex<Option<(Instant, Arc<[Uuid]>)>>,
 }
 
 /// Why a backup is not handed out.
 struct Hold {
     /// Who has it in hand; nobody has one that failed.
     host: Option<String>,
+    /// Whose vaults that host is at.
+    volumes: Vec<Uuid>,
     until: Instant,
 }
 
 impl Vaults {
     /// On `node` and `replica`.
     pub fn new(node: Node, replica: Replica, sealer: Arc<Sealer>) -> Vaults {
-        Vaults(Arc::new(Inner { node, replica, sealer, holds: Mutex::default() }))
+        Vaults(Arc::new(Inner {
+            node,
+            replica,
+            sealer,
+            holds: Mutex::default(),
+            unchecked: Mutex::default(),
+        }))
     }
 
     /// The gRPC service that agents ask.
@@ -85,17 +96,19 @@ impl Vaults {
 
     /// The most urgent thing that this host can do: what is only on its volume's disk comes first.
     fn pick(&self, state: &State, host: &str) -> Option<(Arc<Object>, BackupTask)> {
-        let now = Instant::now();
+        let (now, unchecked) = (Instant::now(), self.unchecked(state));
         let mut holds = self.holds();
         holds.retain(|_, hold| hold.until > now && hold.host.as_deref() != Some(host));
-        let open = state
-            .under_way()
-            .filter(|object| object.urn.kind() == Kind::Backup && !holds.contains_key(&object.uid));
+        let open = state.under_way().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
         let mine = open.filter_map(|object| {
+            let Detail::Backup(detail) = &object.detail else { return None };
             let (task, named) = backup_task(state, object)?;
-            named.is_none_or(|named| named == host).then_some((object, task))
+            // A vault has one writer.
+            let is_busy = || holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.has(*volume));
+            let is_mine = named.is_none_or(|named| named == host);
+            (is_mine && !holds.contains_key(&object.uid) && !is_busy()).then_some((object, detail, task))
         });
-        let (object, task) = mine.min_by_key(|(object, task)| {
+        let (object, detail, task) = mine.min_by_key(|(object, _, task)| {
             let rank = match task {
                 BackupTask::Store => 0,
                 BackupTask::Remove => 1,
@@ -103,82 +116,17 @@ impl Vaults {
             };
             (rank, object.modified_at)
         })?;
-        holds.insert(object.uid, Hold { host: Some(host.to_owned()), until: now + IN_HAND });
+        let volumes = detail.disks().map(|disk| disk.volume_uid).collect();
+        holds.insert(object.uid, Hold { host: Some(host.to_owned()), volumes, until: now + IN_HAND });
         Some((object.clone(), task))
     }
 
-    fn task(&self, state: &State, object: &Object, task: BackupTask) -> Result<wire::Task, Status> {
-        let Detail::Backup(detail) = &object.detail else { return Err(Status::internal("no backup")) };
-        let others =
-            state.collection(&object.urn.sibling(Kind::Backup, "")).filter(|other| other.uid != object.uid);
-        let siblings = others.filter_map(|other| match &other.detail {
-            Detail::Backup(other_detail) if other_detail.volume_uid == detail.volume_uid => {
-                Some((other, other_detail))
-            }
-            _ => None,
-        });
-        let siblings: Vec<_> = siblings.collect();
-        let whole =
-            siblings.iter().filter(|(other, detail)| detail.stored_bytes.is_some() && !other.is_deleting());
-        Ok(wire::Task {
-            backup_uid: object.uid.to_string(),
-            vault: Some(self.vault(state, object, detail)?.0),
-            work: match task {
-                BackupTask::Store => wire::Work::Store,
-                BackupTask::Check => wire::Work::Check,
-                BackupTask::Remove => wire::Work::Remove,
-            }
-            .into(),
-            taken_unix_ms: taken(detail),
-            size_bytes: u64::from(detail.size_gb) << 30,
-            name: detail.volume.to_string(),
-            siblings: whole
-                .map(|(other, detail)| wire::Sibling {
-                    backup_uid: other.uid.to_string(),
-                    taken_unix_ms: taken(detail),
-                })
-                .collect(),
-            last: siblings.is_empty(),
-        })
+    /// Backups that are to be verified again, as of a while ago.
+    fn unchecked(&self, state: &State) -> Arc<[Uuid]> {
+        let mut found = self.0.unchecked.lock().unwrap_or_else(PoisonError::into_inner);
+        found.take_if(|(at, _)| at.elapsed() >= LOOK_FOR_UNCHECKED);
+        found.get_or_insert_with(|| (Instant::now(), backups_to_check_again(state).into())).1.clone()
     }
-
-    /// The vault that a backup is in, and the key of its owner.
-    fn vault(
-        &self,
-        state: &State,
-        object: &Object,
-        detail: &BackupDetail,
-    ) -> Result<(wire::Vault, Identity), Status> {
-        let workspace = Urn::in_tenant(Kind::Workspace, object.urn.tenant(), object.urn.workspace());
-        let workspace =
-            state.get(&workspace).ok_or_else(|| Status::internal("a backup without a workspace"))?.uid;
-        let target = state.get(&Urn::global(Kind::BackupTarget, &detail.target));
-        let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
-        let clear = self.0.sealer.open(target).map_err(|closed| Status::internal(closed.to_string()))?;
-        let Spec::BackupTarget(spec) = &clear.spec else { return Err(Status::internal("no backup target")) };
-        let owner = Identity::from_bytes(self.0.sealer.backup_key(workspace));
-        let keys =
-            host_keys(&owner, detail.volume_uid).map_err(|error| Status::internal(error.to_string()))?;
-        let vault = wire::Vault {
-            place: Some(wire::Place {
-                place: spec.place.clone(),
-                endpoint: spec.endpoint.clone().unwrap_or_default(),
-                region: spec.region.clone().unwrap_or_default(),
-                access_key_id: spec.access_key_id.clone().unwrap_or_default(),
-                secret_access_key: spec.secret_access_key.as_deref().unwrap_or_default().to_owned(),
-                same_disk: spec.same_disk,
-            }),
-            workspace_uid: workspace.to_string(),
-            volume_uid: detail.volume_uid.to_string(),
-            recipient: keys.recipient.0.to_vec(),
-            secret: keys.secret.to_vec(),
-        };
-        Ok((vault, owner))
-    }
-}
-
-fn taken(detail: &BackupDetail) -> i64 {
-    detail.taken_at.map_or(0, |at| at.unix_ms())
 }
 
 fn uid(text: &str) -> Result<Uuid, Status> {
@@ -207,7 +155,7 @@ impl BackupsRpc for Vaults {
             if seen != Some(state.applied_index()) && state.read_only().is_none() {
                 seen = Some(state.applied_index());
                 if let Some((object, task)) = self.pick(&state, &host) {
-                    let task = self.task(&state, &object, task)?;
+                    let task = Described::of(&state, &self.0.sealer, &object)?.task(task)?;
                     return Ok(Response::new(wire::NextResponse { task: Some(task) }));
                 }
             }
@@ -226,16 +174,19 @@ impl BackupsRpc for Vaults {
         self.check_leads()?;
         let report = request.into_inner();
         let backup = uid(&report.backup_uid)?;
-        let event =
-            match report.event.ok_or_else(|| Status::invalid_argument("a report says what was done"))? {
-                wire::report_request::Event::StoredBytes(bytes) => BackupEvent::Stored(bytes),
-                wire::report_request::Event::Whole(whole) => BackupEvent::Checked(whole),
-                wire::report_request::Event::Removed(_) => BackupEvent::Removed,
-                wire::report_request::Event::Failure(why) => {
-                    self.holds().insert(backup, Hold { host: None, until: Instant::now() + REST });
-                    BackupEvent::Failed(failure(why))
-                }
-            };
+        let event = match report
+            .event
+            .ok_or_else(|| Status::invalid_argument("a report says what was done"))?
+        {
+            wire::report_request::Event::StoredBytes(bytes) => BackupEvent::Stored(bytes),
+            wire::report_request::Event::Whole(whole) => BackupEvent::Checked(whole),
+            wire::report_request::Event::Removed(_) => BackupEvent::Removed,
+            wire::report_request::Event::Failure(why) => {
+                self.holds()
+                    .insert(backup, Hold { host: None, volumes: Vec::new(), until: Instant::now() + REST });
+                BackupEvent::Failed(failure(why))
+            }
+        };
         let state = self.0.replica.state();
         let mine = state.by_uid(backup).and_then(|object| backup_task(&state, object));
         if let Some((_, Some(named))) = mine
@@ -268,16 +219,9 @@ impl BackupsRpc for Vaults {
             .ok_or_else(denied)?;
         let gone = || Status::not_found("the backup is gone");
         let backup = state.by_uid(from.backup).ok_or_else(gone)?;
-        let Detail::Backup(detail) = &backup.detail else { return Err(gone()) };
-        let (vault, owner) = self.vault(&state, backup, detail)?;
-        let key =
-            volume_key(&owner, detail.volume_uid).map_err(|error| Status::internal(error.to_string()))?;
+
+        let opened = Described::of(&state, &self.0.sealer, backup)?.to_restore(from.volume)?;
         tracing::info!(host, volume = %volume.uid, backup = %backup.uid, "a host restores a volume");
-        let taken_unix_ms = taken(detail);
-        Ok(Response::new(wire::OpenResponse {
-            vault: Some(vault),
-            taken_unix_ms,
-            private_key: key.bytes().to_vec(),
-        }))
+        Ok(Response::new(opened))
     }
 }

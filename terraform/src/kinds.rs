@@ -252,9 +252,9 @@ mod tests {
             (Kind::Nic, "subnet_ref"),
             (Kind::PublicIp, "version"),
             (Kind::Host, "zone"),
-            (Kind::Snapshot, "block_storage_ref instance_ref"),
+            (Kind::Snapshot, "block_storage_ref instance_ref quiesce"),
             (Kind::BackupTarget, "place"),
-            (Kind::Backup, "block_storage_ref schedule target"),
+            (Kind::Backup, "block_storage_ref instance_ref quiesce schedule target"),
         ];
         assert_eq!(all, expected);
     }

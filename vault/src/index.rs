@@ -32,6 +32,26 @@ pub struct Head {
     pub taken_unix_ms: i64,
     /// Size of the disk.
     pub size_bytes: u64,
+    /// The machine whose disks were backed up together.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub machine: Option<Machine>,
+}
+
+/// What it takes to start a machine again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Machine {
+    /// What people call it.
+    pub name: String,
+    /// Virtual CPUs.
+    pub vcpus: u32,
+    /// Memory in MiB.
+    #[serde(rename = "memoryMiB")]
+    pub memory_mib: u64,
+    /// It boots with UEFI, and not with a BIOS.
+    pub uefi: bool,
+    /// Its volumes, the boot volume first. Each has a backup of this moment.
+    pub volumes: Vec<Uuid>,
 }
 
 impl Head {

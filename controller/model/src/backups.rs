@@ -3,12 +3,16 @@
 mod schedule;
 
 use rempart_api::{Kind, Urn};
+use uuid::Uuid;
 
-use crate::object::{BackupDetail, Detail, KeptState, Object};
+use crate::object::{BackupDetail, Detail, Object};
 use crate::state::State;
 
 pub(crate) use schedule::behind;
 pub use schedule::{Scheduled, scheduled, volumes_without_backup};
+
+/// A backup is read again when its last check is this old: a week.
+const CHECK_EVERY_MS: i64 = 7 * 24 * 3_600_000;
 
 /// What is to be done with a backup next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,9 +28,9 @@ pub enum BackupTask {
 /// What is to be done with a backup, and by which host; any one where none is named. None where nothing is.
 pub fn backup_task<'a>(state: &'a State, object: &'a Object) -> Option<(BackupTask, Option<&'a str>)> {
     let Detail::Backup(detail) = &object.detail else { return None };
-    let task = next(object, detail)?;
-    let has_target = state.get(&Urn::global(Kind::BackupTarget, &detail.target)).is_some();
-    let volume = state.by_uid(detail.volume_uid).and_then(|volume| volume.placement());
+    let task = next(state, object, detail)?;
+    let has_target = state.get(&detail.place()).is_some();
+    let volume = state.by_uid(detail.first.volume_uid).and_then(|volume| volume.placement());
     let host = volume.map(|placement| &*placement.host);
     if task == BackupTask::Store {
         // The snapshot is nowhere else.
@@ -39,11 +43,33 @@ pub fn backup_task<'a>(state: &'a State, object: &'a Object) -> Option<(BackupTa
     has_target.then(|| (task, host.filter(is_reachable)))
 }
 
-fn next(object: &Object, detail: &BackupDetail) -> Option<BackupTask> {
-    let is_there = detail.kept.iter().any(|kept| kept.state == KeptState::There);
+fn next(state: &State, object: &Object, detail: &BackupDetail) -> Option<BackupTask> {
+    let is_there = detail.taken_at.is_some() && !detail.kept.is_empty();
     match (object.is_deleting(), detail.is_stored()) {
         (true, _) => (detail.kept.is_empty() && !detail.removed).then_some(BackupTask::Remove),
         (false, false) => is_there.then_some(BackupTask::Store),
-        (false, true) => (detail.verified_at.is_none() && !detail.broken).then_some(BackupTask::Check),
+        (false, true) => is_unchecked(state, detail).then_some(BackupTask::Check),
     }
+}
+
+fn is_unchecked(state: &State, detail: &BackupDetail) -> bool {
+    !detail.broken
+        && detail.verified_at.is_none_or(|at| state.core().clock.unix_ms() - at.unix_ms() >= CHECK_EVERY_MS)
+}
+
+/// Backups that were last verified too long ago. Looks at all there are.
+pub fn backups_to_check_again(state: &State) -> Vec<Uuid> {
+    let is_due = |detail: &Detail| matches!(detail, Detail::Backup(detail) if detail.is_verified() && is_unchecked(state, detail));
+    state.of_kind(Kind::Backup).filter(|backup| is_due(&backup.detail)).map(|backup| backup.uid).collect()
+}
+
+/// All backups of the workspace that `urn` is in.
+pub fn backups_beside<'a>(
+    state: &'a State,
+    urn: &Urn,
+) -> impl Iterator<Item = (&'a Object, &'a BackupDetail)> + use<'a> {
+    state.collection(&urn.sibling(Kind::Backup, "")).filter_map(|backup| match &backup.detail {
+        Detail::Backup(detail) => Some((&**backup, &**detail)),
+        _ => None,
+    })
 }

@@ -267,7 +267,8 @@ fn wish(snapshot: &Object) -> DesiredSnapshot {
         volumes: snapshot.kept().iter().map(|kept| kept.uid).collect(),
         present: !snapshot.is_deleting() && !is_over,
         taken,
-        quiesce: matches!(&snapshot.spec, Spec::Snapshot(spec) if spec.quiesce),
+        quiesce: matches!(&snapshot.spec, Spec::Snapshot(spec) if spec.quiesce)
+            || matches!(&snapshot.spec, Spec::Backup(spec) if spec.quiesce),
     }
 }
 

@@ -41,7 +41,10 @@ mod view;
 
 pub use answer::{Answer, Outcome, Recorded};
 pub use apply::{Applied, Change};
-pub use backups::{BackupTask, Scheduled, backup_task, scheduled, volumes_without_backup};
+pub use backups::{
+    BackupTask, Scheduled, backup_task, backups_beside, backups_to_check_again, scheduled,
+    volumes_without_backup,
+};
 pub use command::{
     AdoptCommand, Agreed, BackupCommand, BackupEvent, CaptureCommand, Command, CompareCommand, DeleteCommand,
     DigestCommand, EnrolCommand, ExpireCommand, Expired, FillCommand, Founding, HostAction, HostCommand,
@@ -61,10 +64,11 @@ pub use kinds::{
     read_shape,
 };
 pub use object::{
-    BackupDetail, BlocksDetail, Capture, CopiedFrom, CpuFeatures, CpuModel, Detail, Failure, Hardware,
-    HardwareDisk, HardwareNic, HostDetail, HostWork, Identity, ImageDetail, InstanceDetail, KeptState,
-    KeptVolume, Layout, LeavingDisk, Mac, MachineType, NicDetail, Notes, Object, OffCause, Placement, Power,
-    PublicIpDetail, ReadError, Realised, RestoredFrom, SnapshotDetail, VolumeBackups, VolumeDetail,
+    BackupDetail, BackupDisk, BlocksDetail, Capture, CopiedFrom, CpuFeatures, CpuModel, Detail, Failure,
+    Hardware, HardwareDisk, HardwareNic, HostDetail, HostWork, Identity, ImageDetail, InstanceDetail,
+    KeptState, KeptVolume, Layout, LeavingDisk, Mac, MachineType, NicDetail, Notes, Object, OffCause,
+    Placement, Power, PublicIpDetail, ReadError, Realised, RestoredFrom, SnapshotDetail, VolumeBackups,
+    VolumeDetail,
 };
 pub use occupancy::Allocation;
 pub use orphans::orphans;

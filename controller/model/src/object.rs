@@ -24,7 +24,7 @@ mod snapshot;
 mod volume;
 mod work;
 
-pub use backup::{BackupDetail, RestoredFrom};
+pub use backup::{BackupDetail, BackupDisk, RestoredFrom};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use instance::{InstanceDetail, LeavingDisk, OffCause, Power};

@@ -51,7 +51,7 @@ impl Sums {
             // As much as its volume, until it is known what it adds to what is stored.
             (_, Detail::Backup(backup)) => {
                 let stored_gb = backup.stored_bytes.map(|bytes| bytes.div_ceil(1 << 30).max(1));
-                count(Countable::StorageGb, stored_gb.unwrap_or(backup.size_gb.into()));
+                count(Countable::StorageGb, stored_gb.unwrap_or(backup.size_gb()));
             }
             (Spec::PublicIp(_), _) => count(Countable::PublicIps, 1),
             (_, Detail::Nic(nic)) => count(Countable::Addresses, nic.addresses.len() as u64),

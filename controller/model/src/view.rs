@@ -5,6 +5,7 @@ mod told;
 
 use std::borrow::Cow;
 
+use rempart_api::backup::BackedUpVolume;
 use rempart_api::fleet::{HostResources, HostStatus};
 use rempart_api::{Kind, Metadata, MetadataVariant, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
@@ -200,10 +201,19 @@ fn status(object: &Object, circumstances: Circumstances) -> ShownStatus {
             if let Some(bytes) = backup.stored_bytes {
                 say("storedMB", json!(bytes.div_ceil(1 << 20)));
             }
-            say("sizeGB", json!(backup.size_gb));
-            say("skuRef", json!(backup.sku));
+            say("sizeGB", json!(backup.size_gb()));
+            say("skuRef", json!(backup.first.sku));
             say("target", json!(backup.target));
-            say("volumeUid", json!(backup.volume_uid));
+            say("volumeUid", json!(backup.first.volume_uid));
+            let volumes = backup.disks().map(|disk| BackedUpVolume {
+                name: disk.volume.name().to_owned(),
+                size_gb: disk.size_gb,
+                sku_ref: disk.sku.clone(),
+            });
+            say("volumes", json!(volumes.collect::<Vec<_>>()));
+            if let Some(instance) = &backup.instance {
+                say("instance", json!(instance));
+            }
         }
         _ => network::add_own(object, say),
     }

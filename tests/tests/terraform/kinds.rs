@@ -168,7 +168,7 @@ fn samples() -> Vec<Sample> {
         sample(
             here(Kind::BackupSchedule, "item"),
             json!({ "everyHours": 1, "keep": 1 }),
-            json!({ "everyHours": 2, "keep": 2, "target": "item", "blockStorageRefs": ["item"] }),
+            json!({ "everyHours": 2, "keep": 2, "target": "item", "blockStorageRefs": ["item"], "instanceRefs": ["item"], "quiesce": true }),
         ),
     ]
 }

@@ -19,7 +19,8 @@ use rempart_vault::restore::Found;
 Examples: rempart-restore list /mnt/backups
           rempart-restore list s3://backups/site-1 --endpoint https://s3.example.com --credentials-file s3.ini
           rempart-restore verify /mnt/backups --key-file key.txt
-          rempart-restore restore /mnt/backups --key-file key.txt --volume 0193a1b2 --output disk.qcow2"
+          rempart-restore restore /mnt/backups --key-file key.txt --volume 0193a1b2 --output disk.qcow2
+          rempart-restore restore /mnt/backups --key-file key.txt --instance db-1 --output db-1"
 )]
 pub(crate) struct Arguments {
     #[command(subcommand)]
@@ -56,13 +57,13 @@ pub(crate) enum Command {
         #[command(flatten)]
         which: Which,
     },
-    /// Writes the disk of a volume, as it was in its newest backup
+    /// Writes the disk of a volume, or a whole instance, as it was in its newest backup
     Restore {
         #[command(flatten)]
         at: At,
         #[command(flatten)]
         which: Which,
-        /// File to write; one that is there is not overwritten
+        /// File to write, or directory for an instance; what is there is not overwritten
         #[arg(long)]
         output: PathBuf,
         /// Its format
@@ -74,12 +75,15 @@ pub(crate) enum Command {
 /// Which backups.
 #[derive(Debug, Args)]
 pub(crate) struct Which {
-    /// File with the private key (AGE-SECRET-KEY-1…)
+    /// File with the private keys (AGE-SECRET-KEY-1…), one a line
     #[arg(long)]
     key_file: PathBuf,
     /// Of this volume: its uid or the beginning of it, or its name; of all when not given
     #[arg(long)]
     volume: Option<String>,
+    /// Of the instance of this name, with all its volumes
+    #[arg(long)]
+    pub(crate) instance: Option<String>,
     /// Of this time, as `list` shows it, or the beginning of it
     #[arg(long)]
     time: Option<String>,
@@ -130,21 +134,27 @@ impl Which {
         let name = head.name.rsplit('/').next().unwrap_or_default();
         let is = |volume: &String| uid.starts_with(volume.as_str()) || head.name == *volume || name == volume;
         self.volume.as_ref().is_none_or(is)
+            && self
+                .instance
+                .as_ref()
+                .is_none_or(|name| head.machine.as_ref().is_some_and(|machine| machine.name == *name))
             && self.time.as_ref().is_none_or(|time| head.time().starts_with(time.as_str()))
     }
 
-    pub(crate) fn key(&self) -> Result<Identity, String> {
-        let mut keys = key::identities(&read(&self.key_file)?)
-            .map_err(|error| format!("{}: {error}", self.key_file.display()))?;
-        match keys.len() {
-            1 => Ok(keys.remove(0)),
-            many => Err(format!("{} has {many} keys; give a file with one", self.key_file.display())),
-        }
+    pub(crate) fn keys(&self) -> Result<Vec<Identity>, String> {
+        key::identities(read(&self.key_file)?.trim_start_matches('\u{feff}'))
+            .map_err(|error| format!("{}: {error}", self.key_file.display()))
     }
 
     /// The newest backup, if all that are meant are of one volume.
     pub(crate) fn newest<'a>(&self, all: &'a [Found]) -> Result<&'a Found, String> {
-        let chosen: Vec<&Found> = all.iter().filter(|found| self.is(&found.head)).collect();
+        // An instance goes by its boot volume.
+        let counts = |head: &Head| {
+            self.instance.is_none()
+                || head.machine.as_ref().is_some_and(|machine| machine.volumes.first() == Some(&head.volume))
+        };
+        let chosen: Vec<&Found> =
+            all.iter().filter(|found| self.is(&found.head) && counts(&found.head)).collect();
         let newest =
             chosen.iter().max_by_key(|found| found.head.taken_unix_ms).ok_or_else(|| self.nothing())?;
         if chosen.iter().any(|found| found.head.volume != newest.head.volume) {

@@ -1,15 +1,20 @@
 //! `rempart-restore`: lists, verifies and restores backups of volumes with the private key alone, where there is no cluster.
 
 mod arguments;
+mod domain;
 
 use std::io::Write as _;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use rempart_vault::index::Index;
+use rempart_vault::key::Identity;
 use rempart_vault::restore::{Found, backups};
-use rempart_vault::{Archive, Output, Store, VaultError};
+use rempart_vault::{Archive, Format, Output, Store, VaultError};
 
-use arguments::{Arguments, Command, Which};
+use arguments::{Arguments, Command};
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
@@ -32,10 +37,6 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
         &arguments.command;
     let store = Store::open(&at.parse()?).map_err(|error| error.to_string())?;
     let all = backups(&store).await.map_err(words)?;
-    let archive = async |found: &Found, which: &Which| {
-        let key = which.key()?;
-        Archive::open(store.below(&found.vault), &key).await.map_err(words)
-    };
     match &arguments.command {
         Command::List { .. } => {
             say("VOLUME                                TAKEN                     SIZE      NAME")?;
@@ -43,7 +44,12 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 let size = format!("{} MiB", head.size_bytes >> 20);
                 // Whoever writes to the store wrote the name: nothing of it reaches a terminal as it is.
                 let name = head.name.escape_debug();
-                say(&format!("{}  {}  {size:<8}  {name}", head.volume, head.time()))?;
+                let of = head
+                    .machine
+                    .as_ref()
+                    .map(|machine| format!(" (instance {})", machine.name.escape_debug()))
+                    .unwrap_or_default();
+                say(&format!("{}  {}  {size:<8}  {name}{of}", head.volume, head.time()))?;
             }
             Ok(())
         }
@@ -52,15 +58,12 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
             if chosen.is_empty() {
                 return Err(which.nothing());
             }
-            let key = which.key()?;
+            let keys = which.keys()?;
             let (mut broken, mut of_others) = (0, 0);
             for found in &chosen {
                 let outcome = async {
-                    let archive = Archive::open(store.below(&found.vault), &key).await?;
-                    match archive.vault().index(&found.head.time()).await? {
-                        Some(index) => archive.verify(&index).await,
-                        None => Err(VaultError::Failed("it is gone")),
-                    }
+                    let (archive, index) = open(&store, found, &keys).await?;
+                    archive.verify(&index).await
                 };
                 let outcome = match outcome.await {
                     Ok(()) => "good".to_owned(),
@@ -83,16 +86,62 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
         }
         Command::Restore { which, output, format, .. } => {
             let newest = which.newest(&all)?;
-            let archive = archive(newest, which).await?;
-            let index =
-                archive.vault().index(&newest.head.time()).await.map_err(words)?.ok_or("it is gone")?;
-            let mut image = Output::create(output, (*format).into(), index.head.size_bytes)
-                .map_err(|error| error.to_string())?;
-            archive.restore(&index, &mut image).await.map_err(words)?;
-            image.finish().map_err(|error| format!("{}: {error}", output.display()))?;
-            say(&format!("{}: volume {} as of {}", output.display(), index.head.volume, index.head.time()))
+            let (keys, format) = (which.keys()?, (*format).into());
+            let (archive, index) = open(&store, newest, &keys).await.map_err(words)?;
+            let Some(machine) = index.head.machine.as_ref().filter(|_| which.instance.is_some()) else {
+                return write(&archive, &index, output, format).await;
+            };
+            // All are opened before anything is written.
+            let mut disks = Vec::new();
+            for volume in &machine.volumes {
+                let found = all.iter().find(|found| {
+                    found.head.volume == *volume && found.head.taken_unix_ms == index.head.taken_unix_ms
+                });
+                let found = found.ok_or_else(|| {
+                    format!(
+                        "the backup of {} lacks volume {volume}; choose an earlier one with --time",
+                        index.head.time()
+                    )
+                })?;
+                disks.push(open(&store, found, &keys).await.map_err(words)?);
+            }
+            let at = |error: std::io::Error| format!("{}: {error}", output.display());
+            std::fs::DirBuilder::new().mode(0o700).create(output).map_err(at)?;
+            for (archive, index) in &disks {
+                write(archive, index, &output.join(domain::disk_file(index.head.volume, format)), format)
+                    .await?;
+            }
+            let definition = output.join("domain.xml");
+            std::fs::write(
+                &definition,
+                domain::document(machine, &std::path::absolute(output).map_err(at)?, format).map_err(at)?,
+            )
+            .map_err(at)?;
+            say(&format!("To run it on Rempart: rempart import {}", definition.display()))
         }
     }
+}
+
+/// With the key that it belongs to.
+async fn open(store: &Store, found: &Found, keys: &[Identity]) -> Result<(Archive, Index), VaultError> {
+    let mut opened = Err(VaultError::Failed("there is no key"));
+    for key in keys {
+        opened = Archive::open(store.below(&found.vault), key).await;
+        if !matches!(opened, Err(VaultError::OtherKey(_))) {
+            break;
+        }
+    }
+    let archive = opened?;
+    let index = archive.vault().index(&found.head.time()).await?;
+    Ok((archive, index.ok_or(VaultError::Failed("it is gone"))?))
+}
+
+async fn write(archive: &Archive, index: &Index, output: &Path, format: Format) -> Result<(), String> {
+    let mut image =
+        Output::create(output, format, index.head.size_bytes).map_err(|error| error.to_string())?;
+    archive.restore(index, &mut image).await.map_err(|error| error.to_string())?;
+    image.finish().map_err(|error| format!("{}: {error}", output.display()))?;
+    say(&format!("{}: volume {} as of {}", output.display(), index.head.volume, index.head.time()))
 }
 
 fn say(line: &str) -> Result<(), String> {

@@ -54,7 +54,7 @@ async fn take(vault: &Vault, bytes: &[u8], taken_unix_ms: i64) -> Taken {
 }
 
 fn head(bytes: usize, taken_unix_ms: i64) -> Head {
-    Head { volume: VOLUME, name: "data".to_owned(), taken_unix_ms, size_bytes: bytes as u64 }
+    Head { volume: VOLUME, name: "data".to_owned(), taken_unix_ms, size_bytes: bytes as u64, machine: None }
 }
 
 /// The disk of a backup, read with the private key and nothing else.

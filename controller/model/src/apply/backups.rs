@@ -11,15 +11,17 @@
 
 use std::sync::Arc;
 
-use rempart_api::backup::{BackupSpec, RESTORED_FROM};
+use rempart_api::backup::{BackedUpInstance, BackupSpec, RESTORED_FROM};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn};
 
 use super::Tx;
 use crate::answer::{Answer, Outcome};
+use crate::backups::backups_beside;
 use crate::command::{BackupCommand, BackupEvent, TakenSnapshot};
 use crate::kinds::Spec;
-use crate::object::{BackupDetail, Detail, Failure, KeptState, KeptVolume, Object, RestoredFrom};
+use crate::object::{BackupDetail, BackupDisk, Detail, Failure, KeptState, KeptVolume, Object, RestoredFrom};
+use crate::placement;
 use crate::refusal::{FieldError, Refusal};
 
 impl Tx {
@@ -29,12 +31,22 @@ impl Tx {
         object: &mut Object,
         spec: &BackupSpec,
     ) -> Result<(), Refusal> {
-        let urn = self.state.resolve(&spec.block_storage_ref, Kind::BlockStorage, &object.urn);
-        let volume = urn.ok().and_then(|urn| self.state.get(&urn).cloned());
-        let Some(volume) = volume else { return Ok(()) };
-        let (size_gb, beside) = self.check_keepable(&volume)?;
-        let Spec::BlockStorage(of) = &volume.spec else { return Ok(()) };
-        let sku = of.sku_ref.clone();
+        let (mut kept, mut disks) = (Vec::new(), Vec::new());
+        for volume in self.volumes_named(&object.urn, &spec.snapshot()) {
+            let (size_gb, beside) = self.check_keepable(&volume)?;
+            let Spec::BlockStorage(of) = &volume.spec else { continue };
+            let (urn, uid) = (&volume.urn, volume.uid);
+            kept.push(KeptVolume { volume: urn.clone(), uid, size_gb, state: KeptState::Asked });
+            disks.push(BackupDisk {
+                volume: urn.clone(),
+                volume_uid: uid,
+                size_gb,
+                sku: of.sku_ref.clone(),
+                boot: beside.boot,
+            });
+        }
+        let mut disks = disks.into_iter();
+        let Some(first) = disks.next() else { return Ok(()) };
         let target = match &spec.target {
             Some(name) => self.state.get(&Urn::global(Kind::BackupTarget, name)),
             None => self.state.of_kind(Kind::BackupTarget).next(),
@@ -49,17 +61,10 @@ impl Tx {
             return Err(Refusal::conflict_at("/spec/target", why));
         };
         object.detail = Detail::Backup(Box::new(BackupDetail {
-            kept: vec![KeptVolume {
-                volume: volume.urn.clone(),
-                uid: volume.uid,
-                size_gb,
-                state: KeptState::Asked,
-            }],
-            volume: volume.urn.clone(),
-            volume_uid: volume.uid,
-            size_gb,
-            sku,
-            boot: beside.boot,
+            kept,
+            first,
+            others: disks.collect(),
+            instance: self.instance_backed_up(object),
             target: target.urn.name().into(),
             taken_at: None,
             stored_bytes: None,
@@ -72,39 +77,61 @@ impl Tx {
         Ok(())
     }
 
-    /// What the host of its volume says of the snapshot that it is made from.
+    /// What it takes to make the instance of a backup again.
+    fn instance_backed_up(&self, backup: &Object) -> Option<BackedUpInstance> {
+        let instance = self.state.get(&self.state.targets(backup, Kind::Instance).next()?)?;
+        let Spec::Instance(spec) = &instance.spec else { return None };
+        let size = placement::size(&self.state, instance)?;
+        Some(BackedUpInstance {
+            name: instance.urn.name().to_owned(),
+            sku_ref: spec.sku_ref.clone(),
+            vcpus: size.vcpus,
+            memory_mib: size.memory_mib,
+            boot: size.firmware,
+            connected: spec.primary_nic_ref.is_some(),
+            ssh_keys: spec.ssh_keys.iter().flatten().cloned().collect(),
+            annotations: (*instance.annotations).clone(),
+        })
+    }
+
+    /// What the host of a volume says of the snapshot that it is made from.
     pub(super) fn observe_backup(
         &mut self,
         before: &Object,
+        volume: &Urn,
         found: Option<&TakenSnapshot>,
         failure: Option<&Failure>,
     ) {
         let mut object = before.clone();
         let Detail::Backup(detail) = &mut object.detail else { return };
         let is_over = before.is_deleting() || detail.is_stored();
-        let Some(kept) = detail.kept.first_mut() else { return };
+        let Some(kept) = detail.kept.iter_mut().find(|kept| kept.volume == *volume) else { return };
         match (found, kept.state) {
             (None, _) if is_over => {
-                detail.kept.clear();
-                let (urn, volume, uid) = (object.urn.clone(), detail.volume.clone(), detail.volume_uid);
+                let (urn, uid) = (object.urn.clone(), kept.uid);
+                detail.kept.retain(|kept| kept.uid != uid);
                 self.write(object);
                 // Its host need not hear of that snapshot any more.
                 self.change_volume(uid, |_| {});
                 self.finish_deletion(&urn);
-                self.finish_deletion(&volume);
+                self.finish_deletion(volume);
             }
             (Some(taken), KeptState::Asked) if !is_over => {
                 kept.state = KeptState::There;
-                (detail.taken_at, detail.failure) = (Some(taken.at), None);
-                self.tell_host_of(object);
+                if detail.kept.iter().all(|kept| kept.state == KeptState::There) {
+                    (detail.taken_at, detail.failure) = (Some(taken.at), None);
+                    self.tell_host_of(object);
+                } else {
+                    self.write(object);
+                }
             }
             // It went before it was copied: another one does as well.
             (None, KeptState::There) => {
-                kept.state = KeptState::Asked;
+                detail.kept.iter_mut().for_each(|kept| kept.state = KeptState::Asked);
                 detail.taken_at = None;
                 self.tell_host_of(object);
             }
-            (None, _) if detail.failure.as_ref() != failure => {
+            (None, _) if failure.is_some() && detail.failure.as_ref() != failure => {
                 detail.failure = failure.cloned();
                 self.write(object);
             }
@@ -133,8 +160,6 @@ impl Tx {
                 (detail.broken, detail.failure) = (!is_whole, None);
                 if *is_whole {
                     detail.verified_at = Some(now);
-                    let (volume, taken_at) = (detail.volume_uid, detail.taken_at);
-                    self.note_backup(volume, taken_at);
                 }
             }
             BackupEvent::Removed if before.is_deleting() => {
@@ -149,32 +174,38 @@ impl Tx {
         }
         if object != *before {
             self.write(object);
+            self.note_newest_backups(&before);
         }
         Ok(Answer::Done)
     }
 
-    /// A volume says from when its newest verified backup is.
-    fn note_backup(&mut self, volume: uuid::Uuid, taken_at: Option<rempart_api::Timestamp>) {
-        let Some(mut volume) = self.state.by_uid(volume).map(|volume| (**volume).clone()) else { return };
-        if let Detail::Volume(detail) = &mut volume.detail
-            && taken_at > detail.backed_up_at()
-        {
-            detail.backups.get_or_insert_default().backed_up_at = taken_at;
-            self.write(volume);
+    /// The volumes of a backup say from when their newest verified one is: one that is damaged or deleted does not count.
+    pub(super) fn note_newest_backups(&mut self, backup: &Object) {
+        let Detail::Backup(changed) = &backup.detail else { return };
+        for uid in changed.disks().map(|disk| disk.volume_uid) {
+            let Some(mut volume) = self.state.by_uid(uid).map(|volume| (**volume).clone()) else { continue };
+            let good = backups_beside(&self.state, &backup.urn)
+                .filter(|(other, detail)| detail.has(uid) && detail.is_verified() && !other.is_deleting());
+            let newest = good.filter_map(|(_, detail)| detail.taken_at).max();
+            if let Detail::Volume(detail) = &mut volume.detail
+                && newest != detail.backed_up_at()
+            {
+                detail.backups.get_or_insert_default().backed_up_at = newest;
+                self.write(volume);
+            }
         }
     }
 
     /// A backup that is to go: nothing has to be removed where nothing was stored, or where operators gave its target up.
     pub(super) fn settle_deleted_backup(&self, detail: &mut BackupDetail) {
-        let target = Urn::global(Kind::BackupTarget, &detail.target);
-        detail.removed = detail.taken_at.is_none() || self.state.get(&target).is_none();
+        detail.removed = detail.taken_at.is_none() || self.state.get(&detail.place()).is_none();
     }
 
     /// Operators have deleted a target, and none of its files: nobody waits for what is to be removed there.
-    pub(super) fn give_up_target(&mut self, target: &str) {
+    pub(super) fn give_up_target(&mut self, target: &Urn) {
         let waits = |backup: &&Arc<Object>| {
             backup.is_deleting()
-                && matches!(&backup.detail, Detail::Backup(detail) if *detail.target == *target)
+                && matches!(&backup.detail, Detail::Backup(detail) if detail.place() == *target)
         };
         let waiting: Vec<_> = self.state.under_way().filter(waits).map(|backup| (**backup).clone()).collect();
         for mut object in waiting {
@@ -193,7 +224,7 @@ impl Tx {
         object: &mut Object,
         new: &BlockStorageSpec,
     ) -> Result<(), Refusal> {
-        let Some(name) = object.extensions.get(RESTORED_FROM).cloned() else { return Ok(()) };
+        let Some(text) = object.extensions.get(RESTORED_FROM).cloned() else { return Ok(()) };
         let fault = |why: String| Refusal::invalid(vec![FieldError::extension(RESTORED_FROM, why)]);
         if new.source_image_ref.is_some()
             || object.extensions.contains_key(rempart_api::snapshot::COPIED_FROM)
@@ -202,20 +233,31 @@ impl Tx {
                 "a volume starts from an image, a snapshot or a backup, not from several".to_owned(),
             ));
         }
-        let urn = object.urn.sibling(Kind::Backup, &name);
+        let (name, volume) =
+            text.split_once('/').map_or((&*text, None), |(name, volume)| (name, Some(volume)));
+        let urn = object.urn.sibling(Kind::Backup, name);
         let found = self.state.get(&urn).filter(|found| !found.is_deleting()).cloned();
         let Some(found) = found else { return Err(fault(format!("{urn} does not exist"))) };
         let Detail::Backup(backup) = &found.detail else { return Ok(()) };
         if !backup.is_stored() {
             return Err(Refusal::conflict(format!("{urn} is being made; try again when it is active")));
         }
-        if new.size_gb < backup.size_gb {
-            let why = format!("the volume had {} GB then, {} GB was asked for", backup.size_gb, new.size_gb);
+        let mut matching = backup.disks().filter(|disk| volume.is_none_or(|name| disk.volume.name() == name));
+        let (Some(disk), None) = (matching.next(), matching.next()) else {
+            let names: Vec<_> = backup.disks().map(|disk| format!("{name}/{}", disk.volume.name())).collect();
+            return Err(fault(format!("must name one volume of the backup: {}", names.join(", "))));
+        };
+        if new.size_gb < disk.size_gb {
+            let why = format!("the volume had {} GB then, {} GB was asked for", disk.size_gb, new.size_gb);
             return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
         }
         if let Detail::Volume(detail) = &mut object.detail {
-            detail.boot = backup.boot;
-            let from = RestoredFrom { backup: found.uid, size_gb: backup.size_gb };
+            detail.boot = disk.boot;
+            let from = RestoredFrom {
+                backup: found.uid,
+                volume: volume.and(Some(disk.volume_uid)),
+                size_gb: disk.size_gb,
+            };
             detail.backups.get_or_insert_default().restored_from = Some(from);
         }
         Ok(())

@@ -87,9 +87,10 @@ impl Tx {
         }
         object.status.enter(Phase::Deleting, self.now);
         self.tell_host_of(object);
+        self.note_newest_backups(&old);
         self.finish_deletion(&delete.urn);
         if delete.urn.kind() == Kind::BackupTarget {
-            self.give_up_target(delete.urn.name());
+            self.give_up_target(&delete.urn);
         }
         Ok(Answer::Accepted)
     }

@@ -71,7 +71,7 @@ impl Tx {
     }
 
     /// The volume, or those of the instance, in its order.
-    fn volumes_named(&self, urn: &Urn, spec: &SnapshotSpec) -> Vec<Arc<Object>> {
+    pub(super) fn volumes_named(&self, urn: &Urn, spec: &SnapshotSpec) -> Vec<Arc<Object>> {
         let named = |reference: &Option<_>, kind| {
             let target = self.state.resolve(reference.as_ref()?, kind, urn).ok()?;
             self.state.get(&target).cloned()
@@ -174,7 +174,7 @@ impl Tx {
             let mut object = (*before).clone();
             let found = report.taken.iter().find(|taken| taken.uid == before.uid);
             let Detail::Snapshot(detail) = &mut object.detail else {
-                self.observe_backup(&before, found, report.failure.as_ref());
+                self.observe_backup(&before, volume, found, report.failure.as_ref());
                 continue;
             };
             let restored = detail.restore.is_some() && report.restored == detail.restore;
@@ -201,6 +201,8 @@ impl Tx {
             let is_open = kept.state != KeptState::There;
             detail.failure = match lost {
                 true => Some(lost_snapshot()),
+                // One volume speaks for all while they are taken.
+                false if kept.state == KeptState::Asked => report.failure.clone().or(detail.failure.take()),
                 false => report.failure.clone().filter(|_| is_open),
             };
             self.end_step(object, &before, found.map(|taken| taken.at));
@@ -234,7 +236,7 @@ impl Tx {
                     let of_it = detail.volumes.iter_mut().filter(|kept| kept.volume == *volume);
                     of_it.for_each(|kept| kept.state = KeptState::Gone);
                 }
-                Detail::Backup(detail) => detail.kept.clear(),
+                Detail::Backup(detail) => detail.kept.retain(|kept| kept.volume != *volume),
                 _ => {}
             }
             let urn = object.urn.clone();

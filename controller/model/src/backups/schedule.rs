@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rempart_api::backup::{BackupScheduleSpec, BackupSpec};
 use rempart_api::{Kind, Reference, Timestamp, Urn};
 
+use super::backups_beside;
 use crate::kinds::Spec;
 use crate::object::{BackupDetail, Detail, Object};
 use crate::state::State;
@@ -33,17 +34,16 @@ pub fn scheduled(state: &State, now: Timestamp) -> Vec<Scheduled> {
     let mut asked = Vec::new();
     for schedule in schedules {
         let Spec::BackupSchedule(spec) = &schedule.spec else { continue };
-        for volume in volumes(state, schedule, spec) {
-            let backups = backups(state, schedule, volume);
+        for source in volumes(state, schedule, spec).chain(instances(state, schedule)) {
+            let backups = backups(state, schedule, source);
             let newest = backups.first();
             let is_due = newest.is_none_or(|(newest, _)| {
                 now.unix_ms() - newest.created_at.unix_ms() >= i64::from(spec.every_hours) * HOUR_MS
             });
             if is_due && newest.is_none_or(|(_, detail)| detail.is_stored()) {
-                asked.push(make(schedule, spec, volume, now));
+                asked.push(make(schedule, spec, source, now));
             }
-            let whole =
-                |(_, detail): &&(&Object, &BackupDetail)| detail.verified_at.is_some() && !detail.broken;
+            let whole = |(_, detail): &&(&Object, &BackupDetail)| detail.is_verified();
             let last =
                 backups.iter().filter(whole).nth(spec.keep as usize - 1).map(|(last, _)| last.created_at);
             let old = backups.iter().filter(|(backup, _)| last.is_some_and(|last| backup.created_at < last));
@@ -75,7 +75,15 @@ pub(crate) fn behind<'a>(
         volume.created_at.unix_ms() < since && detail.is_none_or(|at| at.unix_ms() < since)
     };
     let old = schedule.created_at.unix_ms() < since;
-    volumes(state, schedule, spec).filter(|_| old).filter(is_behind).map(|volume| &volume.urn).collect()
+    let of_instances =
+        instances(state, schedule).flat_map(|instance| state.targets(instance, Kind::BlockStorage));
+    let of_instances = of_instances.filter_map(|volume| state.get(&volume).map(|volume| &**volume));
+    volumes(state, schedule, spec)
+        .chain(of_instances)
+        .filter(|_| old)
+        .filter(is_behind)
+        .map(|volume| &volume.urn)
+        .collect()
 }
 
 /// Those that have data.
@@ -91,36 +99,46 @@ fn volumes<'a>(
             matches!(&volume.detail, Detail::Volume(detail) if detail.work.is_made() && !detail.gone);
         has_data
             && !volume.is_deleting()
-            && (spec.block_storage_refs.is_empty() || chosen.contains(&volume.urn))
+            && (spec.block_storage_refs.is_empty() && spec.instance_refs.is_empty()
+                || chosen.contains(&volume.urn))
     })
 }
 
-/// What a schedule has made of a volume, newest first.
-fn backups<'a>(state: &'a State, schedule: &Object, volume: &Object) -> Vec<(&'a Object, &'a BackupDetail)> {
-    let all = state.collection(&schedule.urn.sibling(Kind::Backup, ""));
-    let mut own: Vec<_> = all
-        .filter_map(|backup| match (&backup.spec, &backup.detail) {
-            (Spec::Backup(spec), Detail::Backup(detail))
-                if detail.volume_uid == volume.uid
-                    && spec.schedule.as_deref() == Some(schedule.urn.name())
-                    && !backup.is_deleting() =>
-            {
-                Some((&**backup, &**detail))
-            }
-            _ => None,
-        })
-        .collect();
+/// Those that it names, and that a host has made.
+fn instances<'a>(state: &'a State, schedule: &'a Object) -> impl Iterator<Item = &'a Object> + 'a {
+    let named = state.targets(schedule, Kind::Instance).filter_map(|instance| state.get(&instance));
+    named.map(|instance| &**instance).filter(|instance| {
+        !instance.is_deleting()
+            && matches!(&instance.detail, Detail::Instance(detail) if detail.work.is_made())
+    })
+}
+
+/// What a schedule has made of a volume or an instance, newest first. Those of an earlier one of its name are not among them.
+fn backups<'a>(state: &'a State, schedule: &Object, source: &Object) -> Vec<(&'a Object, &'a BackupDetail)> {
+    let is_own = |(backup, detail): &(&Object, &BackupDetail)| {
+        let is_of_it = match state.targets(backup, Kind::Instance).next() {
+            Some(instance) => instance == source.urn && backup.created_at >= source.created_at,
+            None => detail.first.volume_uid == source.uid,
+        };
+        is_of_it
+            && !backup.is_deleting()
+            && matches!(&backup.spec, Spec::Backup(spec) if spec.schedule.as_deref() == Some(schedule.urn.name()))
+    };
+    let mut own: Vec<_> = backups_beside(state, &schedule.urn).filter(is_own).collect();
     own.sort_by_key(|(backup, _)| std::cmp::Reverse(backup.created_at));
     own
 }
 
-fn make(schedule: &Object, spec: &BackupScheduleSpec, volume: &Object, now: Timestamp) -> Scheduled {
+fn make(schedule: &Object, spec: &BackupScheduleSpec, source: &Object, now: Timestamp) -> Scheduled {
     // 2026-12-23T01:02:03.456Z becomes 2026-12-23-0102.
     let time: String = now.to_string().chars().take(16).filter(|digit| *digit != ':').collect();
-    let name: String = volume.urn.name().chars().take(MOST_OF_NAME).collect();
+    let name: String = source.urn.name().chars().take(MOST_OF_NAME).collect();
     let name = format!("{}-{}", name.trim_end_matches(['-', '.']), time.replace('T', "-"));
+    let named = |kind| (source.urn.kind() == kind).then(|| Reference::to_urn(&source.urn));
     let backup = BackupSpec {
-        block_storage_ref: Reference::to_urn(&volume.urn),
+        block_storage_ref: named(Kind::BlockStorage),
+        instance_ref: named(Kind::Instance),
+        quiesce: spec.quiesce,
         target: spec.target.clone(),
         schedule: Some(schedule.urn.name().to_owned()),
     };

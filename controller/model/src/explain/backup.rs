@@ -8,7 +8,7 @@ use crate::state::State;
 
 pub(super) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> Option<Explanation> {
     let task = backup_task(state, object);
-    let volume = state.by_uid(backup.volume_uid).and_then(|volume| volume.placement());
+    let volume = state.by_uid(backup.first.volume_uid).and_then(|volume| volume.placement());
     let host = volume.map_or("", |placement| &*placement.host);
     if let Some(failure) = &backup.failure {
         return Some(failing(host, failure, TRIED_AGAIN));
@@ -35,7 +35,7 @@ pub(super) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
     let trouble = if backup.is_stored() { None } else { host_trouble(state, host) };
     trouble.or_else(|| {
         let more =
-            format!("{words} Target {}, volume {} on host {host:?}.", backup.target, backup.volume_uid);
+            format!("{words} Target {}, volume {} on host {host:?}.", backup.target, backup.first.volume_uid);
         Some(Explanation::new(reason, words, more))
     })
 }

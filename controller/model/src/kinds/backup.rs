@@ -3,6 +3,7 @@
 use rempart_api::Kind;
 use rempart_api::backup::{BackupScheduleSpec, BackupSpec, BackupTargetSpec};
 
+use super::snapshot::links_to_source;
 use super::{Link, Rules, Strength, check_range, check_same, check_text, secret};
 use crate::object::Detail;
 use crate::refusal::FieldError;
@@ -59,16 +60,18 @@ impl Rules for BackupTargetSpec {
 }
 
 impl Rules for BackupSpec {
-    fn check(&self, _state: &State, _faults: &mut Vec<FieldError>) {}
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        self.snapshot().check(state, faults);
+    }
 
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
         check_same(faults, "/spec/target", &old.target, &self.target);
         check_same(faults, "/spec/schedule", &old.schedule, &self.schedule);
+        check_same(faults, "/spec/quiesce", &old.quiesce, &self.quiesce);
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        let volume = &self.block_storage_ref;
-        vec![Link::new("/spec/blockStorageRef", volume, Kind::BlockStorage, Strength::Copied).fixed()]
+        links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref())
     }
 }
 
@@ -77,17 +80,20 @@ impl Rules for BackupScheduleSpec {
         check_range(faults, "/spec/everyHours", self.every_hours.into(), 1, 8760);
         check_range(faults, "/spec/keep", self.keep.into(), 1, 1000);
         check_range(faults, "/spec/blockStorageRefs", self.block_storage_refs.len() as u64, 0, 64);
+        check_range(faults, "/spec/instanceRefs", self.instance_refs.len() as u64, 0, 64);
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        let link = |(position, volume)| {
-            Link::new(
-                format!("/spec/blockStorageRefs/{position}"),
-                volume,
-                Kind::BlockStorage,
-                Strength::Copied,
-            )
-        };
-        self.block_storage_refs.iter().take(64).enumerate().map(link).collect()
+        let lists = [
+            ("blockStorageRefs", &self.block_storage_refs, Kind::BlockStorage),
+            ("instanceRefs", &self.instance_refs, Kind::Instance),
+        ];
+        let sources = lists.into_iter().flat_map(|(field, list, kind)| {
+            let link = move |(position, source)| {
+                Link::new(format!("/spec/{field}/{position}"), source, kind, Strength::Copied)
+            };
+            list.iter().take(64).enumerate().map(link)
+        });
+        sources.collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Snapshots: of one volume, or of all volumes of an instance at one moment.
 
-use rempart_api::Kind;
 use rempart_api::snapshot::SnapshotSpec;
+use rempart_api::{Kind, Reference};
 
 use super::{Link, Rules, Strength, check_same};
 use crate::object::Detail;
@@ -12,7 +12,7 @@ impl Rules for SnapshotSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let why = match (&self.block_storage_ref, &self.instance_ref) {
             (None, None) => "must name a volume (blockStorageRef) or an instance (instanceRef)",
-            (Some(_), Some(_)) => "names a volume and an instance; a snapshot is of one of them",
+            (Some(_), Some(_)) => "names a volume and an instance; name one of them",
             _ => return,
         };
         faults.push(FieldError::new("/spec", why));
@@ -23,16 +23,27 @@ impl Rules for SnapshotSpec {
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        let volume = self.block_storage_ref.as_ref().map(|volume| {
-            Link::new("/spec/blockStorageRef", volume, Kind::BlockStorage, Strength::Copied).fixed()
-        });
-        let instance = self.instance_ref.as_ref().map(|instance| {
-            Link::new("/spec/instanceRef", instance, Kind::Instance, Strength::Copied).fixed()
-        });
-        volume.into_iter().chain(instance).collect()
+        links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref())
     }
 
     fn new_detail(&self) -> Detail {
         Detail::Snapshot(Box::default())
     }
+}
+
+/// What a snapshot or a backup is of.
+pub(super) fn links_to_source<'a>(
+    volume: Option<&'a Reference>,
+    instance: Option<&'a Reference>,
+) -> Vec<Link<'a>> {
+    let named = [
+        ("/spec/blockStorageRef", volume, Kind::BlockStorage),
+        ("/spec/instanceRef", instance, Kind::Instance),
+    ];
+    named
+        .into_iter()
+        .filter_map(|(pointer, source, kind)| {
+            Some(Link::new(pointer, source?, kind, Strength::Copied).fixed())
+        })
+        .collect()
 }

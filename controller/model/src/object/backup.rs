@@ -1,7 +1,8 @@
 //! What is kept beside a backup of a volume.
 
+use rempart_api::backup::BackedUpInstance;
 use rempart_api::storage::BootMode;
-use rempart_api::{Reference, Timestamp, Urn};
+use rempart_api::{Kind, Reference, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -12,21 +13,18 @@ use crate::state::Name;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupDetail {
-    /// The volume, while its host has a snapshot of it for this.
+    /// The volumes, while their host has a snapshot of them for this.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub kept: Vec<KeptVolume>,
-    /// What it is of, which may have gone since.
-    pub volume: Urn,
-    /// Its incarnation.
-    pub volume_uid: Uuid,
-    /// GB (GiB) that it had.
-    #[serde(rename = "sizeGB")]
-    pub size_gb: u32,
-    /// Its storage SKU, for a volume that is made from this.
-    pub sku: Reference,
-    /// How its content boots, where an image said so.
+    /// Its only volume, or the boot volume.
+    #[serde(flatten)]
+    pub first: BackupDisk,
+    /// The data volumes of an instance.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub others: Vec<BackupDisk>,
+    /// The instance, if it is of one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub boot: Option<BootMode>,
+    pub instance: Option<BackedUpInstance>,
     /// Name of the target.
     pub target: Name,
     /// The moment that it shows; none before there is a snapshot.
@@ -49,7 +47,55 @@ pub struct BackupDetail {
     pub failure: Option<Failure>,
 }
 
+/// A volume in a backup. Each has a vault of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupDisk {
+    /// What it is of, which may have gone since.
+    pub volume: Urn,
+    /// Its incarnation.
+    pub volume_uid: Uuid,
+    /// GB (GiB) that it had.
+    #[serde(rename = "sizeGB")]
+    pub size_gb: u32,
+    /// Its storage SKU, for a volume that is made from this.
+    pub sku: Reference,
+    /// How its content boots, where an image said so.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub boot: Option<BootMode>,
+}
+
 impl BackupDetail {
+    /// All its volumes, in their instance's order.
+    pub fn disks(&self) -> impl Iterator<Item = &BackupDisk> + Clone {
+        std::iter::once(&self.first).chain(&self.others)
+    }
+
+    /// The one that [`RestoredFrom::volume`] names.
+    pub fn disk(&self, volume: Option<Uuid>) -> &BackupDisk {
+        self.others.iter().find(|disk| Some(disk.volume_uid) == volume).unwrap_or(&self.first)
+    }
+
+    /// Whether this volume is among them.
+    pub fn has(&self, volume: Uuid) -> bool {
+        self.disks().any(|disk| disk.volume_uid == volume)
+    }
+
+    /// Where it is kept.
+    pub fn place(&self) -> Urn {
+        Urn::global(Kind::BackupTarget, &self.target)
+    }
+
+    /// GB (GiB) of all its volumes.
+    pub(crate) fn size_gb(&self) -> u64 {
+        self.disks().map(|disk| u64::from(disk.size_gb)).sum()
+    }
+
+    /// Whether it was whole when it was last read.
+    pub(crate) fn is_verified(&self) -> bool {
+        self.verified_at.is_some() && !self.broken
+    }
+
     /// Whether all of it is in the target.
     pub(crate) fn is_stored(&self) -> bool {
         self.stored_bytes.is_some()
@@ -62,6 +108,9 @@ impl BackupDetail {
 pub struct RestoredFrom {
     /// Its incarnation.
     pub backup: Uuid,
+    /// Which of its volumes; the first if none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub volume: Option<Uuid>,
     /// GB (GiB) that are to be read.
     #[serde(rename = "sizeGB")]
     pub size_gb: u32,

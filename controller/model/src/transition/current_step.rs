@@ -87,9 +87,7 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
             .filter(|(_, volume)| is_unmade(volume))
             .map(|(_, volume)| content_bytes(volume))
             .sum(),
-        (Step::MakingBackup | Step::VerifyingBackup, Detail::Backup(backup)) => {
-            u64::from(backup.size_gb) << 30
-        }
+        (Step::MakingBackup | Step::VerifyingBackup, Detail::Backup(backup)) => backup.size_gb() << 30,
         (Step::CopyingVolume, Detail::Image(image)) => u64::from(image.size_gb) << 30,
         _ => 0,
     };

@@ -748,20 +748,26 @@ pub(crate) fn specs() -> Vec<Spec> {
             same_disk: true,
         }),
         Spec::from(BackupSpec {
-            block_storage_ref: reference("block-storages/v"),
+            block_storage_ref: Some(reference("block-storages/v")),
             target: Some("main".into()),
             schedule: None,
+            instance_ref: None,
+            quiesce: false,
         }),
         Spec::from(BackupSpec {
-            block_storage_ref: reference("block-storages/v"),
+            block_storage_ref: Some(reference("block-storages/v")),
             target: None,
             schedule: Some("nightly".into()),
+            instance_ref: None,
+            quiesce: false,
         }),
         Spec::from(BackupScheduleSpec {
             every_hours: 24,
             keep: 14,
             block_storage_refs: vec![reference("block-storages/v")],
             target: Some("main".into()),
+            instance_refs: Vec::new(),
+            quiesce: false,
         }),
     ]
 }

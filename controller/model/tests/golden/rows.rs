@@ -8,11 +8,11 @@ use rempart_api::network::Cidr;
 use rempart_api::storage::{BlobFormat, BootMode};
 use rempart_api::{Condition, Kind, Phase, ProblemSource, Status, Urn};
 use rempart_model::{
-    BackupDetail, BlocksDetail, ClusterVersion, Compared, Conflict, CopiedFrom, Core, CpuFeatures, CpuModel,
-    Detail, Hardware, HardwareDisk, HardwareNic, HostDetail, HostWork, Identity, ImageDetail, InstanceDetail,
-    KeptState, KeptVolume, Layout, LeavingDisk, MachineType, NicDetail, Object, OffCause, OrphanAction,
-    Overdue, Power, PublicIpDetail, Realised, Recorded, Refusal, RefusalClass, ReplicaIntent, Restored,
-    RestoredFrom, SnapshotDetail, Step, Stranger, VolumeBackups, VolumeDetail,
+    BackupDetail, BackupDisk, BlocksDetail, ClusterVersion, Compared, Conflict, CopiedFrom, Core,
+    CpuFeatures, CpuModel, Detail, Hardware, HardwareDisk, HardwareNic, HostDetail, HostWork, Identity,
+    ImageDetail, InstanceDetail, KeptState, KeptVolume, Layout, LeavingDisk, MachineType, NicDetail, Object,
+    OffCause, OrphanAction, Overdue, Power, PublicIpDetail, Realised, Recorded, Refusal, RefusalClass,
+    ReplicaIntent, Restored, RestoredFrom, SnapshotDetail, Step, Stranger, VolumeBackups, VolumeDetail,
 };
 
 use crate::entries::{
@@ -314,7 +314,7 @@ fn objects() -> Vec<Object> {
     let mut restored =
         objects.iter().find(|object| object.spec.kind() == Kind::BlockStorage).unwrap().clone();
     if let Detail::Volume(detail) = &mut restored.detail {
-        let restored_from = Some(RestoredFrom { backup: uuid(7), size_gb: 10 });
+        let restored_from = Some(RestoredFrom { backup: uuid(7), size_gb: 10, volume: None });
         detail.backups = Some(Box::new(VolumeBackups { restored_from, backed_up_at: Some(time(1)) }));
     }
     let mut encrypted = restored.clone();
@@ -337,11 +337,15 @@ fn a_volume() -> Urn {
 fn backup() -> BackupDetail {
     BackupDetail {
         kept: vec![KeptVolume { volume: a_volume(), uid: uuid(5), size_gb: 10, state: KeptState::Asked }],
-        volume: a_volume(),
-        volume_uid: uuid(5),
-        size_gb: 10,
-        sku: reference("skus/x"),
-        boot: Some(BootMode::Uefi),
+        first: BackupDisk {
+            volume: a_volume(),
+            volume_uid: uuid(5),
+            size_gb: 10,
+            sku: reference("skus/x"),
+            boot: Some(BootMode::Uefi),
+        },
+        others: Vec::new(),
+        instance: None,
         target: "main".into(),
         taken_at: Some(time(1)),
         stored_bytes: Some(7 << 20),

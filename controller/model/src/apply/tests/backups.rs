@@ -179,3 +179,46 @@ fn nobody_waits_for_a_target_that_was_given_up() {
     world.deleted(&backup("c"));
     assert!(world.gone(&backup("c")));
 }
+
+#[test]
+fn a_backup_of_an_instance_is_stored_once_all_its_volumes_have_the_snapshot() {
+    let mut world = running();
+    world.created(&backup("b"), json!({ "instanceRef": "instances/vm" }));
+    assert_eq!(storage_gb(&world), 4);
+    world.say("h1", vec![realised(world.state.desired(world.get(&volume("boot"))).unwrap())]);
+    assert_eq!(task(&world, "b"), None);
+    world.report("h1");
+    assert_eq!(task(&world, "b"), Some((BackupTask::Store, Some("h1"))));
+    world.back_up(&backup("b"), BackupEvent::Stored(1));
+    world.report("h1");
+    assert!(world.get(&backup("b")).kept().is_empty());
+    world.back_up(&backup("b"), BackupEvent::Checked(true));
+    assert!(world.status(&volume("data"))["backedUpAt"].is_string());
+    let mut put = world.put_command(&volume("new"), volume_spec(1));
+    put.extensions.insert(RESTORED_FROM.to_owned(), "b".to_owned());
+    refused(world.apply(Command::Put(Box::new(put))), RefusalClass::Invalid, "b/boot, b/data");
+}
+
+#[test]
+fn a_backup_is_verified_every_week() {
+    let mut world = backed_up();
+    for hours in [167, 168] {
+        world.back_up(&backup("b"), BackupEvent::Checked(true));
+        world.clock += hours * 3_600_000;
+        world.report("h1");
+        assert_eq!(crate::backups_to_check_again(&world.state).len(), usize::from(hours == 168));
+    }
+    assert_eq!(task(&world, "b"), Some((BackupTask::Check, Some("h1"))));
+}
+
+#[test]
+fn a_backup_that_is_damaged_or_deleted_is_not_shown_as_a_volumes_last() {
+    let mut world = backed_up();
+    let is_shown = |world: &World| world.status(&volume("data"))["backedUpAt"].is_string();
+    for is_whole in [true, false, true] {
+        world.back_up(&backup("b"), BackupEvent::Checked(is_whole));
+        assert_eq!(is_shown(&world), is_whole);
+    }
+    world.deleted(&backup("b"));
+    assert!(!is_shown(&world));
+}

@@ -62,3 +62,17 @@ fn a_volume_is_backed_up_when_it_is_due_and_old_backups_go() {
     world.created(&volume("later"), volume_spec(1));
     assert_eq!(volumes_without_backup(&world.state), 1, "the one that has data");
 }
+
+#[test]
+fn a_schedule_of_instances_backs_up_these_alone() {
+    let mut world = World::with_running_instance();
+    world.upgrade(3);
+    world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
+    world.created(&schedule(), json!({ "everyHours": 24, "keep": 1, "instanceRefs": ["instances/vm"] }));
+    let [Scheduled::Make(urn, spec)] = &scheduled(&world.state, world.state.core().clock)[..] else {
+        panic!("one backup")
+    };
+    world.created(urn, json!(spec));
+    assert_eq!(world.status(urn)["instance"]["name"], "vm");
+    assert_eq!(asked(&world, 1), (vec![], vec![]));
+}

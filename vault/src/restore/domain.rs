@@ -1,0 +1,75 @@
+//! A restored machine as a libvirt domain: the form in which `rempart import` takes machines.
+
+use std::io;
+use std::path::Path;
+
+use quick_xml::Writer;
+use quick_xml::events::BytesText;
+use rempart_vault::Format;
+use rempart_vault::index::Machine;
+use uuid::Uuid;
+
+type Xml = Writer<Vec<u8>>;
+
+/// Name of a volume's file beside the document.
+pub(crate) fn disk_file(volume: Uuid, format: Format) -> String {
+    format!("{volume}.{}", word(format))
+}
+
+fn word(format: Format) -> &'static str {
+    match format {
+        Format::Qcow2 => "qcow2",
+        Format::Raw => "raw",
+    }
+}
+
+/// With its disks in `directory`.
+pub(crate) fn document(machine: &Machine, directory: &Path, format: Format) -> io::Result<Vec<u8>> {
+    let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
+    parent(&mut xml, "domain", &[("type", "kvm")], |xml| {
+        leaf(xml, "name", &[], &machine.name)?;
+        leaf(xml, "memory", &[("unit", "MiB")], &machine.memory_mib.to_string())?;
+        leaf(xml, "vcpu", &[], &machine.vcpus.to_string())?;
+        let firmware = machine.uefi.then_some(("firmware", "efi"));
+        parent(xml, "os", firmware.as_slice(), |xml| {
+            leaf(xml, "type", &[("arch", "x86_64"), ("machine", "q35")], "hvm")
+        })?;
+        parent(xml, "features", &[], |xml| leaf(xml, "acpi", &[], ""))?;
+        parent(xml, "devices", &[], |xml| {
+            let names = ["", "a", "b"]
+                .into_iter()
+                .flat_map(|first| ('a'..='z').map(move |last| format!("vd{first}{last}")));
+            for (volume, name) in machine.volumes.iter().zip(names) {
+                let file = directory.join(disk_file(*volume, format));
+                parent(xml, "disk", &[("type", "file"), ("device", "disk")], |xml| {
+                    leaf(xml, "driver", &[("name", "qemu"), ("type", word(format))], "")?;
+                    leaf(xml, "source", &[("file", &file.to_string_lossy())], "")?;
+                    leaf(xml, "target", &[("dev", &name), ("bus", "virtio")], "")
+                })?;
+            }
+            parent(xml, "interface", &[("type", "user")], |xml| {
+                leaf(xml, "model", &[("type", "virtio")], "")
+            })?;
+            leaf(xml, "serial", &[("type", "pty")], "")
+        })
+    })?;
+    Ok(xml.into_inner())
+}
+
+fn parent(
+    xml: &mut Xml,
+    name: &str,
+    attributes: &[(&str, &str)],
+    children: impl FnOnce(&mut Xml) -> io::Result<()>,
+) -> io::Result<()> {
+    xml.create_element(name)
+        .with_attributes(attributes.iter().copied())
+        .write_inner_content(children)
+        .map(drop)
+}
+
+fn leaf(xml: &mut Xml, name: &str, attributes: &[(&str, &str)], text: &str) -> io::Result<()> {
+    let element = xml.create_element(name).with_attributes(attributes.iter().copied());
+    if text.is_empty() { element.write_empty() } else { element.write_text_content(BytesText::new(text)) }
+        .map(drop)
+}
