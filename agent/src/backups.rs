@@ -23,6 +23,7 @@ use crate::keys::Keys;
 use crate::layout::DataDir;
 use crate::stop::Stop;
 use export::Export;
+use ipnet::IpNet;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_client::BackupsClient;
 use rempart_proto::backup::v1::report_request::Event;
@@ -53,6 +54,8 @@ pub struct Backups {
     runtime: Handle,
     /// Bytes that are read of volumes each second at most.
     pace: u64,
+    /// Where tenants' buckets may be, besides public addresses.
+    bucket_networks: Vec<IpNet>,
 }
 
 impl Backups {
@@ -65,15 +68,36 @@ impl Backups {
             stop,
             runtime: Handle::current(),
             pace: u64::from(mib_per_second) << 20,
+            bucket_networks: Vec::new(),
         }
+    }
+
+    /// The same, which also reaches tenants' buckets in these networks.
+    #[must_use]
+    pub fn allowing(self, bucket_networks: Vec<IpNet>) -> Self {
+        Self { bucket_networks, ..self }
     }
 
     /// Works until it is told to stop.
     pub async fn run(self) {
+        tokio::join!(self.serve(false), self.serve(true));
+    }
+
+    /// Operators' targets, or tenants' buckets.
+    async fn serve(&self, of_tenants: bool) {
         loop {
             let next = async {
-                match self.next().await {
-                    Ok(Some(task)) => self.work(task).await,
+                match self.next(of_tenants).await {
+                    Ok(Some(task)) => {
+                        // On a task of its own: whatever a bucket answers, a panic ends this backup and not those after it.
+                        let this = self.clone();
+                        if let Err(error) =
+                            tokio::spawn(async move { this.work(task, of_tenants).await }).await
+                        {
+                            tracing::error!(%error, "work on a backup ended in a panic");
+                            tokio::time::sleep(PAUSE).await;
+                        }
+                    }
                     Ok(None) => {}
                     Err(error) => {
                         tracing::debug!(error, "the leader says nothing about backups");
@@ -92,15 +116,15 @@ impl Backups {
         self.controllers.leader().await.map(BackupsClient::new).map_err(|error| error.to_string())
     }
 
-    async fn next(&self) -> Result<Option<wire::Task>, String> {
+    async fn next(&self, of_tenants: bool) -> Result<Option<wire::Task>, String> {
         let asked = async {
-            let answer = self.client().await?.next(wire::NextRequest {}).await;
+            let answer = self.client().await?.next(wire::NextRequest { of_tenants }).await;
             answer.map(|answer| answer.into_inner().task).map_err(|status| status.message().to_owned())
         };
         timeout(ANSWER, asked).await.map_err(|_| "no answer".to_owned())?
     }
 
-    async fn work(&self, task: wire::Task) {
+    async fn work(&self, task: wire::Task, of_tenants: bool) {
         let (work, begun) = (task.work(), Instant::now());
         let name = match work {
             wire::Work::Store => "store",
@@ -108,13 +132,19 @@ impl Backups {
             wire::Work::Remove => "remove",
             wire::Work::Unspecified => "unknown",
         };
-        let done = match work {
-            _ if task.disks.is_empty() => Err(Trouble::Invalid("the leader named no volume")),
-            wire::Work::Store => self.store(&task).await,
-            wire::Work::Check => self.check(&task).await,
-            wire::Work::Remove => self.remove(&task).await,
-            wire::Work::Unspecified => Err(Trouble::Invalid("this agent does not know what to do with it")),
+        let working = async {
+            match work {
+                _ if task.disks.is_empty() => Err(Trouble::Invalid("the leader named no volume")),
+                wire::Work::Store => self.store(&task, of_tenants).await,
+                wire::Work::Check => self.check(&task).await,
+                wire::Work::Remove => self.remove(&task).await,
+                wire::Work::Unspecified => {
+                    Err(Trouble::Invalid("this agent does not know what to do with it"))
+                }
+            }
         };
+        let size_bytes = task.disks.iter().map(|disk| disk.size_bytes).sum();
+        let done = vaults::in_time(of_tenants, size_bytes, working).await;
         let outcome = if done.is_ok() { "ok" } else { "failed" };
         metrics::counter!("rempart_agent_backup_tasks_total", "task" => name, "outcome" => outcome)
             .increment(1);
@@ -124,7 +154,7 @@ impl Backups {
             Ok(events) => events,
             Err(trouble) => {
                 tracing::warn!(backup = task.backup_uid, task = name, error = %trouble, "a backup is not looked after");
-                vec![(task.backup_uid.clone(), Event::Failure(trouble.failure()))]
+                vec![(task.backup_uid.clone(), Event::Failure(trouble.failure(of_tenants)))]
             }
         };
         for (backup_uid, event) in events {
@@ -141,11 +171,11 @@ impl Backups {
         }
     }
 
-    async fn store(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
+    async fn store(&self, task: &wire::Task, of_tenants: bool) -> Result<Vec<(String, Event)>, Trouble> {
         let (snapshot, machine, mut new_bytes) = (vaults::uid(&task.backup_uid)?, machine(task)?, 0);
         for disk in &task.disks {
-            let (vault, volume) = vaults::open(disk.vault.as_ref(), &self.data).await?;
-            let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket());
+            let (vault, volume) = vaults::open(disk.vault.as_ref(), self).await?;
+            let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket(of_tenants));
             let key = self.keys.of(volume);
             let opened = tokio::task::spawn_blocking(move || {
                 Export::open(Place { path: &file, key: key.as_ref() }, snapshot, &socket)
@@ -177,7 +207,7 @@ impl Backups {
         };
         let mut whole = BTreeMap::new();
         for disk in &task.disks {
-            let (vault, volume) = vaults::open(disk.vault.as_ref(), &self.data).await?;
+            let (vault, volume) = vaults::open(disk.vault.as_ref(), self).await?;
             let all = disk.siblings.iter().chain([&itself]);
             let times: Vec<String> = all.clone().map(|one| time_name(one.taken_unix_ms)).collect();
             let checked = vault.check(&times).await?;
@@ -197,7 +227,7 @@ impl Backups {
 
     async fn remove(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
         for disk in &task.disks {
-            let (vault, _) = vaults::open(disk.vault.as_ref(), &self.data).await?;
+            let (vault, _) = vaults::open(disk.vault.as_ref(), self).await?;
             if disk.last {
                 vault.destroy().await?;
             } else {
@@ -220,24 +250,12 @@ impl Backups {
             };
             let opened = timeout(ANSWER, opened).await.unwrap_or_else(|_| Err("no answer".to_owned()));
             let opened = opened.map_err(Trouble::Controllers)?;
-            let archive = vaults::open_archive(&opened, &self.data).await?;
-            let time = time_name(opened.taken_unix_ms);
-            let missing = VaultError::Damaged { what: time.clone(), why: "it is missing" };
-            let index = archive.vault().index(&time).await?.ok_or(missing)?;
-            if place.key.is_some() {
-                // Through QEMU, which encrypts it on its way: nothing of it is on the disk in clear, not even for a while.
-                volume::create(place, size_bytes, None).map_err(unwritten)?;
-                let socket = durable::unfinished(&path.with_extension("nbd"));
-                let mut output = Export::to_write(place, &socket).map_err(Trouble::Volume)?;
-                archive.restore(&index, &mut output).await?;
-                return output.finish().map_err(Trouble::Volume);
-            }
-            let size = index.head.size_bytes;
-            let mut output =
-                Output::create(path, rempart_vault::Format::Qcow2, size).map_err(Trouble::Volume)?;
-            archive.restore(&index, &mut output).await?;
-            output.finish().map_err(Trouble::Volume)?;
-            volume::grow(path, size_bytes).map_err(unwritten)
+            let of_tenant = opened
+                .vault
+                .as_ref()
+                .and_then(|vault| vault.place.as_ref())
+                .is_some_and(|place| place.of_tenant);
+            vaults::in_time(of_tenant, size_bytes, self.write(&opened, place, size_bytes)).await
         };
         // On a thread of its own: what is written blocks it now and then.
         self.runtime.block_on(async {
@@ -246,6 +264,36 @@ impl Backups {
                 () = self.stop.wait() => Err(DiskError::RestoreFailed("the agent stops".to_owned())),
             }
         })
+    }
+
+    async fn write(
+        &self,
+        opened: &wire::OpenResponse,
+        place: Place<'_>,
+        size_bytes: u64,
+    ) -> Result<(), Trouble> {
+        let path = place.path;
+        let archive = vaults::open_archive(opened, self).await?;
+        let time = time_name(opened.taken_unix_ms);
+        let missing = VaultError::Damaged { what: time.clone(), why: "it is missing" };
+        let index = archive.vault().index(&time).await?.ok_or(missing)?;
+        // Who has the key can write any index.
+        if index.head.size_bytes > size_bytes {
+            return Err(VaultError::Damaged { what: time, why: "it is larger than its volume" }.into());
+        }
+        if place.key.is_some() {
+            // Through QEMU, which encrypts it on its way: nothing of it is on the disk in clear, not even for a while.
+            volume::create(place, size_bytes, None).map_err(unwritten)?;
+            let socket = durable::unfinished(&path.with_extension("nbd"));
+            let mut output = Export::to_write(place, &socket).map_err(Trouble::Volume)?;
+            archive.restore(&index, &mut output).await?;
+            return output.finish().map_err(Trouble::Volume);
+        }
+        let size = index.head.size_bytes;
+        let mut output = Output::create(path, rempart_vault::Format::Qcow2, size).map_err(Trouble::Volume)?;
+        archive.restore(&index, &mut output).await?;
+        output.finish().map_err(Trouble::Volume)?;
+        volume::grow(path, size_bytes).map_err(unwritten)
     }
 }
 

@@ -93,6 +93,9 @@ pub struct Arguments {
     /// How much of volumes is read each second at most to back them up, in MiB.
     #[arg(long, env = "REMPART_AGENT_BACKUP_MIB_PER_SECOND", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     pub backup_mib_per_second: u32,
+    /// Networks in which tenants' own backup buckets may be, also without TLS, besides public addresses; separated by commas.
+    #[arg(long, env = "REMPART_AGENT_BUCKET_NETWORKS", value_delimiter = ',')]
+    pub bucket_networks: Vec<ipnet::IpNet>,
     /// From which size on the log of a guest's serial port is cut where QEMU writes it by itself, in bytes; a quarter is kept.
     /// Where virtlogd runs, give more than its own bound (2 MiB).
     #[arg(long, env = "REMPART_AGENT_SERIAL_LOG_MAX_BYTES", default_value_t = 4 << 20)]

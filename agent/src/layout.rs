@@ -177,8 +177,8 @@ impl DataDir {
     }
 
     /// Where the volume is read that is being backed up.
-    pub fn backup_socket(&self) -> PathBuf {
-        self.root.join("backup.sock")
+    pub fn backup_socket(&self, for_tenants_bucket: bool) -> PathBuf {
+        self.root.join(if for_tenants_bucket { "bucket.sock" } else { "backup.sock" })
     }
 
     /// Where a disk is read that a tenant takes along; one of a few at the same time.

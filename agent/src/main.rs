@@ -156,7 +156,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         ledger.keys().clone(),
         arguments.backup_mib_per_second,
         stop.clone(),
-    );
+    )
+    .allowing(arguments.bucket_networks);
     tokio::spawn(backups.clone().run());
     let disks = Arc::new(Local {
         data: host.data.clone(),

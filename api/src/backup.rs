@@ -1,4 +1,4 @@
-//! Backups of volumes, and where operators keep them.
+//! Backups of volumes, and where they are kept.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -35,6 +35,41 @@ pub struct BackupTargetSpec {
     pub same_disk: bool,
 }
 
+/// A tenant's own S3 bucket for backups.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupBucketSpec {
+    /// `s3://BUCKET/PREFIX`; immutable, up to 255 characters.
+    #[schemars(length(min = 1, max = 255))]
+    pub place: String,
+    /// URL of its server: `https://`, at a public address. Redirects are not followed.
+    #[schemars(length(min = 1, max = 255))]
+    pub endpoint: String,
+    /// Its region.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub region: Option<String>,
+    /// Access key.
+    pub access_key_id: String,
+    /// Secret of the access key; stored encrypted, and never shown. A change without it keeps the one there is.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub secret_access_key: Option<Box<str>>,
+}
+
+impl BackupBucketSpec {
+    /// The same place, as an operator would name it.
+    pub fn target(&self) -> BackupTargetSpec {
+        let Self { place, endpoint, region, access_key_id, secret_access_key } = self.clone();
+        BackupTargetSpec {
+            place,
+            endpoint: Some(endpoint),
+            region,
+            access_key_id: Some(access_key_id),
+            secret_access_key,
+            same_disk: false,
+        }
+    }
+}
+
 /// What a backup is of: one volume, or an instance with all its volumes at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -51,6 +86,9 @@ pub struct BackupSpec {
     /// Name of the operator's backup target; immutable. The first by name when not given.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
+    /// Your own bucket, instead of the operator's target; immutable.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bucket_ref: Option<Reference>,
     /// Name of the schedule that made it, and that deletes it when newer ones are enough; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub schedule: Option<String>,
@@ -91,6 +129,9 @@ pub struct BackupScheduleSpec {
     /// Name of the operator's backup target. The first by name when not given.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
+    /// Your own bucket, instead of the operator's target.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bucket_ref: Option<Reference>,
 }
 
 /// A backup as it is.
@@ -114,7 +155,7 @@ pub struct BackupStatus {
     pub stored_mb: Option<u64>,
     /// Storage SKU that its first volume had.
     pub sku_ref: Reference,
-    /// The backup target that it is in.
+    /// Name of the backup target or bucket that it is in.
     pub target: String,
     /// Identity of that volume, by which `rempart-restore` finds it.
     pub volume_uid: String,

@@ -25,6 +25,7 @@ pub fn schema(kind: Kind, generator: &mut SchemaGenerator) -> Schema {
         Kind::Snapshot => generator.subschema_for::<crate::snapshot::SnapshotSpec>(),
         Kind::BackupTarget => generator.subschema_for::<crate::backup::BackupTargetSpec>(),
         Kind::Backup => generator.subschema_for::<crate::backup::BackupSpec>(),
+        Kind::BackupBucket => generator.subschema_for::<crate::backup::BackupBucketSpec>(),
         Kind::BackupSchedule => generator.subschema_for::<crate::backup::BackupScheduleSpec>(),
         Kind::NetworkSku => generator.subschema_for::<crate::network::NetworkSkuSpec>(),
         Kind::Network => generator.subschema_for::<crate::network::NetworkSpec>(),

@@ -38,6 +38,7 @@ pub enum Kind {
     BackupTarget,
     Backup,
     BackupSchedule,
+    BackupBucket,
 }
 
 /// A provider: a group of kinds under one base path.
@@ -232,7 +233,7 @@ use Provider as P;
 use Scope as S;
 
 /// One row per kind, in the order of [`Kind`].
-static TABLE: [KindInfo; 28] = [
+static TABLE: [KindInfo; 29] = [
     row(Kind::Region, "region", P::Region, "regions", S::Global, M::Global)
         .read_only()
         .without_status()
@@ -306,6 +307,14 @@ static TABLE: [KindInfo; 28] = [
         "backup-schedule",
         P::Snapshots,
         "backup-schedules",
+        S::Workspace,
+        M::RegionalWorkspace,
+    ),
+    row(
+        Kind::BackupBucket,
+        "backup-bucket",
+        P::Snapshots,
+        "backup-buckets",
         S::Workspace,
         M::RegionalWorkspace,
     ),

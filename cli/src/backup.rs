@@ -52,6 +52,9 @@ pub(crate) struct Create {
     /// The operator's backup target; the first by name when not given
     #[arg(long, value_name = "NAME")]
     target: Option<String>,
+    /// Your own bucket instead: rempart list backup-buckets
+    #[arg(long, value_name = "NAME", value_parser = argument::target, conflicts_with = "target")]
+    bucket: Option<String>,
     #[command(flatten)]
     patience: Patience,
 }
@@ -84,6 +87,9 @@ async fn create(session: &Session<'_>, format: Format, create: &Create) -> Resul
     let backup = session.urn(Kind::Backup, &create.name)?;
     let (field, source) = source(session, create.instance.as_deref(), create.volume.as_deref())?;
     let mut spec = json!({ field: Reference::to_urn(&source), "quiesce": create.quiesce });
+    if let Some(bucket) = &create.bucket {
+        spec["bucketRef"] = json!(Reference::to_urn(&session.urn(Kind::BackupBucket, bucket)?));
+    }
     if let Some(target) = &create.target {
         spec["target"] = json!(target);
     }

@@ -249,7 +249,9 @@ fn columns(kind: Kind) -> &'static [Column] {
             REASON,
             ("INSTANCES", |row| targets(row.spec("/instanceRefs"))),
         ],
-        Kind::BackupTarget => &[NAME, ("PLACE", |row| word(row.spec("/place")).into()), AGE],
+        Kind::BackupTarget | Kind::BackupBucket => {
+            &[NAME, ("PLACE", |row| word(row.spec("/place")).into()), AGE]
+        }
         Kind::Image => &[
             NAME,
             STATE,

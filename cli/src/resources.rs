@@ -170,7 +170,9 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     }
     let names: Vec<String> = urns.iter().map(full_name).collect();
     let question = match kind {
-        Kind::BackupTarget => "Backups in it stay, and cannot be restored until it is back. Delete",
+        Kind::BackupTarget | Kind::BackupBucket => {
+            "Backups in it stay, and cannot be restored until it is back. Delete"
+        }
         _ => "Delete",
     };
     agree(session.screen, delete.consent.yes, &format!("{question} {}?", names.join(", "))).await?;

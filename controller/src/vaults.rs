@@ -5,7 +5,7 @@
 //!   host ── Report ──> Backup (log)
 //! ```
 //!
-//! A host works on one backup at a time, so it asks for the next one when it has ended with the last: what it had in hand before is
+//! A worker of a host has one backup at a time, so it asks for the next one when it has ended with the last: what it had in hand before is
 //! handed out again. Who is at work is remembered here alone; a new leader may hand something out twice, which does no harm.
 //!
 //! What never happens: a host gets the private key of a volume that it does not restore; any key or credential leaves for somebody who is no
@@ -56,10 +56,17 @@ struct Inner {
     unchecked: Mutex<Option<(Instant, Arc<[Uuid]>)>>,
 }
 
+/// A host has one for operators' targets, and one for tenants' buckets.
+#[derive(Clone, PartialEq)]
+struct Worker {
+    host: String,
+    of_tenants: bool,
+}
+
 /// Why a backup is not handed out.
 struct Hold {
     /// Who has it in hand; nobody has one that failed.
-    host: Option<String>,
+    worker: Option<Worker>,
     /// Whose vaults that host is at.
     volumes: Vec<Uuid>,
     until: Instant,
@@ -95,17 +102,18 @@ impl Vaults {
     }
 
     /// The most urgent thing that this host can do: what is only on its volume's disk comes first.
-    fn pick(&self, state: &State, host: &str) -> Option<(Arc<Object>, BackupTask)> {
+    fn pick(&self, state: &State, worker: &Worker) -> Option<(Arc<Object>, BackupTask)> {
         let (now, unchecked) = (Instant::now(), self.unchecked(state));
         let mut holds = self.holds();
-        holds.retain(|_, hold| hold.until > now && hold.host.as_deref() != Some(host));
+        holds.retain(|_, hold| hold.until > now && hold.worker.as_ref() != Some(worker));
         let open = state.under_way().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
         let mine = open.filter_map(|object| {
             let Detail::Backup(detail) = &object.detail else { return None };
             let (task, named) = backup_task(state, object)?;
             // A vault has one writer.
             let is_busy = || holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.has(*volume));
-            let is_mine = named.is_none_or(|named| named == host);
+            let is_mine = named.is_none_or(|named| named == worker.host)
+                && detail.bucket.is_some() == worker.of_tenants;
             (is_mine && !holds.contains_key(&object.uid) && !is_busy()).then_some((object, detail, task))
         });
         let (object, detail, task) = mine.min_by_key(|(object, _, task)| {
@@ -117,7 +125,7 @@ impl Vaults {
             (rank, object.modified_at)
         })?;
         let volumes = detail.disks().map(|disk| disk.volume_uid).collect();
-        holds.insert(object.uid, Hold { host: Some(host.to_owned()), volumes, until: now + IN_HAND });
+        holds.insert(object.uid, Hold { worker: Some(worker.clone()), volumes, until: now + IN_HAND });
         Some((object.clone(), task))
     }
 
@@ -145,7 +153,7 @@ impl BackupsRpc for Vaults {
         &self,
         request: Request<wire::NextRequest>,
     ) -> Result<Response<wire::NextResponse>, Status> {
-        let host = require_host(&request)?;
+        let worker = Worker { host: require_host(&request)?, of_tenants: request.get_ref().of_tenants };
         let until = Instant::now() + WAIT;
         let mut seen = None;
         loop {
@@ -154,7 +162,7 @@ impl BackupsRpc for Vaults {
             // A cluster that was restored says nothing before it is opened.
             if seen != Some(state.applied_index()) && state.read_only().is_none() {
                 seen = Some(state.applied_index());
-                if let Some((object, task)) = self.pick(&state, &host) {
+                if let Some((object, task)) = self.pick(&state, &worker) {
                     let task = Described::of(&state, &self.0.sealer, &object)?.task(task)?;
                     return Ok(Response::new(wire::NextResponse { task: Some(task) }));
                 }
@@ -183,7 +191,7 @@ impl BackupsRpc for Vaults {
             wire::report_request::Event::Removed(_) => BackupEvent::Removed,
             wire::report_request::Event::Failure(why) => {
                 self.holds()
-                    .insert(backup, Hold { host: None, volumes: Vec::new(), until: Instant::now() + REST });
+                    .insert(backup, Hold { worker: None, volumes: Vec::new(), until: Instant::now() + REST });
                 BackupEvent::Failed(failure(why))
             }
         };

@@ -48,6 +48,7 @@ fn spec_of(kind: Kind) -> Schema {
         Kind::Snapshot => schema_for!(snapshot::SnapshotSpec),
         Kind::BackupTarget => schema_for!(backup::BackupTargetSpec),
         Kind::Backup => schema_for!(backup::BackupSpec),
+        Kind::BackupBucket => schema_for!(backup::BackupBucketSpec),
         Kind::BackupSchedule => schema_for!(backup::BackupScheduleSpec),
         Kind::NetworkSku => schema_for!(network::NetworkSkuSpec),
         Kind::Network => schema_for!(network::NetworkSpec),
@@ -254,7 +255,8 @@ mod tests {
             (Kind::Host, "zone"),
             (Kind::Snapshot, "block_storage_ref instance_ref quiesce"),
             (Kind::BackupTarget, "place"),
-            (Kind::Backup, "block_storage_ref instance_ref quiesce schedule target"),
+            (Kind::Backup, "block_storage_ref bucket_ref instance_ref quiesce schedule target"),
+            (Kind::BackupBucket, "place"),
         ];
         assert_eq!(all, expected);
     }

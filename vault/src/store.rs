@@ -7,6 +7,8 @@ mod directory;
 
 use std::io;
 
+use ipnet::IpNet;
+
 use crate::place::Place;
 use bucket::BucketStore;
 use directory::DirectoryStore;
@@ -63,9 +65,27 @@ impl Store {
     /// # Errors
     /// When the directory is not there, or the address of the bucket's server is none.
     pub fn open(place: &Place) -> Result<Store, StoreError> {
+        Self::open_with(place, None)
+    }
+
+    /// Opens a bucket that a tenant named. It is reached at public addresses, or in the networks that are `allowed`.
+    ///
+    /// # Errors
+    /// When it is a directory, or its server is plainly elsewhere.
+    pub fn open_untrusted(place: &Place, allowed: &[IpNet]) -> Result<Store, StoreError> {
+        Self::open_with(place, Some(allowed))
+    }
+
+    fn open_with(place: &Place, guarded: Option<&[IpNet]>) -> Result<Store, StoreError> {
         let root = match place {
+            Place::Directory(path) if guarded.is_some() => {
+                return Err(StoreError {
+                    path: path.display().to_string(),
+                    cause: "it is no bucket".to_owned(),
+                });
+            }
             Place::Directory(path) => Root::Directory(DirectoryStore::open(path)?),
-            Place::Bucket(bucket) => Root::Bucket(BucketStore::open(bucket)?),
+            Place::Bucket(bucket) => Root::Bucket(BucketStore::open(bucket, guarded)?),
         };
         let prefix = match place {
             Place::Bucket(bucket) if !bucket.prefix.is_empty() => format!("{}/", bucket.prefix),

@@ -1,7 +1,7 @@
 //! Opens vaults as the leader describes them, and says what went wrong with one.
 
+use super::Backups;
 use crate::disk::DiskError;
-use crate::layout::DataDir;
 use rempart_proto::backup::v1 as wire;
 use rempart_vault::key::{Identity, KEY_BYTES, Recipient};
 use rempart_vault::place::{BadPlace, Credentials, Place};
@@ -10,6 +10,7 @@ use rempart_vault::{Archive, Store, StoreError, Vault, VaultError};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Why something was not done with a backup.
@@ -33,6 +34,9 @@ pub(super) enum Trouble {
     /// The volume's file.
     #[error("the volume: {0}")]
     Volume(io::Error),
+    /// A tenant's bucket held up those of others.
+    #[error("it is too slow")]
+    TooSlow,
     /// They did not say how to open it.
     #[error("the leader: {0}")]
     Controllers(String),
@@ -46,7 +50,13 @@ impl From<StoreError> for Trouble {
 
 impl Trouble {
     /// In a tenant's words, and an operator's.
-    pub(super) fn failure(&self) -> wire::Failure {
+    pub(super) fn failure(&self, of_tenant: bool) -> wire::Failure {
+        if of_tenant && matches!(self, Self::Place(_) | Self::TooSlow | Self::Vault(VaultError::Store(_))) {
+            let why: String =
+                self.to_string().chars().filter(|letter| !letter.is_control()).take(700).collect();
+            let message = format!("Your bucket cannot be used; check its endpoint and its access key: {why}");
+            return wire::Failure { reason: "BucketUnavailable".to_owned(), message, detail: String::new() };
+        }
         let (reason, message) = match self {
             Self::Volume(_) | Self::Vault(VaultError::Disk(_)) => {
                 ("VolumeUnreadable", "The volume's data cannot be read at the moment.")
@@ -75,6 +85,16 @@ impl Trouble {
     }
 }
 
+/// A tenant's bucket gets ten minutes, and a second for each 4 MiB.
+pub(super) async fn in_time<T>(
+    of_tenant: bool,
+    size_bytes: u64,
+    work: impl Future<Output = Result<T, Trouble>>,
+) -> Result<T, Trouble> {
+    let limit = if of_tenant { Duration::from_secs(600 + (size_bytes >> 22)) } else { Duration::MAX };
+    tokio::time::timeout(limit, work).await.unwrap_or(Err(Trouble::TooSlow))
+}
+
 pub(super) fn uid(text: &str) -> Result<Uuid, Trouble> {
     Uuid::try_parse(text).map_err(|_| Trouble::Invalid("the leader named something that is no uid"))
 }
@@ -84,7 +104,7 @@ fn key(bytes: &[u8]) -> Result<[u8; KEY_BYTES], Trouble> {
 }
 
 /// The vault of a volume, below the place where backups are kept, and the volume.
-fn locate(vault: &wire::Vault, data: &DataDir) -> Result<(Store, Uuid, HostKeys), Trouble> {
+fn locate(vault: &wire::Vault, host: &Backups) -> Result<(Store, Uuid, HostKeys), Trouble> {
     let place = vault.place.as_ref().ok_or(Trouble::Invalid("the leader named no place"))?;
     let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let credentials = (!place.access_key_id.is_empty() || !place.secret_access_key.is_empty())
@@ -95,27 +115,32 @@ fn locate(vault: &wire::Vault, data: &DataDir) -> Result<(Store, Uuid, HostKeys)
         && !place.same_disk
     {
         let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev());
-        if device(directory).ok().is_some_and(|there| device(&data.volumes_dir()).ok() == Some(there)) {
+        if device(directory).ok().is_some_and(|there| device(&host.data.volumes_dir()).ok() == Some(there)) {
             return Err(Trouble::SameDisk(place.place.clone()));
         }
     }
     let (workspace, volume) = (uid(&vault.workspace_uid)?, uid(&vault.volume_uid)?);
-    let store = Store::open(&found)?.below(&format!("{workspace}/{volume}"));
+    let store = if place.of_tenant {
+        Store::open_untrusted(&found, &host.bucket_networks)
+    } else {
+        Store::open(&found)
+    };
+    let store = store?.below(&format!("{workspace}/{volume}"));
     let keys = HostKeys { recipient: Recipient(key(&vault.recipient)?), secret: key(&vault.secret)? };
     Ok((store, volume, keys))
 }
 
 /// To write and to check.
-pub(super) async fn open(vault: Option<&wire::Vault>, data: &DataDir) -> Result<(Vault, Uuid), Trouble> {
+pub(super) async fn open(vault: Option<&wire::Vault>, host: &Backups) -> Result<(Vault, Uuid), Trouble> {
     let vault = vault.ok_or(Trouble::Invalid("the leader named no vault"))?;
-    let (store, volume, keys) = locate(vault, data)?;
+    let (store, volume, keys) = locate(vault, host)?;
     Ok((Vault::open(store, volume, &keys).await?, volume))
 }
 
 /// To restore from.
-pub(super) async fn open_archive(opened: &wire::OpenResponse, data: &DataDir) -> Result<Archive, Trouble> {
+pub(super) async fn open_archive(opened: &wire::OpenResponse, host: &Backups) -> Result<Archive, Trouble> {
     let vault = opened.vault.as_ref().ok_or(Trouble::Invalid("the leader named no vault"))?;
-    let (store, volume, keys) = locate(vault, data)?;
+    let (store, volume, keys) = locate(vault, host)?;
     let private = Identity::from_bytes(key(&opened.private_key)?);
     Ok(Archive::with_volume_key(store, volume, &keys, private).await?)
 }

@@ -34,6 +34,7 @@ impl Kind {
             Kind::Snapshot => ("snapshot", &["snapshots", "snap", "snaps"]),
             Kind::BackupTarget => ("backup-target", &["backup-targets"]),
             Kind::Backup => ("backup", &["backups"]),
+            Kind::BackupBucket => ("backup-bucket", &["backup-buckets"]),
             Kind::BackupSchedule => ("backup-schedule", &["backup-schedules"]),
             Kind::RoleAssignment => ("role-assignment", &["role-assignments"]),
         }

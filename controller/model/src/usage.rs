@@ -48,6 +48,10 @@ impl Sums {
                 count(Countable::Volumes, 1);
                 count(Countable::StorageGb, u64::from(volume.size_gb) + u64::from(detail.snapshots_gb));
             }
+            // It takes none of the operator's room, but there is an end to how many there are.
+            (_, Detail::Backup(backup)) if backup.bucket.is_some() && backup.is_stored() => {
+                count(Countable::StorageGb, 1)
+            }
             // As much as its volume, until it is known what it adds to what is stored.
             (_, Detail::Backup(backup)) => {
                 let stored_gb = backup.stored_bytes.map(|bytes| bytes.div_ceil(1 << 30).max(1));

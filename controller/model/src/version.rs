@@ -132,7 +132,11 @@ impl Command {
             Self::Put(put)
                 if matches!(
                     put.urn.kind(),
-                    Kind::Snapshot | Kind::BackupTarget | Kind::Backup | Kind::BackupSchedule
+                    Kind::Snapshot
+                        | Kind::BackupTarget
+                        | Kind::Backup
+                        | Kind::BackupSchedule
+                        | Kind::BackupBucket
                 ) =>
             {
                 ClusterVersion::WITH_SNAPSHOTS

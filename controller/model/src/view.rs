@@ -5,7 +5,7 @@ mod told;
 
 use std::borrow::Cow;
 
-use rempart_api::backup::BackedUpVolume;
+use rempart_api::backup::{BackedUpVolume, BackupBucketSpec};
 use rempart_api::fleet::{HostResources, HostStatus};
 use rempart_api::{Kind, Metadata, MetadataVariant, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
@@ -149,6 +149,10 @@ fn spec<'a>(object: &'a Object, show: Presentation<'_>) -> ShownSpec<'a> {
                 })
                 .collect();
             Cow::Owned(region.into())
+        }
+        // Who may read a workspace may not write to its bucket for that.
+        Spec::BackupBucket(bucket) => {
+            Cow::Owned(BackupBucketSpec { secret_access_key: None, ..(**bucket).clone() }.into())
         }
         other => Cow::Borrowed(other),
     })

@@ -191,6 +191,7 @@ fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {
 fn may_have_secrets(spec: &Spec) -> bool {
     match spec {
         Spec::Instance(instance) => instance.user_data.is_some(),
+        Spec::BackupBucket(_) => true,
         Spec::BackupTarget(target) => target.secret_access_key.is_some(),
         _ => false,
     }

@@ -101,14 +101,19 @@ impl<'a> Described<'a> {
         let target = self.state.get(&self.detail.place());
         let target = target.ok_or_else(|| Status::not_found("the backup target was deleted"))?;
         let clear = self.sealer.open(target).map_err(internal)?;
-        let Spec::BackupTarget(spec) = &clear.spec else { return Err(internal("no backup target")) };
+        let spec = match &clear.spec {
+            Spec::BackupTarget(spec) => (**spec).clone(),
+            Spec::BackupBucket(spec) => spec.target(),
+            _ => return Err(internal("no backup target")),
+        };
         Ok(wire::Place {
-            place: spec.place.clone(),
-            endpoint: spec.endpoint.clone().unwrap_or_default(),
-            region: spec.region.clone().unwrap_or_default(),
-            access_key_id: spec.access_key_id.clone().unwrap_or_default(),
+            place: spec.place,
+            endpoint: spec.endpoint.unwrap_or_default(),
+            region: spec.region.unwrap_or_default(),
+            access_key_id: spec.access_key_id.unwrap_or_default(),
             secret_access_key: spec.secret_access_key.as_deref().unwrap_or_default().to_owned(),
             same_disk: spec.same_disk,
+            of_tenant: self.detail.bucket.is_some(),
         })
     }
 }

@@ -87,6 +87,7 @@ pub(crate) fn ending(state: &State) -> Vec<Call> {
         Kind::Snapshot,
         Kind::Backup,
         Kind::BackupSchedule,
+        Kind::BackupBucket,
         Kind::Image,
         Kind::Nic,
         Kind::PublicIp,
@@ -170,6 +171,7 @@ fn kind(dice: &mut Dice, who: &str) -> Kind {
         (2, Kind::Snapshot),
         (2, Kind::Backup),
         (2, Kind::BackupSchedule),
+        (2, Kind::BackupBucket),
         (2, Kind::Image),
         (2, Kind::Network),
         (4, Kind::Subnet),
@@ -212,7 +214,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::TokenRevocation => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],
         // No host is there that could take it.
-        Kind::Snapshot | Kind::Backup | Kind::BackupSchedule => &["k0"],
+        Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
         Kind::BackupTarget => &["b0"],
     }
 }

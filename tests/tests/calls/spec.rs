@@ -54,6 +54,9 @@ pub(crate) fn of(dice: &mut Dice, urn: &Urn, key: &str) -> Value {
         }
         Kind::Backup => json!({ "blockStorageRef": dice.pick(&["v0", "v1"]) }),
         Kind::BackupSchedule => json!({ "everyHours": dice.roll(25), "keep": 1 + dice.roll(9) }),
+        Kind::BackupBucket => {
+            json!({ "place": "s3://mine", "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "b" })
+        }
         Kind::BackupTarget => json!({ "place": dice.pick(&["/mnt/a", "/mnt/a", "/mnt/b", "backups"]) }),
         Kind::Instance => instance(dice),
         _ => network(dice, urn.kind()),

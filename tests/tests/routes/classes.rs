@@ -125,7 +125,9 @@ fn class(operation: &Operation) -> Option<Class> {
         ("rempart.compute", true, "instances", _) => Class::Power,
         ("seca.compute", true, "instances", "") => Class::Inside,
         ("seca.storage", true, "block-storages", "" | "/content") => Class::Inside,
-        ("rempart.storage", true, "snapshots" | "backups" | "backup-schedules", "") => Class::Inside,
+        ("rempart.storage", true, "snapshots" | "backups" | "backup-schedules" | "backup-buckets", "") => {
+            Class::Inside
+        }
         ("rempart.storage", true, "snapshots", "/restore" | "/content") => Class::Power,
         (
             "seca.network",

@@ -1,9 +1,12 @@
 //! An S3 bucket. The only code that knows `object_store`.
 
+mod guard;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::TryStreamExt as _;
+use ipnet::IpNet;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::{
@@ -19,8 +22,14 @@ const REQUEST: Duration = Duration::from_secs(120);
 const RETRIES: usize = 5;
 const RETRIED_FOR: Duration = Duration::from_secs(60);
 
+/// Memory for one list of a tenant's bucket: the chunks of some 4 TiB.
+const LIST_BYTES: usize = 256 << 20;
+
 #[derive(Debug, Clone)]
-pub(super) struct BucketStore(Arc<AmazonS3>);
+pub(super) struct BucketStore {
+    s3: Arc<AmazonS3>,
+    list_bytes: usize,
+}
 
 fn failed(path: &str) -> impl Fn(Error) -> StoreError + use<> {
     let path = path.to_owned();
@@ -41,7 +50,7 @@ fn failed(path: &str) -> impl Fn(Error) -> StoreError + use<> {
 
 impl BucketStore {
     /// A key that is missing would make the library ask a metadata address: [`Bucket`] has both parts.
-    pub(super) fn open(bucket: &Bucket) -> Result<BucketStore, StoreError> {
+    pub(super) fn open(bucket: &Bucket, guarded: Option<&[IpNet]>) -> Result<BucketStore, StoreError> {
         let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
         let backoff = BackoffConfig {
             init_backoff: Duration::from_millis(200),
@@ -59,25 +68,41 @@ impl BucketStore {
         if let Some(endpoint) = &bucket.endpoint {
             builder = builder.with_endpoint(endpoint);
         }
-        Ok(BucketStore(Arc::new(builder.build().map_err(failed(&bucket.name))?)))
+        if let Some(allowed) = guarded {
+            let endpoint = bucket.endpoint.clone().unwrap_or_default();
+            let guard =
+                guard::Guard::new(bucket, allowed).map_err(|cause| StoreError { path: endpoint, cause })?;
+            builder = builder.with_http_connector(guard);
+        }
+        Ok(BucketStore {
+            s3: Arc::new(builder.build().map_err(failed(&bucket.name))?),
+            list_bytes: guarded.map_or(usize::MAX, |_| LIST_BYTES),
+        })
     }
 
     pub(super) async fn put(&self, path: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
-        self.0.put(&Path::from(path), bytes.into()).await.map(drop).map_err(failed(path))
+        self.s3.put(&Path::from(path), bytes.into()).await.map(drop).map_err(failed(path))
     }
 
     pub(super) async fn get(&self, path: &str, most: u64) -> Result<Option<Vec<u8>>, StoreError> {
         let options =
             GetOptions { range: (most < u64::MAX).then(|| (0..most).into()), ..GetOptions::default() };
-        match self.0.get_opts(&Path::from(path), options).await {
-            Ok(found) => Ok(Some(found.bytes().await.map_err(failed(path))?.into())),
+        match self.s3.get_opts(&Path::from(path), options).await {
+            Ok(found) => {
+                // As it comes: what a server announces is no reason to allocate.
+                let bytes = found.into_stream().try_fold(Vec::new(), async |mut all, piece| {
+                    all.extend_from_slice(&piece);
+                    Ok(all)
+                });
+                bytes.await.map(Some).map_err(failed(path))
+            }
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(failed(path)(error)),
         }
     }
 
     pub(super) async fn has(&self, path: &str) -> Result<bool, StoreError> {
-        match self.0.head(&Path::from(path)).await {
+        match self.s3.head(&Path::from(path)).await {
             Ok(_) => Ok(true),
             Err(Error::NotFound { .. }) => Ok(false),
             Err(error) => Err(failed(path)(error)),
@@ -85,29 +110,34 @@ impl BucketStore {
     }
 
     pub(super) async fn delete(&self, path: &str) -> Result<(), StoreError> {
-        match self.0.delete(&Path::from(path)).await {
+        match self.s3.delete(&Path::from(path)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(failed(path)(error)),
         }
     }
 
     pub(super) async fn rename(&self, from: &str, to: &str) -> Result<(), StoreError> {
-        self.0.rename(&Path::from(from), &Path::from(to)).await.map_err(failed(from))
+        self.s3.rename(&Path::from(from), &Path::from(to)).await.map_err(failed(from))
     }
 
     pub(super) async fn list(&self, path: &str) -> Result<Vec<Entry>, StoreError> {
-        let found = self.0.list(Some(&Path::from(path))).map(|found| {
-            found.map(|found| Entry {
+        let (mut listed, mut entries, mut bytes) = (self.s3.list(Some(&Path::from(path))), Vec::new(), 0);
+        while let Some(found) = listed.try_next().await.map_err(failed(path))? {
+            bytes += size_of::<Entry>() + found.location.as_ref().len();
+            if bytes > self.list_bytes {
+                return Err(StoreError { path: path.to_owned(), cause: "it has too many files".to_owned() });
+            }
+            entries.push(Entry {
                 path: found.location.to_string(),
                 bytes: found.size,
                 modified_unix_ms: found.last_modified.timestamp_millis(),
-            })
-        });
-        found.try_collect().await.map_err(failed(path))
+            });
+        }
+        Ok(entries)
     }
 
     pub(super) async fn directories(&self, path: &str) -> Result<Vec<String>, StoreError> {
-        let found = self.0.list_with_delimiter(Some(&Path::from(path))).await.map_err(failed(path))?;
+        let found = self.s3.list_with_delimiter(Some(&Path::from(path))).await.map_err(failed(path))?;
         Ok(found.common_prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
 }

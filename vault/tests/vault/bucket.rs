@@ -69,3 +69,49 @@ async fn a_wrong_secret_is_an_error_that_says_so() {
     let error = rempart_vault::restore::backups(&store).await.unwrap_err().to_string();
     assert!(error.contains("SignatureDoesNotMatch") || error.contains("403"), "{error}");
 }
+
+/// What listing a tenant's bucket at `endpoint` ends with.
+async fn listed_for_a_tenant(endpoint: &str, allowed: &str) -> Result<usize, String> {
+    let credentials = Credentials::new("id", "secret").unwrap();
+    let place = Place::parse("s3://backups", Some(endpoint), None, Some(credentials)).unwrap();
+    let store =
+        Store::open_untrusted(&place, &[allowed.parse().unwrap()]).map_err(|error| error.to_string())?;
+    rempart_vault::restore::backups(&store).await.map(|found| found.len()).map_err(|error| error.to_string())
+}
+
+/// A server that answers every request with these bytes.
+async fn stand_in(answer: Vec<u8>) -> String {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let listener = TcpListener::bind("127.0.0.2:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut connection, _)) = listener.accept().await {
+            let _ = connection.read(&mut [0; 8192]).await;
+            let _ = connection.write_all(&answer).await;
+        }
+    });
+    url
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenants_bucket_leads_nowhere_inside_by_name_or_redirect() {
+    let dir = tempfile::tempdir().unwrap();
+    let by_name = format!("http://localhost:{}", server(dir.path()).await.port());
+    assert_eq!(listed_for_a_tenant(&by_name, "127.0.0.1/32").await, Ok(0));
+    let refused = listed_for_a_tenant(&by_name, "127.0.0.2/32").await.unwrap_err();
+    assert!(refused.contains("at a public address"), "{refused}");
+
+    let inside = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    inside.set_nonblocking(true).unwrap();
+    let redirect = format!(
+        "HTTP/1.1 307 x\r\nlocation: http://{}/\r\ncontent-length: 0\r\n\r\n",
+        inside.local_addr().unwrap()
+    );
+    listed_for_a_tenant(&stand_in(redirect.into()).await, "127.0.0.2/32").await.unwrap_err();
+    assert!(inside.accept().is_err(), "nobody came");
+
+    let flood =
+        [b"HTTP/1.1 200 x\r\ncontent-length: 999999999999\r\n\r\n".to_vec(), vec![b' '; 40 << 20]].concat();
+    let refused = listed_for_a_tenant(&stand_in(flood).await, "127.0.0.2/32").await.unwrap_err();
+    assert!(refused.contains("length limit"), "{refused}");
+}

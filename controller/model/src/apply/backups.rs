@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::backup::{BackedUpInstance, BackupSpec, RESTORED_FROM};
+use rempart_api::backup::{BackedUpInstance, BackupBucketSpec, BackupSpec, RESTORED_FROM};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn};
 
@@ -47,9 +47,11 @@ impl Tx {
         }
         let mut disks = disks.into_iter();
         let Some(first) = disks.next() else { return Ok(()) };
-        let target = match &spec.target {
-            Some(name) => self.state.get(&Urn::global(Kind::BackupTarget, name)),
-            None => self.state.of_kind(Kind::BackupTarget).next(),
+        let bucket = self.state.targets(object, Kind::BackupBucket).next();
+        let target = match (&bucket, &spec.target) {
+            (Some(bucket), _) => self.state.get(bucket),
+            (None, Some(name)) => self.state.get(&Urn::global(Kind::BackupTarget, name)),
+            (None, None) => self.state.of_kind(Kind::BackupTarget).next(),
         };
         let Some(target) = target.filter(|target| !target.is_deleting()) else {
             let why = match &spec.target {
@@ -66,6 +68,7 @@ impl Tx {
             others: disks.collect(),
             instance: self.instance_backed_up(object),
             target: target.urn.name().into(),
+            bucket,
             taken_at: None,
             stored_bytes: None,
             verified_at: None,
@@ -201,7 +204,7 @@ impl Tx {
         detail.removed = detail.taken_at.is_none() || self.state.get(&detail.place()).is_none();
     }
 
-    /// Operators have deleted a target, and none of its files: nobody waits for what is to be removed there.
+    /// A target or a bucket was deleted, and none of its files: nobody waits for what is to be removed there.
     pub(super) fn give_up_target(&mut self, target: &Urn) {
         let waits = |backup: &&Arc<Object>| {
             backup.is_deleting()
@@ -282,4 +285,19 @@ impl Tx {
             None => Ok(()),
         }
     }
+}
+
+/// Nobody is shown a bucket's secret, so who changes something else cannot send it.
+pub(super) fn keep_secret(new: &mut BackupBucketSpec, old: Option<&Spec>) -> Result<(), Refusal> {
+    match old {
+        _ if new.secret_access_key.is_some() => {}
+        Some(Spec::BackupBucket(old)) => new.secret_access_key.clone_from(&old.secret_access_key),
+        _ => {
+            return Err(Refusal::invalid(vec![FieldError::new(
+                "/spec/secretAccessKey",
+                "a new bucket needs it",
+            )]));
+        }
+    }
+    Ok(())
 }

@@ -89,7 +89,7 @@ impl Tx {
         self.tell_host_of(object);
         self.note_newest_backups(&old);
         self.finish_deletion(&delete.urn);
-        if delete.urn.kind() == Kind::BackupTarget {
+        if matches!(delete.urn.kind(), Kind::BackupTarget | Kind::BackupBucket) {
             self.give_up_target(&delete.urn);
         }
         Ok(Answer::Accepted)

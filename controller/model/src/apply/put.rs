@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Status};
 
+use super::backups::keep_secret;
 use super::compare::check_there;
 use super::{Tx, check_version, resumed};
 use crate::answer::{Answer, Outcome};
@@ -124,6 +125,7 @@ impl Tx {
                 let new = new.clone();
                 self.settle_subnet(&mut object, &new, old)?;
             }
+            (Spec::BackupBucket(new), old) => keep_secret(Arc::make_mut(new), old)?,
             (Spec::RouteTable(_), _) => self.check_routes(&object)?,
             (Spec::Nic(new), _) => {
                 let new = new.clone();

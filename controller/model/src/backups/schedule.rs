@@ -140,6 +140,7 @@ fn make(schedule: &Object, spec: &BackupScheduleSpec, source: &Object, now: Time
         instance_ref: named(Kind::Instance),
         quiesce: spec.quiesce,
         target: spec.target.clone(),
+        bucket_ref: spec.bucket_ref.clone(),
         schedule: Some(schedule.urn.name().to_owned()),
     };
     Scheduled::Make(schedule.urn.sibling(Kind::Backup, &name), backup)

@@ -1,7 +1,7 @@
-//! Backups of volumes, and the operator's targets for them.
+//! Backups of volumes, and where they are kept: operators' targets, and tenants' buckets.
 
-use rempart_api::Kind;
-use rempart_api::backup::{BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::{Kind, Reference};
 
 use super::snapshot::links_to_source;
 use super::{Link, Rules, Strength, check_range, check_same, check_text, secret};
@@ -59,9 +59,41 @@ impl Rules for BackupTargetSpec {
     }
 }
 
+/// Where its endpoint leads is judged by hosts, at each connection.
+impl Rules for BackupBucketSpec {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        if !self.place.starts_with("s3://") {
+            return faults.push(FieldError::new("/spec/place", "must be s3://BUCKET/PREFIX"));
+        }
+        let mut target = self.target();
+        // It may be the one there is.
+        target.secret_access_key.get_or_insert_default();
+        target.check(state, faults);
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/place", &old.place, &self.place);
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
+    }
+}
+
+fn check_one_place(faults: &mut Vec<FieldError>, target: Option<&String>, bucket: Option<&Reference>) {
+    if target.is_some() && bucket.is_some() {
+        faults.push(FieldError::new("/spec", "names a target and a bucket; name one of them"));
+    }
+}
+
+fn link_to_bucket(bucket: &Reference) -> Link<'_> {
+    Link::new("/spec/bucketRef", bucket, Kind::BackupBucket, Strength::AtPut)
+}
+
 impl Rules for BackupSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         self.snapshot().check(state, faults);
+        check_one_place(faults, self.target.as_ref(), self.bucket_ref.as_ref());
     }
 
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
@@ -71,12 +103,15 @@ impl Rules for BackupSpec {
     }
 
     fn links(&self) -> Vec<Link<'_>> {
-        links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref())
+        let mut links = links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref());
+        links.extend(self.bucket_ref.as_ref().map(|bucket| link_to_bucket(bucket).fixed()));
+        links
     }
 }
 
 impl Rules for BackupScheduleSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_one_place(faults, self.target.as_ref(), self.bucket_ref.as_ref());
         check_range(faults, "/spec/everyHours", self.every_hours.into(), 1, 8760);
         check_range(faults, "/spec/keep", self.keep.into(), 1, 1000);
         check_range(faults, "/spec/blockStorageRefs", self.block_storage_refs.len() as u64, 0, 64);
@@ -94,6 +129,6 @@ impl Rules for BackupScheduleSpec {
             };
             list.iter().take(64).enumerate().map(link)
         });
-        sources.collect()
+        sources.chain(self.bucket_ref.as_ref().map(link_to_bucket)).collect()
     }
 }

@@ -39,7 +39,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use rempart_api::authorization::{RoleAssignmentSpec, RoleSpec};
-use rempart_api::backup::{BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
 use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec};
 use rempart_api::fleet::HostSpec;
@@ -273,6 +273,7 @@ specs! {
     BackupTarget(BackupTargetSpec),
     Backup(BackupSpec),
     BackupSchedule(BackupScheduleSpec),
+    BackupBucket(BackupBucketSpec),
 }
 
 /// Records a fault unless `value` is within `low..=high`.

@@ -27,6 +27,9 @@ pub struct BackupDetail {
     pub instance: Option<BackedUpInstance>,
     /// Name of the target.
     pub target: Name,
+    /// The tenant's own bucket, if that is the target.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bucket: Option<Urn>,
     /// The moment that it shows; none before there is a snapshot.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub taken_at: Option<Timestamp>,
@@ -83,7 +86,7 @@ impl BackupDetail {
 
     /// Where it is kept.
     pub fn place(&self) -> Urn {
-        Urn::global(Kind::BackupTarget, &self.target)
+        self.bucket.clone().unwrap_or_else(|| Urn::global(Kind::BackupTarget, &self.target))
     }
 
     /// GB (GiB) of all its volumes.

@@ -2,7 +2,7 @@
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
-use rempart_api::backup::{BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
 use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, VolumeBus, VolumeReference};
 use rempart_api::fleet::{
@@ -96,6 +96,7 @@ labels!(spec_label, SPECS, Spec {
     BackupTarget => "backup-target",
     Backup => "backup",
     BackupSchedule => "backup-schedule",
+    BackupBucket => "backup-bucket",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -760,6 +761,35 @@ pub(crate) fn specs() -> Vec<Spec> {
             schedule: Some("nightly".into()),
             instance_ref: None,
             quiesce: false,
+        }),
+        Spec::from(BackupBucketSpec {
+            place: "s3://mine/a".into(),
+            endpoint: "https://s3.example.eu".into(),
+            region: Some("fr".into()),
+            access_key_id: "id".into(),
+            secret_access_key: Some("sealed:v1:AAAA".into()),
+        }),
+        Spec::from(BackupSpec {
+            block_storage_ref: None,
+            instance_ref: Some(reference("instances/vm")),
+            quiesce: true,
+            target: None,
+            bucket_ref: Some(reference("backup-buckets/b")),
+            schedule: None,
+        }),
+        Spec::from(SnapshotSpec {
+            block_storage_ref: None,
+            instance_ref: Some(reference("instances/vm")),
+            quiesce: true,
+        }),
+        Spec::from(BackupScheduleSpec {
+            every_hours: 1,
+            keep: 1,
+            block_storage_refs: vec![],
+            instance_refs: vec![reference("instances/vm")],
+            quiesce: true,
+            target: None,
+            bucket_ref: Some(reference("backup-buckets/b")),
         }),
         Spec::from(BackupScheduleSpec {
             every_hours: 24,

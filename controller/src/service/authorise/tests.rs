@@ -111,6 +111,7 @@ fn should(caller: &str, kind: Kind, place: &str, deed: Deed) -> bool {
         | Kind::Snapshot
         | Kind::Backup
         | Kind::BackupSchedule
+        | Kind::BackupBucket
         | Kind::Network
         | Kind::Subnet
         | Kind::RouteTable

@@ -222,3 +222,29 @@ fn a_backup_that_is_damaged_or_deleted_is_not_shown_as_a_volumes_last() {
     world.deleted(&backup("b"));
     assert!(!is_shown(&world));
 }
+
+#[test]
+fn a_tenants_bucket_is_no_directory_and_keeps_its_secret() {
+    let (mut world, bucket) = (running(), here(Kind::BackupBucket, "main"));
+    let mut spec = json!({ "place": "/etc", "endpoint": "https://s3.example", "accessKeyId": "a" });
+    assert_eq!(refused(world.put(&bucket, spec.clone()), RefusalClass::Invalid, ""), "/spec/place");
+    spec["place"] = json!("s3://mine");
+    let without = spec.clone();
+    assert_eq!(refused(world.put(&bucket, spec.clone()), RefusalClass::Invalid, ""), "/spec/secretAccessKey");
+    spec["secretAccessKey"] = json!("hush");
+    world.created(&bucket, spec);
+    world.updated(&bucket, without);
+    assert!(json!(world.get(&bucket).spec).to_string().contains("hush"));
+
+    world.created(
+        &backup("b"),
+        json!({ "blockStorageRef": "block-storages/data", "bucketRef": "backup-buckets/main" }),
+    );
+    world.report("h1");
+    world.deleted(&backup("b"));
+    world.report("h1");
+    world.deleted(&target());
+    assert!(!world.gone(&backup("b")), "the operator's target of that name is another place");
+    world.deleted(&bucket);
+    assert!(world.gone(&backup("b")));
+}

@@ -1,0 +1,139 @@
+//! HTTP to a server that a tenant named, from inside the operator's network.
+//!
+//! What never happens: a connection to an address that is neither public nor allowed. A name is judged by the addresses that are then
+//! dialled, each time; no redirect is followed and no proxy asked. No answer is larger than [`ANSWER_BYTES`].
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use http_body_util::{BodyExt as _, Limited};
+use ipnet::IpNet;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody,
+    HttpService,
+};
+use reqwest::Url;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+
+use crate::place::Bucket;
+
+/// The index of a volume of 4 TiB fits.
+const ANSWER_BYTES: usize = 33 << 20;
+/// Does not say where a name leads: that would tell of the operator's network.
+const REFUSED: &str = "a bucket is reached by https:// at a public address, and this endpoint has none";
+
+/// Addresses that the internet routes: these, but for [`SPECIAL`].
+const UNICAST: &str = "0.0.0.0/0 2000::/3";
+/// Private, local, reserved, for examples, or with an IPv4 address inside.
+const SPECIAL: &str = "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24 \
+                       192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/3 2001::/23 \
+                       2001:db8::/32 2002::/16 3fff::/20";
+
+fn is_public(address: IpAddr) -> bool {
+    let is_in =
+        |blocks: &str| blocks.split(' ').flat_map(str::parse::<IpNet>).any(|block| block.contains(&address));
+    is_in(UNICAST) && !is_in(SPECIAL)
+}
+
+/// Which addresses may be dialled.
+#[derive(Clone)]
+struct Reach {
+    has_tls: bool,
+    allowed: Arc<[IpNet]>,
+}
+
+impl Reach {
+    fn has(&self, address: IpAddr) -> bool {
+        self.has_tls && is_public(address) || self.allowed.iter().any(|network| network.contains(&address))
+    }
+}
+
+impl Resolve for Reach {
+    fn resolve(&self, name: Name) -> Resolving {
+        let reach = self.clone();
+        Box::pin(async move {
+            let found = tokio::net::lookup_host((name.as_str(), 0)).await.into_iter().flatten();
+            let good: Vec<_> = found.filter(|found| reach.has(found.ip())).collect();
+            if good.is_empty() { Err(REFUSED.into()) } else { Ok(Box::new(good.into_iter()) as Addrs) }
+        })
+    }
+}
+
+/// See the module.
+#[derive(Debug, Clone)]
+pub(super) struct Guard(reqwest::Client);
+
+impl Guard {
+    pub(super) fn new(bucket: &Bucket, allowed: &[IpNet]) -> Result<Guard, String> {
+        let endpoint = bucket.endpoint.as_deref().unwrap_or_default();
+        // They go into URLs and headers, where the library takes for granted that they fit.
+        let is_plain =
+            |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:/[]".contains(&byte));
+        let is_printable = bucket.credentials.access_key_id.bytes().all(|byte| byte.is_ascii_graphic());
+        if !is_plain(endpoint) || !is_plain(&bucket.region) || !is_printable {
+            return Err(
+                "its endpoint, region or access key has a character that does not belong there".to_owned()
+            );
+        }
+        let url = Url::parse(endpoint).map_err(|error| error.to_string())?;
+        let reach = Reach { has_tls: url.scheme() == "https", allowed: allowed.into() };
+        // An address is dialled without a resolver. The URL has it in its usual form, however it was spelt.
+        let address = url.host_str().unwrap_or_default().trim_matches(['[', ']']).parse();
+        if address.is_ok_and(|address| !reach.has(address)) || endpoint.contains(":///") {
+            return Err(REFUSED.to_owned());
+        }
+        let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+        client
+            .dns_resolver(reach)
+            .timeout(super::REQUEST)
+            .build()
+            .map(Guard)
+            .map_err(|error| error.to_string())
+    }
+}
+
+impl HttpConnector for Guard {
+    fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Guard {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let too_large = |error| HttpError::new_boxed(HttpErrorKind::Decode, error);
+        let answer = self.0.call(request).await?;
+        Ok(answer.map(|body| HttpResponseBody::new(Limited::new(body, ANSWER_BYTES).map_err(too_large))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::place::Credentials;
+
+    /// Nothing is dialled here.
+    #[test]
+    fn addresses_that_are_not_public_are_refused_however_they_are_spelt() {
+        assert!(SPECIAL.split(' ').all(|block| block.parse::<IpNet>().is_ok()));
+        let is_taken = |endpoint: &str| {
+            let credentials = Credentials::new("id", "secret").unwrap();
+            let bucket = Bucket {
+                name: "b".into(),
+                prefix: String::new(),
+                endpoint: Some(endpoint.into()),
+                region: "r".into(),
+                credentials,
+            };
+            Guard::new(&bucket, &["10.9.0.0/16".parse().unwrap()]).is_ok()
+        };
+        let hosts = "169.254.169.254 127.0.0.1:8443 2130706433 0x7f.1 0 10.0.0.1 100.64.0.1 [::1] [::ffff:10.0.0.1] [fd00::1] [fe80::1] \
+                     [64:ff9b::a00:1] [2002:a00:1::] a@10.0.0.1 a\\b /a";
+        for host in hosts.split(' ') {
+            assert!(!is_taken(&format!("https://{host}")), "{host}");
+        }
+        assert!(!is_taken("http://11.0.0.1"), "without TLS");
+        assert!(["https://11.0.0.1", "https://[2a00::1]", "http://10.9.1.1:9000"].into_iter().all(is_taken));
+    }
+}
