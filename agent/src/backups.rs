@@ -249,7 +249,10 @@ impl Backups {
                 answer.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
             };
             let opened = timeout(ANSWER, opened).await.unwrap_or_else(|_| Err("no answer".to_owned()));
-            let opened = opened.map_err(Trouble::Controllers)?;
+            let mut opened = opened.map_err(Trouble::Controllers)?;
+            if let Some(given) = self.keys.of_backup(volume) {
+                opened.private_key = given;
+            }
             let of_tenant = opened
                 .vault
                 .as_ref()

@@ -206,6 +206,9 @@ pub struct Volume {
     /// Its file is encrypted, with a key that [`crate::keys`] has.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypted: bool,
+    /// Its tenant holds the key: the public key that tells it from others, empty before it was first given.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<String>,
     /// What a guest gets from it at most.
     #[serde(default, skip_serializing_if = "VolumeLimits::are_none")]
     pub limits: VolumeLimits,

@@ -1,10 +1,12 @@
 //! Keys of encrypted volumes.
 //!
-//! The leader gives them with what is desired of this host, each time a session begins. They are in memory alone: an agent that was
-//! started has none before that.
+//! The leader gives them with what is desired of this host, each time a session begins; those that tenants hold come when these give
+//! them. They are in memory alone: an agent that was started has none.
 //!
 //! What never happens: a key is in the ledger, in a log, in the arguments of a program or in a file on a disk.
 
+use rempart_proto::agent::v1::GivenKey;
+use rempart_vault::key::Identity;
 use rustix::fs::{MemfdFlags, memfd_create};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -60,25 +62,47 @@ impl LentKey {
 
 /// The keys that this agent has been given. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Keys(Arc<Mutex<BTreeMap<Uuid, Key>>>);
+pub struct Keys(Arc<Mutex<BTreeMap<Uuid, Held>>>);
+
+#[derive(Debug)]
+struct Held {
+    key: Key,
+    /// Of the backup that the volume starts from.
+    of_backup: Option<Identity>,
+}
 
 impl Keys {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<Uuid, Key>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Uuid, Held>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the key of a volume in.
     pub fn learn(&self, volume: Uuid, key: Key) {
-        self.all().insert(volume, key);
+        self.all().insert(volume, Held { key, of_backup: None });
+    }
+
+    /// Takes in what a tenant gave. Says of which volume it is; none if it makes no sense.
+    pub fn learn_given(&self, given: GivenKey) -> Option<Uuid> {
+        let (volume, key) = (Uuid::try_parse(&given.volume_uid).ok()?, Key::new(&given.key)?);
+        self.all().insert(
+            volume,
+            Held { key, of_backup: given.backup_key.try_into().ok().map(Identity::from_bytes) },
+        );
+        Some(volume)
+    }
+
+    /// The key of the backup that a volume starts from, if its tenant gave one.
+    pub fn of_backup(&self, volume: Uuid) -> Option<Vec<u8>> {
+        Some(self.all().get(&volume)?.of_backup.as_ref()?.bytes().to_vec())
     }
 
     /// The key of a volume; none where it has none, or it was not given yet.
     pub fn of(&self, volume: Uuid) -> Option<Key> {
-        self.all().get(&volume).cloned()
+        self.all().get(&volume).map(|held| held.key.clone())
     }
 
     /// Drops the key of a volume that is no more, if it had one.
     pub fn forget(&self, volume: Uuid) -> Option<Key> {
-        self.all().remove(&volume)
+        self.all().remove(&volume).map(|held| held.key)
     }
 }

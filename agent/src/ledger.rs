@@ -215,7 +215,8 @@ impl Ledger {
         self.changed == Changed::default()
     }
 
-    fn note(&mut self, object: Object) {
+    /// The object is to be looked at again.
+    pub fn note(&mut self, object: Object) {
         self.changed.objects.insert(object);
     }
 

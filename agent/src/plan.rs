@@ -329,6 +329,8 @@ pub enum Obstacle {
     UnexpectedDomain,
     /// The key of an encrypted volume comes with the next word of the controllers.
     KeyMissing,
+    /// Its tenant holds the key of this volume, and has not given it since this agent started.
+    Locked(String),
     /// These volumes come first.
     Volumes(Vec<Uuid>),
 }

@@ -190,6 +190,16 @@ impl Session {
                 self.context.consoles.open(asked);
                 Ok(())
             }
+            Some(Message::GivenKey(given)) => {
+                if let Some(volume) = self.context.ledger.keys().learn_given(given) {
+                    let (ledger, bell) = (self.context.ledger.clone(), self.context.bell.clone());
+                    tokio::task::spawn_blocking(move || {
+                        ledger.lock().note(crate::desired::Object::Volume(volume));
+                        bell.notify_one();
+                    });
+                }
+                Ok(())
+            }
             // That it came says most: a connection that is heard is not asked.
             Some(Message::Heartbeat(beat)) => {
                 if !beat.controllers.is_empty() {

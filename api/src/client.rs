@@ -24,6 +24,7 @@ mod operate;
 mod servers;
 mod subject;
 mod tls;
+mod unlock;
 mod upload;
 mod wait;
 mod watch;

@@ -11,7 +11,8 @@ pub const LIMITS: &str = "rempart.storage/limits";
 /// Extension of a storage SKU: MB (MiB) that each of its volumes may read and write a second, both together, 1..100000.
 pub const BANDWIDTH: &str = "rempart.storage/bandwidth";
 
-/// Extension of a storage SKU: with `luks`, volumes are encrypted that are created with this SKU from then on.
+/// Extension of a storage SKU: with `luks`, volumes are encrypted that are created with this SKU from then on; with `customer-key`, under
+/// a key that their tenant holds and gives ([`Unlock`]).
 pub const ENCRYPTION: &str = "rempart.storage/encryption";
 
 /// A class of storage.
@@ -75,9 +76,25 @@ pub struct BlockStorageStatus {
     /// Its data is encrypted on the disk of the machine that it is on.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
+    /// Its tenant holds the key.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub customer_key: bool,
     /// What its guest gets from it at most, if its SKU says so.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub limits: Option<VolumeLimits>,
+}
+
+/// The body of `POST /providers/rempart.storage/v1/{path of the block storage}/unlock`. Its Debug shows nothing.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Unlock {
+    /// A private key of age, `AGE-SECRET-KEY-1...`. The first one that a volume is given is its key for life.
+    pub key: String,
+}
+
+impl std::fmt::Debug for Unlock {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to.write_str("Unlock")
+    }
 }
 
 /// What a guest gets from a volume at most, reading and writing together.

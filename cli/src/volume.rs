@@ -1,7 +1,10 @@
-//! `volume attach` and `volume detach`: data volumes of an instance, which may run.
+//! `volume attach` and `volume detach`: data volumes of an instance, which may run. And `volume unlock`.
 //!
 //! An instance names its volumes: what changes is its list of them.
 
+use std::path::{Path, PathBuf};
+
+use rempart_api::storage::Unlock;
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
@@ -9,6 +12,7 @@ use crate::args::Patience;
 use crate::argument;
 use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
+use crate::input;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
 use crate::wait::{self, Goal};
@@ -24,6 +28,19 @@ pub(crate) enum Command {
     /// Detach volumes from an instance, which may run: unmount them in the guest first
     #[command(after_help = "Example: rempart volume detach web-1 data")]
     Detach(Change),
+    /// Give the key of volumes whose key you hold; what waits for it goes on
+    #[command(after_help = "\
+Example: age-keygen -o key.txt; rempart volume unlock db-1-boot db-1-data --key-file key.txt
+
+The first key that a volume is given is its key for life, and that of its backups. Nobody can replace a lost one.")]
+    Unlock {
+        /// Which volumes
+        #[arg(value_name = "VOLUME", required = true, value_parser = argument::target)]
+        volumes: Vec<String>,
+        /// File with a private key of age; - is standard input
+        #[arg(long, value_name = "FILE")]
+        key_file: PathBuf,
+    },
 }
 
 /// `volume attach`, `volume detach`
@@ -43,6 +60,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let (change, attach) = match command {
         Command::Attach(change) => (change, true),
         Command::Detach(change) => (change, false),
+        Command::Unlock { volumes, key_file } => return unlock(session, volumes, key_file).await,
     };
     let instance = session.urn(Kind::Instance, &change.instance)?;
     let wanted = change.volumes.iter().map(|name| session.urn(Kind::BlockStorage, name));
@@ -62,6 +80,24 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         }
     }
     if format == Format::Table { Ok(()) } else { output::one(session.screen, format, Kind::Instance, &view) }
+}
+
+async fn unlock(session: &Session<'_>, volumes: &[String], key_file: &Path) -> Result<()> {
+    let key = Unlock { key: input::text(key_file, 64 << 10).await? };
+    // Another secret, named by mistake, does not leave this machine.
+    if !key.key.to_uppercase().contains("AGE-SECRET-KEY-1") {
+        return Err(Failure::usage(format!(
+            "{} has no private key of age (AGE-SECRET-KEY-1...)",
+            input::called(key_file)
+        ))
+        .next("To make one: age-keygen -o key.txt"));
+    }
+    for name in volumes {
+        let urn = session.urn(Kind::BlockStorage, name)?;
+        session.client.unlock(&urn, &key).await.map_err(|error| session.failure("unlock", &urn, &error))?;
+        session.screen.note(&format!("{} has its key; what waited for it goes on.", full_name(&urn)));
+    }
+    Ok(())
 }
 
 /// Adds `wanted` to the data volumes of an instance, or takes them away.

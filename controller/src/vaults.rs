@@ -221,10 +221,8 @@ impl BackupsRpc for Vaults {
         let volume = state.by_uid(uid(&request.into_inner().volume_uid)?).ok_or_else(denied)?;
         let Detail::Volume(detail) = &volume.detail else { return Err(denied()) };
         let is_here = detail.work.placement().is_some_and(|placement| *placement.host == *host);
-        let from = detail
-            .restored_from()
-            .filter(|_| is_here && (!detail.work.is_made() || detail.work.realised().failure.is_some()))
-            .ok_or_else(denied)?;
+        let from =
+            detail.restored_from().filter(|_| is_here && detail.may_need_source()).ok_or_else(denied)?;
         let gone = || Status::not_found("the backup is gone");
         let backup = state.by_uid(from.backup).ok_or_else(gone)?;
 

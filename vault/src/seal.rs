@@ -99,6 +99,14 @@ pub fn volume_key(owner: &Identity, volume: Uuid) -> Result<Identity, VaultError
     derive(owner, b"backups", volume).map(Identity::from_bytes)
 }
 
+/// The key of the volume itself, where its owner holds that.
+///
+/// # Errors
+/// Only if the crypto library fails.
+pub fn disk_key(owner: &Identity, volume: Uuid) -> Result<[u8; KEY_BYTES], VaultError> {
+    derive(owner, b"disk", volume)
+}
+
 /// What a host gets to make backups of a volume.
 ///
 /// # Errors

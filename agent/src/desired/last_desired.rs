@@ -20,7 +20,9 @@ pub fn volume(volume: &Volume) -> wire::Volume {
         request_id: String::new(),
         capture_image_uid: String::new(),
         origin: volume.origin.as_ref().map(origin),
-        encryption: volume.encrypted.then(wire::Encryption::default),
+        encryption: volume
+            .encrypted
+            .then(|| wire::Encryption { customer_key: volume.customer_key.clone(), ..Default::default() }),
         ..wire::Volume::default()
     }
 }

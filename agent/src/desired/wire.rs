@@ -166,6 +166,7 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
             .as_ref()
             .map_or(message.size_bytes, |encryption| encryption.size_bytes),
         encrypted: message.encryption.is_some(),
+        customer_key: message.encryption.and_then(|encryption| encryption.customer_key),
         source: match presence {
             Presence::Present => message.source.map(blob).transpose()?,
             // As for an instance: it can be removed, whatever it was to hold.

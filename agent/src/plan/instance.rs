@@ -85,6 +85,13 @@ fn present(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domai
             plan.actions.extend(has_room.then_some(Action::ResumeAfterFullDisk(uid)));
             plan.wake_after = Some(plan.wake_after.map_or(LOOK_FOR_ROOM, |wake| wake.min(LOOK_FOR_ROOM)));
         } else if plan.actions.is_empty() && !is_done {
+            let opened = exchange
+                .steps
+                .iter()
+                .filter_map(|step| if let Action::GiveKey(volume) = step { Some(*volume) } else { None });
+            if let Some(obstacle) = volume::missing_key(input, opened) {
+                return ObjectPlan { progress: Progress::Blocked(obstacle), ..plan };
+            }
             plan.actions = exchange.steps;
             // A guest may have missed that it was asked.
             plan.wake_after = Some(plan.wake_after.map_or(ASK_AGAIN, |wake| wake.min(ASK_AGAIN)));
@@ -109,8 +116,8 @@ fn present(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domai
         plan.progress = Progress::Blocked(Obstacle::Volumes(waiting));
         return plan;
     }
-    if starts && record.instance.volumes().any(|volume| input.world.missing_keys.contains(&volume)) {
-        return ObjectPlan::blocked(Obstacle::KeyMissing);
+    if starts && let Some(obstacle) = volume::missing_key(input, record.instance.volumes()) {
+        return ObjectPlan::blocked(obstacle);
     }
     // The steps of power do not count: an instance is here once it is defined, on or off.
     let mut plan = ObjectPlan::new(preparation(input, record, domain), claims(record));

@@ -11,10 +11,23 @@ use uuid::Uuid;
 
 pub(super) fn plan(input: Input<'_>, volume: &Volume) -> ObjectPlan {
     let plan = steps(input, volume);
-    let waits = volume.presence == Presence::Present
-        && !plan.actions.is_empty()
-        && input.world.missing_keys.contains(&volume.uid);
-    if waits { ObjectPlan::blocked(Obstacle::KeyMissing) } else { plan }
+    let source = plan.actions.iter().find_map(|action| match action {
+        Action::CopySnapshot { from, .. } => Some(from.volume),
+        _ => None,
+    });
+    let is_opened = volume.presence == Presence::Present && !plan.actions.is_empty();
+    missing_key(input, [volume.uid].into_iter().chain(source))
+        .filter(|_| is_opened)
+        .map_or(plan, ObjectPlan::blocked)
+}
+
+/// Why one of these volumes cannot be opened.
+pub(super) fn missing_key(input: Input<'_>, mut volumes: impl Iterator<Item = Uuid>) -> Option<Obstacle> {
+    let uid = volumes.find(|uid| input.world.missing_keys.contains(uid))?;
+    let volume = &input.ledger.volumes.get(&uid)?.volume;
+    let name =
+        volume.origin.as_ref().and_then(|origin| origin.reference.rsplit('/').next()).unwrap_or("VOLUME");
+    Some(if volume.customer_key.is_some() { Obstacle::Locked(name.to_owned()) } else { Obstacle::KeyMissing })
 }
 
 fn steps(input: Input<'_>, volume: &Volume) -> ObjectPlan {

@@ -56,6 +56,13 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
             "The volume is encrypted, and its machine waits for the key; that comes by itself.",
             "the leader gives keys when this agent's session begins",
         ),
+        Obstacle::Locked(name) => failure(
+            "VolumeLocked",
+            &format!(
+                "Volume {name} waits for your key. Give it: rempart volume unlock {name} --key-file FILE"
+            ),
+            "its tenant holds the key, and gives it again after each start of this agent",
+        ),
         Obstacle::Volumes(volumes) => failure(
             "VolumeUnavailable",
             "A volume of the instance is not ready yet.",

@@ -49,6 +49,9 @@ pub struct LastVolume {
     /// It is encrypted, with the key that its uid gives.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
+    /// Its tenant holds the key: the public key that tells it from others, empty before it was first given.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<String>,
     /// Bytes it started from; absent: it was blank.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content: Option<BlobSpec>,

@@ -79,6 +79,8 @@ pub enum Command {
     Instance(Box<InstanceCommand>),
     /// Volumes are to become what they were in a snapshot.
     Revert(RevertCommand),
+    /// A tenant gives the key of a volume. The key itself is not in the log.
+    Unlock(Box<UnlockCommand>),
     /// What a host did with a backup in its target.
     Backup(BackupCommand),
 }
@@ -183,6 +185,18 @@ pub struct RevertCommand {
     pub if_unmodified_since: Option<u64>,
     /// By which its host knows whether it has done this.
     pub id: Uuid,
+}
+
+/// See [`Command::Unlock`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UnlockCommand {
+    /// Which block storage.
+    pub urn: Urn,
+    /// The incarnation that `key` was derived for.
+    pub uid: Uuid,
+    /// What is kept of the key.
+    pub key: crate::object::CustomerKey,
 }
 
 /// See [`Command::Fill`].

@@ -59,6 +59,8 @@ pub struct DesiredVolume {
     pub from_backup: bool,
     /// Its bytes are encrypted.
     pub encrypted: bool,
+    /// Its tenant holds the key: the public key that tells it from others, empty before it was first given.
+    pub customer_key: Option<String>,
     /// What its guest gets from it at most.
     pub limits: Option<VolumeLimits>,
     /// The request that last changed this; for logs.
@@ -184,6 +186,7 @@ impl State {
                     copied_from: volume.copied_from,
                     from_backup: volume.restored_from().is_some(),
                     encrypted: volume.encrypted,
+                    customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
                     limits: self.volume_limits(object),
                     request_id: volume.work.request_id(),
                     origin: Origin {

@@ -51,7 +51,7 @@ pub use command::{
     HostName, HostSeen, InstanceCommand, InstanceReport, ObjectReport, OrphanAction, OrphanCommand,
     PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand,
     ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand, SnapshotsReport, TakenSnapshot, Thing,
-    ThingSort, TokenUse, UpgradeCommand, VolumeReport, WindDownCommand,
+    ThingSort, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
 pub use desired::{
     DesiredGroup, DesiredInstance, DesiredNetwork, DesiredNic, DesiredObject, DesiredRule, DesiredSnapshot,
@@ -64,11 +64,11 @@ pub use kinds::{
     read_shape,
 };
 pub use object::{
-    BackupDetail, BackupDisk, BlocksDetail, Capture, CopiedFrom, CpuFeatures, CpuModel, Detail, Failure,
-    Hardware, HardwareDisk, HardwareNic, HostDetail, HostWork, Identity, ImageDetail, InstanceDetail,
-    KeptState, KeptVolume, Layout, LeavingDisk, Mac, MachineType, NicDetail, Notes, Object, OffCause,
-    Placement, Power, PublicIpDetail, ReadError, Realised, RestoredFrom, SnapshotDetail, VolumeBackups,
-    VolumeDetail,
+    BackupDetail, BackupDisk, BlocksDetail, Capture, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, Detail,
+    Failure, Hardware, HardwareDisk, HardwareNic, HostDetail, HostWork, Identity, ImageDetail,
+    InstanceDetail, KeptState, KeptVolume, Layout, LeavingDisk, Mac, MachineType, NicDetail, Notes, Object,
+    OffCause, Placement, Power, PublicIpDetail, ReadError, Realised, RestoredFrom, SnapshotDetail,
+    VolumeBackups, VolumeDetail,
 };
 pub use occupancy::Allocation;
 pub use orphans::orphans;

@@ -30,7 +30,7 @@ pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use instance::{InstanceDetail, LeavingDisk, OffCause, Power};
 pub use layout::{Layout, ReadError};
 pub use snapshot::{CopiedFrom, KeptState, KeptVolume, SnapshotDetail};
-pub use volume::{Capture, VolumeBackups, VolumeDetail};
+pub use volume::{Capture, CustomerKey, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostWork, Placement, Realised};
 
 /// One incarnation of a resource. This is also its row in Postgres (`resource.body`), so it changes compatibly only.

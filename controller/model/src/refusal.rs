@@ -54,7 +54,7 @@ impl Refusal {
         Refusal::new(RefusalClass::Forbidden, detail)
     }
 
-    pub(crate) fn invalid(faults: Vec<FieldError>) -> Refusal {
+    pub fn invalid(faults: Vec<FieldError>) -> Refusal {
         Refusal::of(RefusalClass::Invalid, faults)
     }
 

@@ -19,7 +19,7 @@
 //! |---|---|
 //! | 1 | everything before there was a version |
 //! | 2 | `Command::Digest`: replicas compare what they have; `Command::Compare`, `Command::Resume`: a restored cluster is compared with its hosts; `Command::Put` of the region: its zones change; since when a host has failed at something |
-//! | 3 | how full the disk of a host is, in `Command::HostSeen`; `Command::Create`: a PUT that only creates; `Command::Adopt`, and what hosts say for it of what they have without a row; networks that carry packets: their VNIs, the NICs in guests' hardware, and how hosts carry them; `Command::Instance`: what is wanted of an instance, whatever it is doing; what hosts offer to guests, and newer hardware for these; subjects of up to 288 characters; volumes that running guests let go of; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes; sessions of browsers |
+//! | 3 | how full the disk of a host is, in `Command::HostSeen`; `Command::Create`: a PUT that only creates; `Command::Adopt`, and what hosts say for it of what they have without a row; networks that carry packets: their VNIs, the NICs in guests' hardware, and how hosts carry them; `Command::Instance`: what is wanted of an instance, whatever it is doing; what hosts offer to guests, and newer hardware for these; subjects of up to 288 characters; volumes that running guests let go of; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; sessions of browsers |
 
 use rempart_api::Kind;
 use serde::{Deserialize, Serialize};
@@ -68,7 +68,7 @@ impl ClusterVersion {
     pub const WITH_SNAPSHOTS: ClusterVersion = ClusterVersion(3);
 
     /// The first at which volumes can be encrypted.
-    pub(crate) const WITH_ENCRYPTION: ClusterVersion = ClusterVersion(3);
+    pub const WITH_ENCRYPTION: ClusterVersion = ClusterVersion(3);
 
     /// The first at which a storage SKU can limit its volumes.
     pub(crate) const WITH_VOLUME_LIMITS: ClusterVersion = ClusterVersion(3);
@@ -153,6 +153,7 @@ impl Command {
             Self::Put(put) if matches!(&put.spec, Spec::Host(host) if host.cpu_model.is_some()) => {
                 ClusterVersion::WITH_GUEST_HARDWARE
             }
+            Self::Unlock(_) => ClusterVersion::WITH_ENCRYPTION,
             Self::Create(_) => ClusterVersion::WITH_CREATE,
             Self::Instance(_) => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::tells_of_disks) => {

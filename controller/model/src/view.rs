@@ -178,6 +178,9 @@ fn status(object: &Object, circumstances: Circumstances) -> ShownStatus {
             if let Some(at) = volume.backed_up_at() {
                 say("backedUpAt", json!(at));
             }
+            if volume.customer_key.is_some() {
+                say("customerKey", json!(true));
+            }
             if volume.encrypted {
                 say("encrypted", json!(true));
             }

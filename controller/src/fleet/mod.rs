@@ -26,7 +26,7 @@ use futures::Stream;
 use rempart_model::{Answer, Command};
 use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
 use rempart_proto::agent::v1::fleet_server::{Fleet as FleetRpc, FleetServer};
-use rempart_proto::agent::v1::{AgentMessage, ControllerMessage, NotLeader, OpenConsole};
+use rempart_proto::agent::v1::{AgentMessage, ControllerMessage, GivenKey, NotLeader, OpenConsole};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -141,7 +141,16 @@ impl Fleet {
     /// Asks the agent of `host` to dial back for a console. False when it is not in touch with this replica, or does
     /// not listen; nothing else is waited for.
     pub fn ask_for_console(&self, host: &str, asked: OpenConsole) -> bool {
-        let message = ControllerMessage { message: Some(ControllerSays::OpenConsole(asked)) };
+        self.tell(host, ControllerSays::OpenConsole(asked))
+    }
+
+    /// Passes a tenant's key on to the agent of `host`, in the same way.
+    pub fn give_key(&self, host: &str, key: GivenKey) -> bool {
+        self.tell(host, ControllerSays::GivenKey(key))
+    }
+
+    fn tell(&self, host: &str, message: ControllerSays) -> bool {
+        let message = ControllerMessage { message: Some(message) };
         match self.sessions().get(host) {
             Some(newest) => newest.outgoing.try_send(Ok(message)).is_ok(),
             None => false,

@@ -168,6 +168,10 @@ fn last_volume(volume: proto::Volume) -> Option<LastDesired> {
         source_image_ref: origin.and_then(|origin| serde_json::from_str(&origin.image).ok()),
         boot: origin.and_then(|origin| boot(origin.firmware())),
         encrypted: volume.encryption.is_some(),
+        customer_key: volume
+            .encryption
+            .and_then(|encryption| encryption.customer_key)
+            .map(|key| key.chars().take(128).collect()),
         content,
     });
     let (reference, sku_ref) = volume.origin.map(named).unwrap_or_default();
@@ -218,7 +222,7 @@ pub(super) fn orders(orders: &BTreeMap<Uuid, OrphanAction>) -> proto::OrphanOrde
     proto::OrphanOrders { orders: orders.iter().map(order).collect() }
 }
 
-/// `key` is that of an encrypted one.
+/// `key` is that of an encrypted one, unless its tenant holds it.
 pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Volume {
     proto::Volume {
         uid: volume.uid.to_string(),
@@ -226,8 +230,12 @@ pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Vol
         epoch: volume.epoch,
         presence: presence(volume.present),
         // An agent that does not know of encryption refuses it so, and writes nothing in clear.
-        size_bytes: if key.is_some() { 0 } else { volume.size_bytes },
-        encryption: key.map(|key| proto::Encryption { key: key.to_vec(), size_bytes: volume.size_bytes }),
+        size_bytes: if volume.encrypted { 0 } else { volume.size_bytes },
+        encryption: volume.encrypted.then(|| proto::Encryption {
+            key: key.map(Vec::from).unwrap_or_default(),
+            customer_key: volume.customer_key,
+            size_bytes: volume.size_bytes,
+        }),
         source: volume.content.map(|blob| proto::Blob {
             sha256: blob.sha256.clone(),
             format: match blob.format {

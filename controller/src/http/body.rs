@@ -72,6 +72,12 @@ pub(super) fn parse_size(bytes: &[u8]) -> Result<Resize, Failure> {
     read_shape("", &json).map_err(malformed)
 }
 
+/// The key of a volume. Nothing of a wrong body is repeated.
+pub(super) fn parse_key(bytes: &[u8]) -> Result<rempart_api::storage::Unlock, Failure> {
+    serde_json::from_slice(bytes)
+        .map_err(|_| Failure::BadRequest("the body must be {\"key\": \"AGE-SECRET-KEY-1...\"}".to_owned()))
+}
+
 /// Stands for a content that could not be read, where only the right to give one is asked about.
 pub(super) fn no_content() -> BlobSpec {
     let format = rempart_api::storage::BlobFormat::Raw;

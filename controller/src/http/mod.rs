@@ -207,6 +207,10 @@ async fn answer(
         let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_size(&bytes));
         let parsed = rights_first(service, id, &caller, &call, parsed).await?;
         call.set_size(parsed);
+    } else if let Call::Unlock { urn, .. } = &call {
+        let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_key(&bytes));
+        call =
+            Call::Unlock { urn: urn.clone(), key: rights_first(service, id, &caller, &call, parsed).await? };
     } else if let Call::Adopt { .. } = call {
         let parsed = query::reference(head.uri.query().unwrap_or_default());
         let parsed = rights_first(service, id, &caller, &call, parsed).await?;

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use axum::http::Method;
 use rempart_api::action::{self, InstanceAction, Resize};
 use rempart_api::fleet::Repair;
+use rempart_api::storage::Unlock;
 use rempart_api::{Kind, Provider, Reference, Scope, Urn, Verbs, standing};
 use rempart_model::{HostAction, PowerAction, SHARED_TENANT, canonical_tenant};
 
@@ -70,10 +71,11 @@ pub(super) enum Word {
     Revoke,
     Content,
     Restore,
+    Unlock,
 }
 
 impl Word {
-    const ALL: [Word; 8] = [
+    const ALL: [Word; 9] = [
         Word::Start,
         Word::Stop,
         Word::Restart,
@@ -82,6 +84,7 @@ impl Word {
         Word::Revoke,
         Word::Content,
         Word::Restore,
+        Word::Unlock,
     ];
 
     fn as_str(self) -> &'static str {
@@ -94,6 +97,7 @@ impl Word {
             Word::Revoke => "revoke",
             Word::Content => "content",
             Word::Restore => "restore",
+            Word::Unlock => "unlock",
         }
     }
 
@@ -106,7 +110,7 @@ impl Word {
         match self {
             Word::Start | Word::Stop | Word::Restart => Kind::Instance,
             Word::Cordon | Word::Uncordon | Word::Revoke => Kind::Host,
-            Word::Content => Kind::BlockStorage,
+            Word::Content | Word::Unlock => Kind::BlockStorage,
             Word::Restore => Kind::Snapshot,
         }
     }
@@ -206,9 +210,15 @@ impl Place {
         if rest.len().is_multiple_of(2) {
             return item(rest).map(Place::Item);
         }
+        // Ours, about a resource of SECA's.
+        if let (Provider::Snapshots, [of @ .., "unlock"]) = (provider, rest) {
+            let urn =
+                Urn::from_segments(Provider::Storage, of).filter(|urn| urn.kind() == Word::Unlock.kind())?;
+            return Some(Place::Beneath(canonical(urn), Word::Unlock));
+        }
         if let [of @ .., word] = rest
             && let Some(urn) = item(of)
-            && let Some(word) = Word::of(urn.kind(), word)
+            && let Some(word) = Word::of(urn.kind(), word).filter(|word| *word != Word::Unlock)
         {
             return Some(Place::Beneath(urn, word));
         }
@@ -280,6 +290,7 @@ impl Place {
             Word::Uncordon => host(urn, HostAction::Uncordon),
             Word::Revoke => host(urn, HostAction::Revoke),
             Word::Restore => Call::Restore { urn, if_unmodified_since: None },
+            Word::Unlock => Call::Unlock { urn, key: Unlock::default() },
             Word::Content => Call::Fill { urn, content: body::no_content(), uploaded: true },
         })
     }

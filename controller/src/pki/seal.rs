@@ -14,7 +14,8 @@ use aws_lc_rs::{hkdf, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rempart_api::Urn;
-use rempart_model::{Object, SEALED_PREFIX, Spec};
+use rempart_model::{CustomerKey, Object, SEALED_PREFIX, Spec};
+use rempart_vault::seal::HostKeys;
 use uuid::Uuid;
 
 /// Bytes of the root key.
@@ -136,6 +137,18 @@ impl Sealer {
     /// The key of an encrypted volume, for its host.
     pub fn volume_key(&self, volume: Uuid) -> [u8; ROOT_BYTES] {
         key_of(&self.volumes, volume)
+    }
+
+    /// What State keeps of a key that a tenant holds.
+    pub fn seal_host_keys(&self, keys: &HostKeys) -> CustomerKey {
+        let recipient = keys.recipient.to_string();
+        CustomerKey { secret: self.seal_secret(&recipient, &STANDARD.encode(keys.secret)), recipient }
+    }
+
+    /// Opens that; none if it is of another root key.
+    pub fn open_host_keys(&self, kept: &CustomerKey) -> Option<HostKeys> {
+        let secret = STANDARD.decode(self.open_secret(&kept.recipient, &kept.secret).ok()?).ok()?;
+        Some(HostKeys { recipient: kept.recipient.parse().ok()?, secret: secret.try_into().ok()? })
     }
 
     fn seal_secret(&self, name: &str, text: &str) -> String {

@@ -34,6 +34,7 @@ pub(super) fn audit_row(index: u64, envelope: &Envelope, outcome: &Outcome, at_m
             rempart_model::PowerAction::Restart => ("restart", power.urn.to_string()),
         },
         Command::Revert(revert) => ("restore", revert.urn.to_string()),
+        Command::Unlock(unlock) => ("unlock", unlock.urn.to_string()),
         Command::Fill(fill) => ("fill", fill.urn.to_string()),
         Command::Enrol(enrol) => ("enrol", enrol.host.clone()),
         Command::Redeem(redeem) => {

@@ -61,6 +61,7 @@ impl Services {
         let (held_up, seen_held_up) = watch::channel(reconcile::HeldUp::new());
         let (machine, seen_machine) = watch::channel(None);
         let (exposure, seen_exposure) = watch::channel(None);
+        let sessions = fleet.clone();
         let service = Service::new(
             node.clone(),
             replica.clone(),
@@ -81,6 +82,7 @@ impl Services {
                 operators: settings.operators.clone(),
                 deadline_percent: settings.deadline_percent,
                 cluster_version_limit: cluster_version_limit(settings),
+                courier: Arc::new(move |host, key| sessions.give_key(host, key)),
             },
         );
         let authenticator = Arc::new(authenticator.with_accounts(Arc::new(service.clone())));

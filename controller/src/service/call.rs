@@ -2,7 +2,7 @@
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{Orphans, Repair};
-use rempart_api::storage::BlobSpec;
+use rempart_api::storage::{BlobSpec, Unlock};
 use rempart_api::trace::Connection;
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{StringMap, Urn};
@@ -143,6 +143,13 @@ pub enum Call {
         /// Version it must have.
         if_unmodified_since: Option<u64>,
     },
+    /// Give the key of a volume that its tenant holds.
+    Unlock {
+        /// Which block storage.
+        urn: Urn,
+        /// The key.
+        key: Unlock,
+    },
     /// Cordon, uncordon or revoke. Operators only.
     Host {
         /// Which host.
@@ -247,6 +254,7 @@ impl Call {
         match self {
             Call::Create { .. } => ClusterVersion::WITH_CREATE,
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
+            Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
             Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
             _ => ClusterVersion::FIRST,
@@ -258,7 +266,7 @@ impl Call {
         match self {
             Call::List { .. } | Call::Orphans { .. } => VerbSet::LIST,
             Call::Get { .. } | Call::Explain { .. } | Call::Trace { .. } => VerbSet::GET,
-            Call::Put { .. } | Call::Create { .. } | Call::Fill { .. } => VerbSet::PUT,
+            Call::Put { .. } | Call::Create { .. } | Call::Fill { .. } | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. } => VerbSet::DELETE,
             Call::Power { action: PowerAction::Start, .. } => VerbSet::START,
             Call::Power { action: PowerAction::Stop, .. } => VerbSet::STOP,
@@ -298,6 +306,7 @@ impl Call {
             | Call::Restore { urn, .. }
             | Call::Host { urn, .. }
             | Call::Fill { urn, .. }
+            | Call::Unlock { urn, .. }
             | Call::SignIn { region: urn, .. }
             | Call::CarryOut { region: urn, .. } => urn,
         }

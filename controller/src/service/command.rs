@@ -46,6 +46,7 @@ impl Service {
                 if_unmodified_since: *if_unmodified_since,
                 action: *action,
             }),
+            Call::Unlock { urn, key } => self.unlock_command(state, urn, key)?,
             Call::Repair { host, uid, repair } => orphans::repair(host.name(), *uid, *repair),
             Call::Adopt { host, uid, reference } => Command::Adopt(Box::new(AdoptCommand {
                 host: host.name().to_owned(),

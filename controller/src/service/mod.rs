@@ -25,6 +25,7 @@ mod restored;
 mod self_service;
 mod shared_reads;
 mod trace;
+mod unlock;
 mod upload;
 mod view_cache;
 mod watch;
@@ -48,6 +49,7 @@ pub use dry_run::DryRun;
 pub use error::{Fault, ServiceError};
 pub use list::selector::Selector;
 pub use trace::traceparent;
+pub use unlock::Courier;
 pub use upload::UploadTarget;
 pub use view_cache::Json;
 pub use watch::{Event, Watch, Watched};
@@ -104,7 +106,7 @@ struct Inner {
 }
 
 /// What the installation decides.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Settings {
     /// Outside base URL, without a trailing slash.
     pub public_url: String,
@@ -114,6 +116,8 @@ pub struct Settings {
     pub deadline_percent: u64,
     /// How far this controller lets the cluster version go up.
     pub cluster_version_limit: ClusterVersion,
+    /// Takes tenants' keys to hosts.
+    pub courier: Courier,
 }
 
 impl Service {
@@ -386,6 +390,9 @@ impl Service {
                 Ok(Reply::Resource { created: *created, view })
             }
             Ok(Answer::Accepted | Answer::Done) => {
+                if let Call::Unlock { urn, key } = &request.call {
+                    self.pass_key_on(urn, key)?;
+                }
                 tracing::debug!(request_id = %request.id, "accepted");
                 Ok(Reply::Accepted)
             }

@@ -298,6 +298,7 @@ fn serve(
         operators: vec!["operator".to_owned()],
         deadline_percent: 100,
         cluster_version_limit: rempart_model::ClusterVersion::NEWEST,
+        courier: Arc::new(|_, _| false),
     };
     let (peers, sealer) = (Peers::new(id, members, credentials()), Arc::new(Sealer::new(&[7; 32])?));
     Ok(Service::new(node.clone(), replica.clone(), projection.pressure(), peers, sealer, observed, settings))

@@ -48,10 +48,13 @@ impl<'a> Described<'a> {
         })
     }
 
-    /// One of its volumes, with the private key.
+    /// One of its volumes, with the private key unless its tenant holds that.
     pub(super) fn to_restore(&self, volume: Option<Uuid>) -> Result<wire::OpenResponse, Status> {
         let disk = self.detail.disk(volume);
-        let private_key = volume_key(&self.owner(), disk.volume_uid).map_err(internal)?.bytes().to_vec();
+        let private_key = match disk.customer_key {
+            Some(_) => Vec::new(),
+            None => volume_key(&self.owner(), disk.volume_uid).map_err(internal)?.bytes().to_vec(),
+        };
         Ok(wire::OpenResponse {
             vault: Some(self.vault(disk)?),
             taken_unix_ms: taken(self.detail),
@@ -83,7 +86,12 @@ impl<'a> Described<'a> {
     }
 
     fn vault(&self, disk: &BackupDisk) -> Result<wire::Vault, Status> {
-        let keys = host_keys(&self.owner(), disk.volume_uid).map_err(internal)?;
+        let keys = match &disk.customer_key {
+            Some(kept) => {
+                self.sealer.open_host_keys(kept).ok_or_else(|| internal("sealed by another root key"))?
+            }
+            None => host_keys(&self.owner(), disk.volume_uid).map_err(internal)?,
+        };
         Ok(wire::Vault {
             place: Some(self.place()?),
             workspace_uid: self.workspace.to_string(),

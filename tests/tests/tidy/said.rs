@@ -27,6 +27,7 @@ const SPEAKERS: &[&str] = &[
     "controller/model/src/apply/put.rs",
     "controller/model/src/apply/rights.rs",
     "controller/model/src/apply/snapshots.rs",
+    "controller/model/src/apply/unlock.rs",
     "controller/model/src/apply/vni.rs",
     "controller/model/src/apply/wind_down.rs",
     "controller/model/src/cidr_block.rs",

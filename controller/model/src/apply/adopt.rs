@@ -23,7 +23,9 @@ use super::hosts::MADE;
 use crate::answer::{Answer, Outcome};
 use crate::command::AdoptCommand;
 use crate::kinds::Spec;
-use crate::object::{CpuFeatures, Detail, Hardware, HardwareDisk, HostDetail, Object, Placement, Power};
+use crate::object::{
+    CpuFeatures, CustomerKey, Detail, Hardware, HardwareDisk, HostDetail, Object, Placement, Power,
+};
 use crate::refusal::{Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
 
@@ -137,6 +139,10 @@ impl Tx {
             detail.content = volume.content.clone().map(Arc::new);
             detail.boot = volume.boot;
             detail.encrypted = volume.encrypted;
+            detail.customer_key = volume
+                .customer_key
+                .clone()
+                .map(|recipient| Box::new(CustomerKey { recipient, secret: String::new() }));
             detail.work.bind(placement.host, placement.epoch);
         }
         self.write(object);

@@ -43,6 +43,7 @@ impl Tx {
                 size_gb,
                 sku: of.sku_ref.clone(),
                 boot: beside.boot,
+                customer_key: beside.customer_key.clone(),
             });
         }
         let mut disks = disks.into_iter();
@@ -256,6 +257,10 @@ impl Tx {
         }
         if let Detail::Volume(detail) = &mut object.detail {
             detail.boot = disk.boot;
+            // Whatever its SKU says: nothing else opens the backup.
+            if disk.customer_key.is_some() {
+                (detail.encrypted, detail.customer_key) = (true, Some(Box::default()));
+            }
             let from = RestoredFrom {
                 backup: found.uid,
                 volume: volume.and(Some(disk.volume_uid)),
@@ -273,7 +278,7 @@ impl Tx {
         }
         let waits = |volume: &&Arc<Object>| {
             matches!(&volume.detail, Detail::Volume(detail)
-                if !detail.work.is_made() && detail.restored_from().is_some_and(|from| from.backup == backup.uid))
+                if detail.may_need_source() && detail.restored_from().is_some_and(|from| from.backup == backup.uid))
         };
         let volumes = self.state.collection(&backup.urn.sibling(Kind::BlockStorage, ""));
         match volumes.filter(|volume| !volume.is_deleting()).find(waits) {

@@ -43,6 +43,7 @@ impl Tx {
             | Command::Power(_)
             | Command::Instance(_)
             | Command::Revert(_)
+            | Command::Unlock(_)
             | Command::Backup(_)
             | Command::Fill(_)
             | Command::Place(_)

@@ -27,6 +27,7 @@ mod report;
 mod rights;
 mod snapshots;
 mod tokens;
+mod unlock;
 mod upgrade;
 mod vni;
 mod wind_down;
@@ -263,6 +264,7 @@ impl Tx {
             Command::Power(power) => self.power(power),
             Command::Revert(revert) => self.revert(revert),
             Command::Backup(command) => self.backup(command),
+            Command::Unlock(command) => self.unlock(command),
             Command::Fill(fill) => self.fill(fill),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),

@@ -165,10 +165,7 @@ impl Tx {
             (Spec::BlockStorage(new), _) => {
                 let new = new.clone();
                 if old.is_none() {
-                    let encrypted = self.state.encrypts(&object);
-                    if let Detail::Volume(detail) = &mut object.detail {
-                        detail.encrypted = encrypted;
-                    }
+                    self.state.settle_encryption(&mut object);
                     self.settle_copy(&mut object, &new)?;
                     self.settle_restored(&mut object, &new)?;
                 }

@@ -95,6 +95,9 @@ impl Tx {
                 "{urn} has no data of its own yet: it is made with the first instance that uses it; try again when that is active"
             )));
         }
+        if detail.customer_key.as_ref().is_some_and(|key| key.secret.is_empty()) {
+            return Err(Refusal::conflict(format!("{urn} has not been given its key; unlock it first")));
+        }
         if let Some(user) = self.state.referrers(urn).find(|user| user.is_letting_go(urn)) {
             return Err(Refusal::conflict(format!(
                 "the guest of {} has not let go of {urn} yet; try again when that instance is active",
@@ -226,7 +229,7 @@ impl Tx {
         }
     }
 
-    /// Its volumes have gone with their host.
+    /// They go with the volume, whatever its host says.
     pub(super) fn forget_snapshots_of(&mut self, volume: &Urn) {
         let snapshots: Vec<_> = self.state.snapshots_of(volume).map(|(object, _)| object.clone()).collect();
         let is_over = |one: &Arc<Object>| one.is_deleting() || one.urn.kind() == Kind::Backup;
@@ -303,7 +306,7 @@ impl Tx {
         let volumes = self.state.collection(&snapshot.urn.sibling(Kind::BlockStorage, ""));
         let waits = |volume: &&Arc<Object>| {
             matches!(&volume.detail, Detail::Volume(detail)
-                if !detail.work.is_made() && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid))
+                if detail.may_need_source() && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid))
         };
         match volumes.filter(|volume| !volume.is_deleting()).find(waits) {
             Some(volume) => Err(Refusal::conflict(format!(

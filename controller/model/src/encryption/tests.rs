@@ -54,3 +54,38 @@ fn an_image_of_an_encrypted_volume_is_refused() {
     let refused = format!("{:?}", world.put(&image, spec));
     assert!(refused.contains("is encrypted, and an image is not"), "{refused}");
 }
+
+#[test]
+fn a_volume_keeps_the_first_key_of_its_tenant_and_can_go_without_it() {
+    use crate::{CustomerKey, RefusalClass, UnlockCommand};
+    let unlock = |world: &mut World, name: &str, recipient: &str| {
+        let key = CustomerKey { recipient: recipient.into(), secret: "s".into() };
+        world.apply(Command::Unlock(Box::new(UnlockCommand {
+            urn: volume(name),
+            uid: world.get(&volume(name)).uid,
+            key,
+        })))
+    };
+    let mut world = World::with_active_instance();
+    world.upgrade(3);
+    put_sku(&mut world, "customer-key").unwrap();
+    world.created(&volume("data"), volume_spec(1));
+    refused(unlock(&mut world, "boot", "a"), RefusalClass::Conflict, "needs no key");
+    refused(unlock(&mut world, "data", "a"), RefusalClass::Conflict, "attach it");
+    world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
+    world.report("h1");
+    let (snapshot, spec) = (here(Kind::Snapshot, "s"), json!({ "blockStorageRef": "block-storages/data" }));
+    refused(world.put(&snapshot, spec.clone()), RefusalClass::Conflict, "unlock it first");
+    unlock(&mut world, "data", "a").unwrap();
+    refused(unlock(&mut world, "data", "b"), RefusalClass::Invalid, "first given");
+    unlock(&mut world, "data", "a").unwrap();
+
+    world.created(&snapshot, spec);
+    world.updated(&instance("vm"), instance_spec("boot"));
+    world.report("h1");
+    world.deleted(&snapshot);
+    world.deleted(&volume("data"));
+    assert!(world.gone(&snapshot), "its host is not waited for");
+    world.report("h1");
+    assert!(world.gone(&volume("data")));
+}

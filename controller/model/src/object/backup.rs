@@ -6,7 +6,7 @@ use rempart_api::{Kind, Reference, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Failure, KeptVolume};
+use super::{CustomerKey, Failure, KeptVolume};
 use crate::state::Name;
 
 /// Beside a backup.
@@ -66,6 +66,9 @@ pub struct BackupDisk {
     /// How its content boots, where an image said so.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot: Option<BootMode>,
+    /// Its tenant holds the key, also of this backup.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<Box<CustomerKey>>,
 }
 
 impl BackupDetail {

@@ -28,9 +28,12 @@ pub struct VolumeDetail {
     /// The image that its host is copying it to.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub capture: Option<Box<Capture>>,
-    /// Its bytes are encrypted, with the key that its uid gives.
+    /// Its bytes are encrypted.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub encrypted: bool,
+    /// Its tenant holds the key. Otherwise the root key and its uid give it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<Box<CustomerKey>>,
     /// Its host had nothing of it when the cluster was restored from a backup: it is not told to make it anew.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub gone: bool,
@@ -51,6 +54,11 @@ fn has_no_snapshots(size_gb: &u32) -> bool {
 }
 
 impl VolumeDetail {
+    /// Whether its host may have yet to read what it starts from: a failed attempt is reported, too.
+    pub fn may_need_source(&self) -> bool {
+        !self.work.is_made() || self.work.realised().failure.is_some()
+    }
+
     /// The backup that it started from.
     pub fn restored_from(&self) -> Option<RestoredFrom> {
         self.backups.as_ref()?.restored_from
@@ -72,6 +80,17 @@ pub struct VolumeBackups {
     /// The moment that its newest verified backup shows.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backed_up_at: Option<Timestamp>,
+}
+
+/// What is kept of a key that a tenant holds: enough to know it again and to make backups, and nothing that opens any data. Empty
+/// before the key is first given.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CustomerKey {
+    /// The public key of the volume's backups.
+    pub recipient: String,
+    /// What names their chunks, sealed.
+    pub secret: String,
 }
 
 /// A copy of a volume on its way to be an image.

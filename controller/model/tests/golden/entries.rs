@@ -26,12 +26,12 @@ use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Beside, Kind, Reference, StringMap, Urn};
 use rempart_model::{
     AdoptCommand, Agreed, BackupCommand, BackupEvent, CaptureCommand, ClusterVersion, Command,
-    CompareCommand, DeleteCommand, DigestCommand, ENVELOPE_FORMAT, EnrolCommand, Envelope, ExpireCommand,
-    Expired, Failure, FillCommand, Founding, HostAction, HostCommand, HostName, HostSeen, InstanceCommand,
-    InstanceReport, ObjectReport, OffCause, OrphanAction, OrphanCommand, PlaceCommand, PowerAction,
-    PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand,
-    ResumeCommand, RevertCommand, STEPS, SnapshotsReport, Spec, TakenSnapshot, Thing, ThingSort, TokenUse,
-    UpgradeCommand, VolumeReport, WindDownCommand,
+    CompareCommand, CustomerKey, DeleteCommand, DigestCommand, ENVELOPE_FORMAT, EnrolCommand, Envelope,
+    ExpireCommand, Expired, Failure, FillCommand, Founding, HostAction, HostCommand, HostName, HostSeen,
+    InstanceCommand, InstanceReport, ObjectReport, OffCause, OrphanAction, OrphanCommand, PlaceCommand,
+    PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent,
+    ReportCommand, ResumeCommand, RevertCommand, STEPS, SnapshotsReport, Spec, TakenSnapshot, Thing,
+    ThingSort, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
 use serde_json::json;
 
@@ -64,6 +64,7 @@ labels!(command_label, COMMANDS, Command {
     Create => "create",
     Instance => "instance",
     Revert => "revert",
+    Unlock => "unlock",
     Backup => "backup",
 });
 
@@ -329,6 +330,11 @@ fn samples() -> Vec<Envelope> {
         Command::Instance(Box::new(InstanceCommand { urn: urn.clone(), if_unmodified_since, action }))
     }));
     let of_disks = [
+        Command::Unlock(Box::new(UnlockCommand {
+            urn: Urn::in_workspace(Kind::BlockStorage, "t1", "w1", "v"),
+            uid: uuid(5),
+            key: customer_key(),
+        })),
         Command::Revert(RevertCommand {
             urn: Urn::in_workspace(Kind::Snapshot, "t1", "w1", "s"),
             if_unmodified_since,
@@ -812,4 +818,8 @@ fn rule(protocol: Protocol) -> SecurityGroupRuleSpec {
         source_ref: Some(vec![reference("10.0.0.0/8"), reference("security-groups/g")]),
         annotations: Some(map(&[("note", "why")])),
     }
+}
+
+pub(crate) fn customer_key() -> CustomerKey {
+    CustomerKey { recipient: "age1x".into(), secret: "sealed:v1:AAAA".into() }
 }

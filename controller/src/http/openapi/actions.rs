@@ -1,12 +1,14 @@
-//! What can be wanted of an instance: the operations of `rempart.compute`.
+//! Our actions on SECA's resources: what can be wanted of an instance, and the key of a volume.
 
 use rempart_api::action::{self, InstanceAction, Resize};
+use rempart_api::storage::Unlock;
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::{capital, responses, text, version};
 
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    add_unlock(paths, schemas);
     let size = schemas.subschema_for::<Resize>().to_value();
     for name in InstanceAction::NAMES {
         let mut want = json!({
@@ -29,4 +31,18 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         let parameters = [text("tenant", 64), text("workspace", 64), text("name", 128)];
         paths.insert(path, json!({ "parameters": parameters, "post": want }));
     }
+}
+
+fn add_unlock(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    let post = json!({
+        "operationId": "unlockBlockStorage",
+        "tags": ["rempart.storage"],
+        "summary": "Give the key of a volume that its tenant holds to the machine that it is on",
+        "requestBody": { "required": true, "content": { "application/json": { "schema": schemas.subschema_for::<Unlock>() } } },
+        "responses": responses(&[("202", "It is passed on", None)]),
+    });
+    let path =
+        "/providers/rempart.storage/v1/tenants/{tenant}/workspaces/{workspace}/block-storages/{name}/unlock";
+    let parameters = [text("tenant", 64), text("workspace", 64), text("name", 128)];
+    paths.insert(path.to_owned(), json!({ "parameters": parameters, "post": post }));
 }

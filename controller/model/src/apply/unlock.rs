@@ -1,0 +1,35 @@
+//! Keys that tenants hold. The first one that a volume is given is its key for life; any other is refused before a host sees it.
+
+use super::Tx;
+use crate::answer::{Answer, Outcome};
+use crate::command::UnlockCommand;
+use crate::object::Detail;
+use crate::refusal::{FieldError, Refusal};
+
+impl Tx {
+    pub(super) fn unlock(&mut self, command: &UnlockCommand) -> Outcome {
+        let (urn, volume) = (&command.urn, self.expect(&command.urn)?);
+        let known =
+            if let Detail::Volume(detail) = &volume.detail { detail.customer_key.as_ref() } else { None };
+        let Some(known) = known else {
+            return Err(Refusal::conflict(format!(
+                "{urn} needs no key from you: its SKU does not say customer-key"
+            )));
+        };
+        if volume.placement().is_none() || volume.uid != command.uid {
+            return Err(Refusal::conflict(format!(
+                "{urn} is on no machine yet; attach it to an instance, then unlock it"
+            )));
+        }
+        if !known.recipient.is_empty() && known.recipient != command.key.recipient {
+            let why = format!("is not the key that {urn} was first given; no other one opens it");
+            return Err(Refusal::invalid(vec![FieldError::new("/key", why)]));
+        }
+        if known.secret.is_empty() {
+            self.change_volume(volume.uid, |detail| {
+                detail.customer_key = Some(Box::new(command.key.clone()))
+            });
+        }
+        Ok(Answer::Accepted)
+    }
+}

@@ -1,0 +1,110 @@
+//! Keys that tenants hold: the log judges one by its public part, then the leader passes it on to the volume's host.
+//!
+//! What never happens: a controller keeps one beyond the call; a host gets more than what is derived for its volume.
+
+use std::sync::Arc;
+
+use rempart_api::Urn;
+use rempart_api::storage::Unlock;
+use rempart_model::{
+    BackupDisk, Command, CustomerKey, Detail, FieldError, Object, Refusal, RefusalClass, State, UnlockCommand,
+};
+use rempart_proto::agent::v1::GivenKey;
+use rempart_vault::VaultError;
+use rempart_vault::key::{Identity, identities};
+use rempart_vault::seal::{disk_key, host_keys, volume_key};
+use uuid::Uuid;
+
+use super::{Fault, Service, ServiceError};
+
+/// Takes a key to the host of this name; false if that is out of touch.
+pub type Courier = Arc<dyn Fn(&str, GivenKey) -> bool + Send + Sync>;
+
+impl Service {
+    pub(super) fn unlock_command(
+        &self,
+        state: &State,
+        urn: &Urn,
+        given: &Unlock,
+    ) -> Result<Command, ServiceError> {
+        let volume = state.get(urn).ok_or_else(|| ServiceError::not_found(urn))?;
+        let owner = identity(given)?;
+        if let Some(disk) = locked_source(state, volume)
+            && !self.is_key_of(&owner, disk.volume_uid, disk.customer_key.as_deref())?
+        {
+            return Err(wrong("is not the key of the backup that this volume starts from"));
+        }
+        Ok(Command::Unlock(Box::new(UnlockCommand {
+            urn: urn.clone(),
+            uid: volume.uid,
+            key: self.kept(&owner, volume.uid)?,
+        })))
+    }
+
+    /// Once the log has accepted it.
+    pub(super) fn pass_key_on(&self, urn: &Urn, given: &Unlock) -> Result<(), ServiceError> {
+        let (state, owner, gone) =
+            (self.inner.replica.state(), identity(given)?, || ServiceError::not_found(urn));
+        let volume = state.get(urn).ok_or_else(gone)?;
+        let (Detail::Volume(detail), Some(placement)) = (&volume.detail, volume.placement()) else {
+            return Err(gone());
+        };
+        // The name may be another volume's by now.
+        if !self.is_key_of(&owner, volume.uid, detail.customer_key.as_deref())? {
+            return Err(gone());
+        }
+        let backup_key = locked_source(&state, volume)
+            .map(|disk| volume_key(&owner, disk.volume_uid))
+            .transpose()
+            .map_err(failed)?;
+        let key = GivenKey {
+            volume_uid: volume.uid.to_string(),
+            key: disk_key(&owner, volume.uid).map_err(failed)?.to_vec(),
+            backup_key: backup_key.map(|key| key.bytes().to_vec()).unwrap_or_default(),
+        };
+        if (self.inner.settings.courier)(&placement.host, key) {
+            return Ok(());
+        }
+        let detail = format!(
+            "the machine of {urn} is out of touch, and keys are not kept for it; give the same key again later"
+        );
+        Err(Refusal { class: RefusalClass::Conflict, detail, sources: Vec::new() }.into())
+    }
+
+    fn kept(&self, owner: &Identity, volume: Uuid) -> Result<CustomerKey, ServiceError> {
+        Ok(self.inner.sealer.seal_host_keys(&host_keys(owner, volume).map_err(failed)?))
+    }
+
+    fn is_key_of(
+        &self,
+        owner: &Identity,
+        volume: Uuid,
+        known: Option<&CustomerKey>,
+    ) -> Result<bool, ServiceError> {
+        Ok(known == Some(&self.kept(owner, volume)?))
+    }
+}
+
+/// What a volume has yet to be restored from, if only its tenant's key opens that.
+fn locked_source<'a>(state: &'a State, volume: &Object) -> Option<&'a BackupDisk> {
+    let Detail::Volume(detail) = &volume.detail else { return None };
+    let from = detail.restored_from().filter(|_| detail.may_need_source())?;
+    let Detail::Backup(backup) = &state.by_uid(from.backup)?.detail else { return None };
+    Some(backup.disk(from.volume)).filter(|disk| disk.customer_key.is_some())
+}
+
+fn identity(given: &Unlock) -> Result<Identity, ServiceError> {
+    let one = identities(&given.key).ok().and_then(|keys| <[Identity; 1]>::try_from(keys).ok());
+    let [key] = one.ok_or_else(|| {
+        wrong("must be one private key of age (AGE-SECRET-KEY-1...); age-keygen -o key.txt makes one")
+    })?;
+    Ok(key)
+}
+
+fn wrong(why: &str) -> ServiceError {
+    Refusal::invalid(vec![FieldError::new("/key", why)]).into()
+}
+
+fn failed(error: VaultError) -> ServiceError {
+    ServiceError::Fault(Fault::Internal(error.to_string()))
+}
