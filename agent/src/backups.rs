@@ -258,7 +258,7 @@ impl Backups {
                 .as_ref()
                 .and_then(|vault| vault.place.as_ref())
                 .is_some_and(|place| place.of_tenant);
-            vaults::in_time(of_tenant, size_bytes, self.write(&opened, place, size_bytes)).await
+            vaults::in_time(of_tenant, size_bytes, self.write(&opened, volume, place, size_bytes)).await
         };
         // On a thread of its own: what is written blocks it now and then.
         self.runtime.block_on(async {
@@ -272,6 +272,7 @@ impl Backups {
     async fn write(
         &self,
         opened: &wire::OpenResponse,
+        volume: Uuid,
         place: Place<'_>,
         size_bytes: u64,
     ) -> Result<(), Trouble> {
@@ -287,7 +288,7 @@ impl Backups {
         if place.key.is_some() {
             // Through QEMU, which encrypts it on its way: nothing of it is on the disk in clear, not even for a while.
             volume::create(place, size_bytes, None).map_err(unwritten)?;
-            let socket = durable::unfinished(&path.with_extension("nbd"));
+            let socket = durable::unfinished(&self.data.volume_file(volume).with_extension("nbd"));
             let mut output = Export::to_write(place, &socket).map_err(Trouble::Volume)?;
             archive.restore(&index, &mut output).await?;
             return output.finish().map_err(Trouble::Volume);

@@ -1,6 +1,7 @@
 //! What an operator sets on a hypervisor. The one list of an agent's settings: each is a flag, a key of the file and an
 //! environment variable (`rempart_daemon::settings`).
 
+use crate::disk::pool::Pool;
 use clap::Parser;
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::metrics::MetricsListen;
@@ -75,6 +76,9 @@ pub struct Arguments {
     /// it while there are any.
     #[arg(long, env = "REMPART_AGENT_IMAGE_DIR")]
     pub image_dir: Option<PathBuf>,
+    /// Further directories for volumes, NAME=PATH, separated by commas. Storage SKUs name them; several hosts may mount the same.
+    #[arg(long, env = "REMPART_AGENT_POOLS", value_delimiter = ',')]
+    pub pools: Vec<Pool>,
     /// How long base images are kept that no volume needs, in seconds.
     #[arg(long, env = "REMPART_AGENT_IMAGE_GRACE_SECONDS", default_value_t = 3600)]
     pub image_grace_seconds: u64,

@@ -212,6 +212,9 @@ pub struct Volume {
     /// What a guest gets from it at most.
     #[serde(default, skip_serializing_if = "VolumeLimits::are_none")]
     pub limits: VolumeLimits,
+    /// The pool that it lies in; none: on this host's own disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<VolumePool>,
     /// The request that last changed this, for logs; none from controllers that do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<Uuid>,
@@ -234,6 +237,17 @@ impl VolumeLimits {
     pub fn are_none(&self) -> bool {
         *self == Self::default()
     }
+}
+
+/// The pool that a volume lies in.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumePool {
+    /// As this host's settings call it.
+    pub name: String,
+    /// As it is written in the pool.
+    pub id: Uuid,
+    /// The volume's file was there once: it is not made anew.
+    pub made: bool,
 }
 
 /// A snapshot as desired.

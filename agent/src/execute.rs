@@ -112,6 +112,7 @@ impl Executor {
     pub fn run(&self, action: &Action) -> Result<(), ActionError> {
         match action {
             Action::FetchImage(blob) => self.disks.fetch_image(blob)?,
+            Action::LinkVolume(volume, pool) => self.disks.make_link(*volume, pool)?,
             Action::VerifyBase(blob) => self.disks.verify_image(blob)?,
             Action::CreateVolume { volume, size_bytes, base } => {
                 self.disks.create_volume(*volume, *size_bytes, base.as_ref())?;

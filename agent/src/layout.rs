@@ -7,7 +7,7 @@
 //!   ledger/                       0700  what is desired (see `ledger`)
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  which of them were verified
-//!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user
+//!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes on their way to be images; files 0600
 //!   seeds/<uid>.img               0711
 //!   quarantine/<uid>/             0700  what was moved aside on an operator's order (see `orphans`)

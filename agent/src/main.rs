@@ -166,6 +166,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         keys: ledger.keys().clone(),
         backups,
         offered_mib: arguments.disk_mib,
+        pools: arguments.pools,
     });
     let executor = Executor {
         host,

@@ -12,7 +12,7 @@
 
 use crate::desired::wire::Order;
 use crate::desired::{Object, last_desired};
-use crate::disk::capture;
+use crate::disk::{capture, pool};
 use crate::durable;
 use crate::layout;
 use crate::ledger::Snapshot;
@@ -246,6 +246,7 @@ fn carry_out(
         return Err(io::Error::other(format!("{why}; adopt that guest, or shut it down first")));
     }
     match order {
+        Order::LetGo => pool::unlink(&host.data.volume_file(uid)),
         Order::Remove => match fs::remove_dir_all(&aside) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => durable::sync_directory(&host.data.quarantine_dir()),

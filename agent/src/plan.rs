@@ -21,7 +21,7 @@
 //! list; the definition or seed of a running guest changes; a volume file is deleted that a domain may use, or made
 //! again over one that is there, or in the place of one that was lost; anything is concluded from a hypervisor that does not answer.
 
-use crate::desired::{Blob, CopySource, Digest, Object, Restore, Seed};
+use crate::desired::{Blob, CopySource, Digest, Object, Restore, Seed, VolumePool};
 use crate::layout::DataDir;
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, Snapshot};
@@ -70,6 +70,8 @@ pub enum Action {
     FetchImage(Blob),
     /// Reads a base image and compares its digest, header and size with what is declared.
     VerifyBase(Blob),
+    /// Makes this host's link to a volume in a pool.
+    LinkVolume(Uuid, VolumePool),
     /// Makes a volume's file.
     CreateVolume {
         /// Which volume.
@@ -210,6 +212,7 @@ impl Action {
         match self {
             Self::FetchImage(_) => "fetch image",
             Self::VerifyBase(_) => "verify base image",
+            Self::LinkVolume(..) => "link volume",
             Self::CreateVolume { .. } => "create volume",
             Self::GrowVolume { .. } => "grow volume",
             Self::GrowRunning { .. } => "grow running volume",
@@ -315,6 +318,8 @@ pub enum Progress {
 pub enum Obstacle {
     /// The volume's file cannot be read; in an operator's words.
     VolumeUnreadable(String),
+    /// The volume's pool cannot be used; in an operator's words.
+    PoolUnavailable(String),
     /// The volume lacks the snapshot that it is to be restored from.
     SnapshotLost,
     /// The volume had a file, and has none.

@@ -47,6 +47,8 @@ pub struct Observation {
     pub everything: Option<wire::Everything>,
     /// How full the disk is; none where nobody can tell.
     pub disk: Option<wire::DiskUsage>,
+    /// How pools are; none before they were looked at.
+    pub pools: Option<Vec<wire::Pool>>,
 }
 
 impl PartialEq for Observation {
@@ -58,12 +60,13 @@ impl PartialEq for Observation {
 impl Observation {
     fn differs_in_volumes_at_most(&self, other: &Self) -> bool {
         // All of them are named: what is added has to be thought of here.
-        let Self { volumes: _, instances, hypervisor, unexpected, orphans, everything, disk } = other;
+        let Self { volumes: _, instances, hypervisor, unexpected, orphans, everything, disk, pools } = other;
         self.hypervisor == *hypervisor
             && self.unexpected == *unexpected
             && self.orphans == *orphans
             && self.everything == *everything
             && self.disk == *disk
+            && self.pools == *pools
             && are_same(&self.instances, instances)
     }
 }
@@ -98,6 +101,7 @@ pub fn observe(last: &Observation, sources: Sources<'_>) -> Observation {
         hypervisor: sources.hypervisor.clone(),
         orphans: sources.orphans.cloned(),
         disk: disk(last.disk, sources.world.disk),
+        pools: pools(last.pools.as_ref(), sources.world.pools.as_ref()),
         ..Observation::default()
     };
     if let Scope::Objects(objects) = sources.scope {
@@ -145,6 +149,15 @@ fn disk(last: Option<wire::DiskUsage>, seen: Option<wire::DiskUsage>) -> Option<
         (Some(last), Some(seen)) if !usage::is_news(&last, &seen) => Some(last),
         (last, seen) => seen.or(last),
     }
+}
+
+/// Likewise. Settings do not change while an agent runs, so both have the same order.
+fn pools(last: Option<&Vec<wire::Pool>>, seen: Option<&Vec<wire::Pool>>) -> Option<Vec<wire::Pool>> {
+    let mut now = seen.or(last)?.clone();
+    for (pool, last) in now.iter_mut().zip(last.into_iter().flatten()) {
+        pool.disk = pool.disk.and(disk(last.disk, pool.disk));
+    }
+    Some(now)
 }
 
 /// Notes what there is to say of an object. What was said already stays as it is: whoever compares sees so at once.
@@ -373,6 +386,9 @@ pub fn difference(known: Option<&Observation>, now: &Observation) -> Vec<wire::O
         && base.everything != now.everything
     {
         first.everything = Some(everything.clone());
+    }
+    if base.pools != now.pools {
+        first.pools = now.pools.clone().map(|pools| wire::Pools { pools });
     }
     if base.disk != now.disk {
         first.disk = now.disk;

@@ -319,6 +319,8 @@ fn accept(context: &Context, message: wire::Desired) -> Result<(), End> {
     for invalid in &desired.invalid {
         tracing::error!(object = ?invalid.object, why = invalid.why, "an object was refused at the door");
     }
+    let passed = desired.orders.iter().flatten().filter(|(_, order)| **order == door::Order::LetGo);
+    passed.for_each(|(volume, _)| _ = context.ledger.keys().forget(*volume));
     let (stamp, whole) = (desired.stamp.clone(), desired.whole);
     let outcome = {
         let mut ledger = context.ledger.lock();

@@ -8,9 +8,9 @@ use crate::disk::Disks;
 use crate::disk::image::{ImageState, ImageStore};
 use crate::disk::volume::VolumeFile;
 use crate::layout::DataDir;
-use crate::ledger::Snapshot;
+use crate::ledger::{Snapshot, VolumeRecord};
 use crate::vm::{Domain, Hypervisor, HypervisorError};
-use rempart_proto::agent::v1::DiskUsage;
+use rempart_proto::agent::v1::{DiskUsage, Pool};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -39,6 +39,8 @@ pub struct World {
     pub silent: BTreeMap<Uuid, bool>,
     /// How full the file system with the volumes is: looked at with the whole, and where a guest waits for room.
     pub disk: Option<DiskUsage>,
+    /// How pools are, looked at along with that.
+    pub pools: Option<Vec<Pool>>,
 }
 
 /// A volume's file.
@@ -48,6 +50,12 @@ pub enum VolumeState {
     File(VolumeFile),
     /// There is something, and it cannot be read; in an operator's words.
     Unreadable(String),
+    /// Its pool cannot be used; in an operator's words.
+    OutOfReach(String),
+    /// This host has something to do with it in its pool, and lacks the link.
+    Unlinked,
+    /// It is to go, and only the link is left.
+    LinkAlone,
 }
 
 /// Where files lie, and the identity of this boot.
@@ -85,6 +93,10 @@ impl World {
             Err(error) => Some(error),
         };
         for (uid, record) in &ledger.volumes {
+            if let Some(state) = in_pool(record, disks) {
+                world.volumes.insert(*uid, state);
+                continue;
+            }
             match disks.volume(*uid) {
                 Ok(Some(file)) => _ = world.volumes.insert(*uid, VolumeState::File(file)),
                 Ok(None) => {
@@ -114,11 +126,22 @@ impl World {
         }
         let waits = |domain: &Domain| !domain.full_disks.is_empty();
         if whole || world.domains.iter().flatten().any(|(_, domain)| waits(domain)) {
+            world.pools = Some(disks.pools());
             world.disk = disks.usage().unwrap_or_else(|error| {
                 tracing::warn!(%error, "how full the disk is cannot be told");
                 None
             });
         }
         (world, error)
+    }
+}
+
+/// What comes before a look at the file of a volume in a pool; none if nothing does.
+fn in_pool(record: &VolumeRecord, disks: &dyn Disks) -> Option<VolumeState> {
+    let (volume, stays) = (&record.volume, record.volume.presence == Presence::Present);
+    match disks.link(volume.uid, volume.pool.as_ref().filter(|_| record.listed)?) {
+        Err(error) => Some(VolumeState::OutOfReach(error.to_string())),
+        Ok(link) if link.is_there => (!stays && !link.has_file).then_some(VolumeState::LinkAlone),
+        Ok(link) => (stays || link.has_file).then_some(VolumeState::Unlinked),
     }
 }

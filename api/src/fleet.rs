@@ -8,9 +8,11 @@ use crate::Timestamp;
 
 mod last_desired;
 mod placement;
+mod pool;
 
 pub use last_desired::{LastDesired, LastDisk, LastInstance, LastObject, LastVolume};
 pub use placement::{Placement, PlacementQuery, Placements};
+pub use pool::{HostPool, PoolStatus, VolumePool};
 
 /// What operators decide about a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
@@ -158,6 +160,9 @@ pub struct HostReport {
     /// How it carries tenants' networks; absent where it carries none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network: Option<HostNetwork>,
+    /// The pools in its settings.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub pools: Vec<HostPool>,
 }
 
 /// What joins a host to other hosts and to the provider's network.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 use crate::cluster::Replica;
-use crate::fleet::HostResources;
+use crate::fleet::{HostResources, PoolStatus};
 
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -34,6 +34,9 @@ pub struct Installation {
     pub waiting: u64,
     /// Resources that are past their deadline: the first hundred.
     pub overdue: Vec<OverdueResource>,
+    /// Pools of volumes.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub pools: Vec<PoolStatus>,
 }
 
 /// How soon somebody has to act.

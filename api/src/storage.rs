@@ -15,6 +15,9 @@ pub const BANDWIDTH: &str = "rempart.storage/bandwidth";
 /// a key that their tenant holds and gives ([`Unlock`]).
 pub const ENCRYPTION: &str = "rempart.storage/encryption";
 
+/// Extension of a storage SKU: name of the pool that volumes lie in that are created with this SKU from then on.
+pub const POOL: &str = "rempart.storage/pool";
+
 /// A class of storage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

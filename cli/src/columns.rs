@@ -5,7 +5,7 @@
 
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::snapshot::COPIED_FROM;
-use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS};
+use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
 use rempart_api::{Kind, ResourceView, Timestamp};
 use serde_json::Value;
 
@@ -279,6 +279,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("FROM-SIZE", |row| with_unit(row.spec("/minVolumeSize"), "GB")),
             ("LIMITS", limits),
             ("ENCRYPTION", |row| extension(row, ENCRYPTION).unwrap_or("none").into()),
+            ("POOL", |row| extension(row, POOL).unwrap_or_default().into()),
         ],
         Kind::NetworkSku => &[
             NAME,

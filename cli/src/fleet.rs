@@ -15,6 +15,7 @@ use crate::table::{Cell, render};
 use crate::terminal::agree;
 
 mod placements;
+mod pools;
 
 /// What to see or do.
 #[derive(Debug, Subcommand)]
@@ -39,6 +40,9 @@ Examples: rempart fleet instances --host host-1
     /// Whose a uid is, as in `virsh list` or the name of a file
     #[command(after_help = "Example: rempart fleet find rempart-0190f1c2-0000-7000-8000-000000000001")]
     Find(placements::Find),
+    /// Pools of volumes: how full each is, and which hosts reach it
+    #[command(after_help = "Example: rempart fleet pools")]
+    Pools,
 }
 
 /// `fleet orphans`
@@ -124,6 +128,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     match command {
         Command::Orphans(orphans) => see_to_orphans(session, format, orphans).await,
         Command::Instances(asked) => placements::instances(session, format, asked).await,
+        Command::Pools => pools::list(session, format).await,
         Command::Find(asked) => placements::find(session, format, asked).await,
     }
 }

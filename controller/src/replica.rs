@@ -163,6 +163,10 @@ impl Applier {
             if let Some(object) = change.after.as_deref().or(change.before.as_deref()) {
                 self.changes.note(object);
             }
+            // It may have passed to another host.
+            if let Some(volume) = change.before.as_deref().filter(|before| before.pool().is_some()) {
+                self.changes.note(volume);
+            }
             self.recent.note(index, &change.urn);
             self.state.told_by(change).iter().for_each(|urn| self.recent.note(index, urn));
             self.state.limited_anew(change).for_each(|volume| self.changes.note(volume));

@@ -88,6 +88,12 @@ impl Lifecycle<'_> {
             Kind::Host => from_api(&resource.spec, &hosts::without_usual(known, &view.spec)),
             _ => from_api(&resource.spec, &view.spec),
         };
+        if resource.kind == Kind::BackupBucket {
+            // The server never shows it.
+            let said = secrets(resource)
+                .filter_map(|one| Some((one.name.clone(), known.get(&one.name)?.text()?.into())));
+            found.extend(said);
+        }
         let status = view.status.clone().unwrap_or_default();
         found.extend(from_api(&resource.outputs, &status));
         for (name, part) in [

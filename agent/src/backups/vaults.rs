@@ -111,15 +111,17 @@ fn locate(vault: &wire::Vault, host: &Backups) -> Result<(Store, Uuid, HostKeys)
         .then(|| Credentials::new(&place.access_key_id, &place.secret_access_key));
     let (endpoint, region) = (given(&place.endpoint), given(&place.region));
     let found = Place::parse(&place.place, endpoint.as_deref(), region.as_deref(), credentials.transpose()?)?;
+    let (workspace, volume) = (uid(&vault.workspace_uid)?, uid(&vault.volume_uid)?);
     if let Place::Directory(directory) = &found
         && !place.same_disk
     {
         let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev());
-        if device(directory).ok().is_some_and(|there| device(&host.data.volumes_dir()).ok() == Some(there)) {
+        let own = [host.data.volumes_dir(), host.data.volume_file(volume)];
+        if device(directory).ok().is_some_and(|there| own.iter().any(|own| device(own).ok() == Some(there))) {
             return Err(Trouble::SameDisk(place.place.clone()));
         }
     }
-    let (workspace, volume) = (uid(&vault.workspace_uid)?, uid(&vault.volume_uid)?);
+
     let store = if place.of_tenant {
         Store::open_untrusted(&found, &host.bucket_networks)
     } else {

@@ -23,6 +23,11 @@ pub fn volume(volume: &Volume) -> wire::Volume {
         encryption: volume
             .encrypted
             .then(|| wire::Encryption { customer_key: volume.customer_key.clone(), ..Default::default() }),
+        pool: volume.pool.as_ref().map(|pool| wire::VolumePool {
+            name: pool.name.clone(),
+            id: pool.id.to_string(),
+            made: pool.made,
+        }),
         ..wire::Volume::default()
     }
 }

@@ -5,7 +5,7 @@
 use super::network::{NetworkWish, network};
 use super::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Object, Origin, Power, Presence,
-    Restore, Seed, SeedNic, Snapshot, Stamp, Volume, VolumeLimits,
+    Restore, Seed, SeedNic, Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
 };
 use crate::keys::Key;
 use rempart_image_format::MAX_VIRTUAL_SIZE_BYTES;
@@ -56,6 +56,8 @@ pub enum Order {
     Quarantine,
     /// Delete what was moved aside.
     Remove,
+    /// It lies in a pool, and another host has it now: drop the link to it. Controllers order this by themselves.
+    LetGo,
 }
 
 /// An object that was refused at the door.
@@ -128,6 +130,7 @@ fn orders(message: wire::OrphanOrders) -> BTreeMap<Uuid, Order> {
         let action = match order.action() {
             wire::OrphanAction::Quarantine => Order::Quarantine,
             wire::OrphanAction::Remove => Order::Remove,
+            wire::OrphanAction::LetGo => Order::LetGo,
             wire::OrphanAction::Unspecified => return None,
         };
         Some((uid(&order.uid).ok()?, action))
@@ -182,6 +185,10 @@ fn volume(message: wire::Volume) -> Result<Volume, String> {
             .transpose()?,
         copied_from: message.copied_from.map(copy_source).transpose()?,
         from_backup: message.from_backup,
+        pool: message
+            .pool
+            .map(|pool| uid(&pool.id).map(|id| VolumePool { name: pool.name, id, made: pool.made }))
+            .transpose()?,
         limits: message.limits.map_or_else(VolumeLimits::default, |limits| VolumeLimits {
             iops: limits.iops,
             bytes_per_second: limits.bytes_per_second,

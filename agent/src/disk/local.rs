@@ -3,17 +3,19 @@
 use super::fetch::ImageSource;
 use super::image::{ImageState, ImageStore};
 use super::place::Place;
+use super::pool::{self, Link, Pool};
 use super::volume::{self, VolumeFile};
 use super::{DiskError, Disks, capture, seed, snapshots, usage};
 use crate::backups::Backups;
-use crate::desired::{Blob, CopySource, Seed};
+use crate::desired::{Blob, CopySource, Seed, VolumePool};
 use crate::durable;
 use crate::keys::Keys;
 use crate::layout::{self, DataDir};
-use rempart_proto::agent::v1::DiskUsage;
+use rempart_proto::agent::v1::{self as wire, DiskUsage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// Files of one data directory, and where base images come from.
@@ -31,19 +33,59 @@ pub struct Local {
     pub backups: Backups,
     /// What the operator offers to volumes, in MiB, instead of what there is.
     pub offered_mib: Option<u64>,
+    /// Further directories for volumes.
+    pub pools: Vec<Pool>,
 }
 
 impl Local {
+    /// Where a volume's file is, or is to be made.
+    fn file(&self, volume: Uuid) -> PathBuf {
+        let own = self.data.volume_file(volume);
+        fs::read_link(&own).unwrap_or(own)
+    }
+
+    fn file_in(&self, wanted: &VolumePool, volume: Uuid) -> Result<PathBuf, DiskError> {
+        let pool = self
+            .pools
+            .iter()
+            .find(|pool| pool.name == wanted.name)
+            .ok_or_else(|| DiskError::no_pool(wanted))?;
+        pool.file(wanted.id, volume)
+            .map_err(|error| DiskError::Pool { name: pool.name.clone(), cause: error.to_string() })
+    }
+
     /// Does something with a volume's file, and its key if it has one.
     fn at<T>(&self, volume: Uuid, act: impl FnOnce(Place<'_>) -> T) -> T {
-        let (path, key) = (self.data.volume_file(volume), self.keys.of(volume));
+        let (path, key) = (self.file(volume), self.keys.of(volume));
         act(Place { path: &path, key: key.as_ref() })
     }
+}
+
+/// Where a volume is restored to: a name that is swept at the next start, should this be the end.
+fn restored_file(file: &Path) -> PathBuf {
+    file.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX))
 }
 
 impl Disks for Local {
     fn usage(&self) -> io::Result<Option<DiskUsage>> {
         usage::measure(&self.data, self.images.directory(), self.offered_mib).map(Some)
+    }
+
+    fn pools(&self) -> Vec<wire::Pool> {
+        self.pools.iter().map(Pool::observe).collect()
+    }
+
+    fn link(&self, volume: Uuid, pool: &VolumePool) -> Result<Link, DiskError> {
+        let file = self.file_in(pool, volume)?;
+        Ok(Link {
+            is_there: self.file(volume) == file,
+            has_file: file.try_exists().map_err(DiskError::at(&file))?,
+        })
+    }
+
+    fn make_link(&self, volume: Uuid, pool: &VolumePool) -> Result<(), DiskError> {
+        let link = self.data.volume_file(volume);
+        pool::link(&self.file_in(pool, volume)?, &link).map_err(DiskError::at(&link))
     }
 
     fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError> {
@@ -59,7 +101,12 @@ impl Disks for Local {
         }
         let base = base.map(|blob| (self.images.file(blob), blob.format));
         let base = base.as_ref().map(|(file, format)| (file.as_path(), *format));
-        self.at(volume, |place| volume::create(place, size_bytes, base))
+        self.at(volume, |place| match base {
+            Some(image) if self.data.volume_file(volume).is_symlink() => {
+                snapshots::copy_image(image, place, size_bytes)
+            }
+            _ => volume::create(place, size_bytes, base),
+        })
     }
 
     fn grow_volume(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
@@ -67,7 +114,18 @@ impl Disks for Local {
     }
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
-        volume::delete(&self.data.volume_file(volume))
+        // Nobody sweeps a pool: other hosts are at work there.
+        let file = self.file(volume);
+        let restored = restored_file(&file);
+        [
+            durable::unfinished(&file),
+            durable::unfinished(&restored),
+            restored,
+            file,
+            self.data.volume_file(volume),
+        ]
+        .iter()
+        .try_for_each(|path| volume::delete(path))
     }
 
     fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
@@ -97,9 +155,8 @@ impl Disks for Local {
     }
 
     fn restore_backup(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
-        let path = self.data.volume_file(volume);
-        // With a name that is swept at the next start, should this be the end.
-        let restored = path.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX));
+        let path = self.file(volume);
+        let restored = restored_file(&path);
         durable::remove(&restored).map_err(DiskError::at(&restored))?;
         let key = self.keys.of(volume);
         let place = Place { path: &restored, key: key.as_ref() };

@@ -3,9 +3,9 @@
 //! What never happens: a format is guessed from content; an image is handed to QEMU's tools before our own parser
 //! accepted its header; an existing volume file is overwritten; a tenant's string reaches a path or a command line.
 
-use crate::desired::{Blob, CopySource, Seed};
+use crate::desired::{Blob, CopySource, Seed, VolumePool};
 use image::ImageState;
-use rempart_proto::agent::v1::DiskUsage;
+use rempart_proto::agent::v1::{DiskUsage, Pool};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
@@ -18,6 +18,7 @@ pub mod fetch;
 pub mod image;
 pub mod local;
 pub mod place;
+pub mod pool;
 pub mod seed;
 pub mod simulated;
 pub mod snapshots;
@@ -29,6 +30,13 @@ pub mod volume;
 pub trait Disks: Send + Sync + 'static {
     /// How full the file system with the volumes is; none where that means nothing.
     fn usage(&self) -> io::Result<Option<DiskUsage>>;
+
+    /// How the pools in this host's settings are.
+    fn pools(&self) -> Vec<Pool>;
+    /// How this host stands to a volume in a pool. Fails where the pool cannot be used.
+    fn link(&self, volume: Uuid, pool: &VolumePool) -> Result<pool::Link, DiskError>;
+    /// Has all that follows find the volume in its pool.
+    fn make_link(&self, volume: Uuid, pool: &VolumePool) -> Result<(), DiskError>;
 
     /// A volume's file; none if it has none.
     fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError>;
@@ -136,6 +144,14 @@ pub enum DiskError {
     /// The backup is not what was stored.
     #[error("the volume cannot be restored: {0}")]
     BackupDamaged(String),
+    /// The pool cannot be used.
+    #[error("pool {name}: {cause}")]
+    Pool {
+        /// Which.
+        name: String,
+        /// Why.
+        cause: String,
+    },
     /// A volume file is there already.
     #[error("the volume file {0} exists already and is never overwritten")]
     VolumeExists(std::path::PathBuf),
@@ -164,6 +180,11 @@ pub enum DiskError {
 }
 
 impl DiskError {
+    /// Of a pool that this host does not have.
+    fn no_pool(pool: &VolumePool) -> Self {
+        Self::Pool { name: pool.name.clone(), cause: "it is not in this agent's setting pools".to_owned() }
+    }
+
     /// For `map_err`: an I/O error at `path`.
     pub(crate) fn at(path: &std::path::Path) -> impl Fn(std::io::Error) -> Self + '_ {
         move |cause| Self::Io { path: path.to_path_buf(), cause }

@@ -80,6 +80,18 @@ impl Disks for SimulatedDisks {
         Ok(self.lock().usage)
     }
 
+    fn pools(&self) -> Vec<super::Pool> {
+        Vec::new()
+    }
+
+    fn link(&self, _volume: Uuid, pool: &super::VolumePool) -> Result<super::pool::Link, DiskError> {
+        Err(DiskError::no_pool(pool))
+    }
+
+    fn make_link(&self, _volume: Uuid, pool: &super::VolumePool) -> Result<(), DiskError> {
+        Err(DiskError::no_pool(pool))
+    }
+
     fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError> {
         Ok(self.lock().volumes.get(&volume).cloned())
     }

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -112,14 +113,31 @@ pub fn copy<'a, 'b>(
     base: Option<(&Path, ImageFormat)>,
 ) -> Result<(), DiskError> {
     let (source, to) = (source.into(), to.into());
-    let unfinished = volume::begin(to.path)?;
+
     let mut command = volume::tool("convert");
     command.args(["-U", "-l", &format!("snapshot.name={}", snapshot.hyphenated()), "-O", "qcow2"]);
     if let Some((base, format)) = base {
         command.args(["-F", format.name(), "-B"]).arg(base);
     }
-    let _new = to.encrypt(&mut command)?;
     let _old = source.open(&mut command, "")?;
+    convert(command, to, size_bytes)
+}
+
+/// Makes a volume's file of `size_bytes` that has all of a verified base image, and does not stand on it.
+pub fn copy_image(
+    (image, format): (&Path, ImageFormat),
+    to: Place<'_>,
+    size_bytes: u64,
+) -> Result<(), DiskError> {
+    let mut command = volume::tool("convert");
+    command.args(["-O", "qcow2", "-f", format.name()]).arg(image);
+    convert(command, to, size_bytes)
+}
+
+/// Runs a conversion that has its source.
+fn convert(mut command: Command, to: Place<'_>, size_bytes: u64) -> Result<(), DiskError> {
+    let unfinished = volume::begin(to.path)?;
+    let _new = to.encrypt(&mut command)?;
     command.arg(&unfinished);
     let copied = volume::run("convert", &mut command, COPYING).and_then(|()| {
         // It came as large as its source is now.

@@ -31,13 +31,14 @@ const LARGEST_MARGIN_MIB: u64 = 1 << 10;
 /// Looks at the file system of `data`. `offered_mib` is what its operator offers to volumes instead of what there is. Blocks.
 pub fn measure(data: &DataDir, image_dir: &Path, offered_mib: Option<u64>) -> io::Result<DiskUsage> {
     let volumes_dir = data.volumes_dir();
-    let disk = rustix::fs::statvfs(&volumes_dir)?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    // Blocks that only root may use are not there for QEMU.
-    let size = (disk.f_blocks - disk.f_bfree + disk.f_bavail).saturating_mul(disk.f_frsize);
+    let disk = of_file_system(&volumes_dir)?;
     let (mut volumes, mut growth) = (0, 0);
     for entry in fs::read_dir(&volumes_dir)? {
         let path = entry?.path();
+        // It lies in a pool.
+        if path.is_symlink() {
+            continue;
+        }
         let taken = taken_bytes(&path)?;
         volumes += taken;
         // Of a file that cannot be read, its owner hears elsewhere.
@@ -50,18 +51,28 @@ pub fn measure(data: &DataDir, image_dir: &Path, offered_mib: Option<u64>) -> io
     let here = fs::metadata(image_dir).is_ok_and(|metadata| metadata.dev() == device);
     let images = if here { taken_bytes(image_dir)? } else { 0 };
     let copies = taken_bytes(&data.captures_dir())? + taken_bytes(&data.quarantine_dir())?;
-    let reserve_mib = (size >> 20).div_ceil(20).min(LARGEST_RESERVE_MIB);
-    let there_mib = ((free + volumes) >> 20).saturating_sub(reserve_mib);
+    let there_mib = (disk.free_mib + (volumes >> 20)).saturating_sub(disk.reserve_mib);
     Ok(DiskUsage {
-        size_mib: size >> 20,
-        free_mib: free >> 20,
-        reserve_mib,
-        warning_mib: (size >> 20) * WARNING_PERCENT / 100,
         volumes_mib: volumes >> 20,
         growth_mib: growth >> 20,
         images_mib: images >> 20,
         copies_mib: copies >> 20,
         offered_mib: offered_mib.unwrap_or(there_mib),
+        ..disk
+    })
+}
+
+/// Size, free space and limits of the file system that `directory` is on. Blocks.
+pub fn of_file_system(directory: &Path) -> io::Result<DiskUsage> {
+    let disk = rustix::fs::statvfs(directory)?;
+    // Blocks that only root may use are not there for QEMU.
+    let size_mib = (disk.f_blocks - disk.f_bfree + disk.f_bavail).saturating_mul(disk.f_frsize) >> 20;
+    Ok(DiskUsage {
+        size_mib,
+        free_mib: disk.f_bavail.saturating_mul(disk.f_frsize) >> 20,
+        reserve_mib: size_mib.div_ceil(20).min(LARGEST_RESERVE_MIB),
+        warning_mib: size_mib * WARNING_PERCENT / 100,
+        ..DiskUsage::default()
     })
 }
 

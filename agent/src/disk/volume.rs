@@ -113,7 +113,14 @@ pub(super) fn begin(path: &Path) -> Result<PathBuf, DiskError> {
 pub(super) fn finish(unfinished: &Path, path: &Path) -> Result<(), DiskError> {
     let at = DiskError::at(path);
     sync(unfinished).map_err(&at)?;
-    match renameat_with(CWD, unfinished, CWD, path, RenameFlags::NOREPLACE) {
+    let named = match renameat_with(CWD, unfinished, CWD, path, RenameFlags::NOREPLACE) {
+        // NFS has no such rename. A link replaces nothing either.
+        Err(rustix::io::Errno::INVAL) => {
+            rustix::fs::link(unfinished, path).and_then(|()| rustix::fs::unlink(unfinished))
+        }
+        renamed => renamed,
+    };
+    match named {
         Ok(()) => path.parent().map_or(Ok(()), durable::sync_directory).map_err(at),
         Err(rustix::io::Errno::EXIST) => Err(DiskError::VolumeExists(path.to_path_buf())),
         Err(errno) => Err(at(errno.into())),

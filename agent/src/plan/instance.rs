@@ -5,6 +5,7 @@ use super::{Action, Claim, Input, ObjectPlan, Obstacle, Progress, SharedSeed, vo
 use crate::desired::Presence;
 use crate::disk::usage;
 use crate::ledger::InstanceRecord;
+use crate::vm::definition::target_name;
 use crate::vm::{Domain, GuestDisk};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -81,7 +82,7 @@ fn present(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domai
         }
         if !domain.full_disks.is_empty() && plan.actions.is_empty() {
             // No event tells of free space.
-            let has_room = input.world.disk.as_ref().is_some_and(usage::has_room_for_guests);
+            let has_room = has_room(input, record, domain);
             plan.actions.extend(has_room.then_some(Action::ResumeAfterFullDisk(uid)));
             plan.wake_after = Some(plan.wake_after.map_or(LOOK_FOR_ROOM, |wake| wake.min(LOOK_FOR_ROOM)));
         } else if plan.actions.is_empty() && !is_done {
@@ -128,6 +129,25 @@ fn present(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domai
         plan.after = after;
     }
     plan
+}
+
+/// Whether there is room again where the volumes lie that a guest found full.
+fn has_room(input: Input<'_>, record: &InstanceRecord, domain: &Domain) -> bool {
+    let disks = record.instance.hardware.iter().flat_map(|hardware| &hardware.disks);
+    domain.full_disks.iter().all(|name| {
+        let disk = disks.clone().find(|disk| target_name(disk.slot) == *name);
+        let usage = match disk.and_then(|disk| input.ledger.volumes.get(&disk.volume)?.volume.pool.as_ref()) {
+            Some(own) => input
+                .world
+                .pools
+                .iter()
+                .flatten()
+                .find(|pool| pool.name == own.name)
+                .and_then(|pool| pool.disk),
+            None => input.world.disk,
+        };
+        usage.as_ref().is_some_and(usage::has_room_for_guests)
+    })
 }
 
 /// How a running guest comes to the disks that it should have.

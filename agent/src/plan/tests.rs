@@ -41,6 +41,8 @@ pub(crate) fn volume() -> Volume {
         limits: Default::default(),
         request_id: None,
         origin: None,
+        customer_key: None,
+        pool: None,
     }
 }
 
@@ -273,6 +275,7 @@ impl Stage {
                 let former = self.world.volumes.insert(*volume, VolumeState::File(file));
                 assert_eq!(former, None, "overwritten");
             }
+            Action::LinkVolume(uid, _) => _ = self.world.volumes.remove(uid),
             Action::Thaw(uid) => _ = self.world.frozen.remove(uid),
             Action::TakeSnapshot { snapshot, volumes, .. } => {
                 self.moment += 1;

@@ -36,9 +36,16 @@ fn steps(input: Input<'_>, volume: &Volume) -> ObjectPlan {
         return plan;
     }
     match (volume.presence, state) {
+        (_, Some(VolumeState::OutOfReach(why))) => {
+            ObjectPlan::blocked(Obstacle::PoolUnavailable(why.clone()))
+        }
+        (_, Some(VolumeState::Unlinked)) => {
+            let link = volume.pool.clone().map(|pool| Action::LinkVolume(volume.uid, pool));
+            ObjectPlan::new(link.into_iter().collect(), [Claim::Volume(volume.uid)].into())
+        }
         (Presence::Absent, None) => ObjectPlan::idle(Progress::Reached),
         (Presence::Absent, Some(_)) => delete(input, volume),
-        (Presence::Present, None) => create(input, volume),
+        (Presence::Present, None | Some(VolumeState::LinkAlone)) => create(input, volume),
         (Presence::Present, Some(VolumeState::Unreadable(why))) => {
             ObjectPlan::blocked(Obstacle::VolumeUnreadable(why.clone()))
         }
@@ -58,7 +65,8 @@ pub(super) fn is_ready(input: Input<'_>, volume: Uuid) -> bool {
 
 /// Whether the volume's file is made next, by one short step: what its image needs, if anything, is done.
 pub(super) fn is_made_next(input: Input<'_>, volume: Uuid) -> bool {
-    let record = input.ledger.volumes.get(&volume).filter(|record| record.listed);
+    let record =
+        input.ledger.volumes.get(&volume).filter(|record| record.listed && record.volume.pool.is_none());
     record.is_some_and(|record| matches!(*plan(input, &record.volume).actions, [Action::CreateVolume { .. }]))
 }
 
@@ -85,7 +93,7 @@ enum Fault {
 fn fault(input: Input<'_>, volume: &Volume, file: &VolumeFile) -> Option<Fault> {
     let base =
         volume.source.as_ref().map(|blob| (input.host.images.file(blob), blob.format.name().to_owned()));
-    if file.base != base || file.encrypted != volume.encrypted {
+    if file.base != base.filter(|_| volume.pool.is_none()) || file.encrypted != volume.encrypted {
         return Some(Fault::Obstacle(Obstacle::VolumeMismatch));
     }
     let restored = input.ledger.volumes.get(&volume.uid).and_then(|record| record.restored);
@@ -113,6 +121,9 @@ fn had_file(input: Input<'_>, volume: Uuid) -> Option<bool> {
 }
 
 fn create(input: Input<'_>, volume: &Volume) -> ObjectPlan {
+    if volume.pool.as_ref().is_some_and(|pool| pool.made) {
+        return ObjectPlan::blocked(Obstacle::VolumeLost);
+    }
     match had_file(input, volume.uid) {
         Some(false) => {}
         Some(true) => return ObjectPlan::blocked(Obstacle::VolumeLost),

@@ -79,6 +79,7 @@ impl TestHost {
             keys: ledger.keys().clone(),
             backups,
             offered_mib: None,
+            pools: Vec::new(),
         });
         let executor = Executor {
             host,

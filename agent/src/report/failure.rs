@@ -23,6 +23,11 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
         Obstacle::VolumeUnreadable(why) => {
             failure("VolumeUnreadable", "The volume cannot be read. An operator has to look at it.", why)
         }
+        Obstacle::PoolUnavailable(why) => failure(
+            "PoolUnavailable",
+            "The storage that the volume lies in is out of reach. An operator has to look at it.",
+            why,
+        ),
         Obstacle::SnapshotLost => failure(
             "SnapshotLost",
             "The volume does not have the snapshot that it is to be restored from. An operator has to look at it.",
@@ -158,6 +163,7 @@ fn of_disk_error(error: &DiskError) -> Failure {
             "Its backup is damaged where it is stored. Delete the volume, and restore another backup.",
             error,
         ),
+        DiskError::Pool { .. } => of_obstacle(&Obstacle::PoolUnavailable(error.to_string())),
         DiskError::SeedTooLarge(_) => {
             failure("SeedTooLarge", "User data and SSH keys are too large together.", error)
         }

@@ -15,7 +15,7 @@ use rempart_agent::desired::network::NetworkWish;
 use rempart_agent::desired::wire::Desired;
 use rempart_agent::desired::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Power, Presence, Restore, Seed,
-    Snapshot, Stamp, Volume,
+    Snapshot, Stamp, Volume, VolumePool,
 };
 use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
@@ -43,6 +43,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 const MIB: u64 = 1 << 20;
+const POOL: Uuid = Uuid::from_u128(0x6e_6173);
 const NIC: Uuid = Uuid::from_u128(0x6e69_6331);
 const TENANT_NETWORK: Uuid = Uuid::from_u128(0x6e65_7431);
 
@@ -182,7 +183,7 @@ struct Wanted {
 }
 
 impl Wanted {
-    /// With a boot volume from the image and a blank one.
+    /// With a boot volume from the image and a blank one in a pool.
     fn new(blob: &Blob) -> Self {
         let volume = |source: Option<Blob>| Volume {
             uid: Uuid::now_v7(),
@@ -200,8 +201,11 @@ impl Wanted {
             limits: Default::default(),
             request_id: None,
             origin: None,
+            customer_key: None,
+            pool: None,
         };
-        let volumes = vec![volume(Some(blob.clone())), volume(None)];
+        let pool = Some(VolumePool { name: "nas".into(), id: POOL, made: false });
+        let volumes = vec![volume(Some(blob.clone())), Volume { pool, ..volume(None) }];
         let hardware = Hardware {
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),
@@ -341,6 +345,8 @@ impl Stage {
         host.data.prepare().unwrap();
         fs::create_dir_all(directory.join("images")).unwrap();
         fs::remove_file(base).unwrap();
+        fs::create_dir_all(directory.join("nas/volumes")).unwrap();
+        fs::write(directory.join("nas/id"), POOL.to_string()).unwrap();
         let controller = giver::start(bytes.clone(), &directory);
         Self { libvirt, directory, blob, bytes, controller }
     }
@@ -498,9 +504,13 @@ impl Stage {
     fn expect_nothing(&self, wanted: &Wanted, turn: usize) {
         let data = host(&self.directory).data;
         assert_eq!(self.libvirt.virsh(&["list", "--all", "--uuid"]).trim(), "", "turn {turn}");
-        for directory in
-            [data.volumes_dir(), data.captures_dir(), data.seeds_dir(), self.directory.join("guests")]
-        {
+        for directory in [
+            data.volumes_dir(),
+            data.captures_dir(),
+            data.seeds_dir(),
+            self.directory.join("guests"),
+            self.directory.join("nas/volumes"),
+        ] {
             assert_eq!(content(&directory), Vec::<PathBuf>::new(), "turn {turn}");
         }
         assert_eq!(processes_of(&wanted.instance.uid.to_string()), 0, "turn {turn}");
@@ -564,6 +574,7 @@ fn an_agent() {
         keys: ledger.keys().clone(),
         backups,
         offered_mib: None,
+        pools: vec![format!("nas={}/nas", directory.display()).parse().unwrap()],
     });
     let plane = DataPlane::new(
         rempart_net::Host {

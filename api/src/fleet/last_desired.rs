@@ -52,6 +52,9 @@ pub struct LastVolume {
     /// Its tenant holds the key: the public key that tells it from others, empty before it was first given.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<String>,
+    /// The pool that it lies in.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<super::VolumePool>,
     /// Bytes it started from; absent: it was blank.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub content: Option<BlobSpec>,

@@ -5,6 +5,7 @@ mod network;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use rempart_api::fleet::VolumePool;
 use rempart_api::storage::{BlobSpec, BootMode, VolumeLimits};
 use rempart_api::{Reference, Urn};
 use uuid::Uuid;
@@ -63,6 +64,8 @@ pub struct DesiredVolume {
     pub customer_key: Option<String>,
     /// What its guest gets from it at most.
     pub limits: Option<VolumeLimits>,
+    /// The pool that it lies in.
+    pub pool: Option<VolumePool>,
     /// The request that last changed this; for logs.
     pub request_id: Option<Uuid>,
     /// Whose it is.
@@ -188,6 +191,8 @@ impl State {
                     encrypted: volume.encrypted,
                     customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
                     limits: self.volume_limits(object),
+                    // What its host did not have after a restore may be in use on another one.
+                    pool: object.pool().filter(|_| !volume.gone).cloned(),
                     request_id: volume.work.request_id(),
                     origin: Origin {
                         urn: object.urn.clone(),

@@ -45,6 +45,7 @@ impl State {
         assert_eq!(rebuilt.waiting, self.waiting, "index of waiting instances");
         assert_eq!(rebuilt.under_way, self.under_way, "index of what is on its way");
         assert_eq!(rebuilt.allocated, self.allocated, "allocations");
+        assert_eq!(rebuilt.pooled, self.pooled, "allocations in pools");
         assert_eq!(rebuilt.rooms, self.rooms, "index of hosts by room");
         assert_eq!(rebuilt.groups, self.groups, "index of anti-affinity groups");
         assert_eq!(rebuilt.revoked, self.revoked, "index of revocations");

@@ -29,6 +29,7 @@ mod occupancy;
 mod orphans;
 pub mod placement;
 mod planted;
+mod pools;
 mod refusal;
 mod restored;
 mod rights;

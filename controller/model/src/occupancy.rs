@@ -8,7 +8,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use rempart_api::fleet::Overcommit;
+use rempart_api::fleet::{HostPool, Overcommit};
 use rempart_api::{Kind, Urn};
 
 use crate::kinds::Spec;
@@ -24,7 +24,7 @@ pub struct Allocation {
     pub vcpus: u64,
     /// Their memory in MiB.
     pub memory_mib: u64,
-    /// Space of all volumes bound there in MiB, as their guests see them, and of their snapshots.
+    /// Space of the volumes on its own disk in MiB, as their guests see them, and of their snapshots.
     pub disk_mib: u64,
     /// How many instances.
     pub instances: u64,
@@ -75,7 +75,7 @@ fn share(object: &Object) -> Option<Share<'_>> {
             Some(Share { host, taken, group: Group::of(object) })
         }
         (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
-            let disk_mib = (u64::from(spec.size_gb) + u64::from(volume.snapshots_gb)) << 10;
+            let disk_mib = if volume.pool.is_some() { 0 } else { volume.room_mib(spec) };
             let taken = Allocation { disk_mib, volumes: 1, ..Allocation::default() };
             Some(Share { host, taken, group: None })
         }
@@ -106,13 +106,17 @@ pub(crate) struct Offer<'a> {
     pub(crate) disk_nearly_full: bool,
     /// What its guests are joined to.
     pub(crate) joined: Joined,
+    /// The pools in its settings.
+    pub(crate) pools: &'a [HostPool],
+    /// How much of their space may be given out.
+    pub(crate) disk_percent: u32,
 }
 
 impl Offer<'_> {
     /// What `host` offers; none if it is not a host.
     pub(crate) fn of(host: &Object) -> Option<Offer<'_>> {
         let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail) else { return None };
-        let Overcommit { vcpu_percent, memory_percent, .. } = spec.overcommit.unwrap_or_default();
+        let Overcommit { vcpu_percent, memory_percent, disk_percent } = spec.overcommit.unwrap_or_default();
         let part = |of: u64, percent: u32| of.saturating_mul(percent.into()) / 100;
         let report = &detail.report;
         Some(Offer {
@@ -129,6 +133,8 @@ impl Offer<'_> {
             disk_mib: spec.overcommit.map(|overcommit| part(report.disk_mib, overcommit.disk_percent)),
             disk_nearly_full: report.disk.is_some_and(|disk| disk.is_nearly_full()),
             joined: Joined::by(report),
+            pools: &report.pools,
+            disk_percent,
         })
     }
 
@@ -280,6 +286,8 @@ pub(crate) fn makes_room(old: Option<&Object>, new: Option<&Object>) -> bool {
     let differs = |new: &Object| old.is_none_or(|old| old.spec != new.spec);
     let news = new.is_some_and(|new| match &new.spec {
         Spec::Host(_) => old.and_then(Offer::of) != Offer::of(new),
+        // It may take less of its pool, or be free to pass to another host.
+        Spec::BlockStorage(_) => new.pool().is_some(),
         Spec::InstanceSku(_) => differs(new),
         Spec::Instance(_) => new.placement().is_none() && !new.is_deleting() && differs(new),
         _ => false,

@@ -6,6 +6,7 @@
 
 mod architecture;
 mod joined;
+mod space;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use crate::state::{Name, State};
 pub use architecture::check_architecture;
 use architecture::is_foreign;
 pub(crate) use joined::Joined;
+pub(crate) use space::Space;
 
 /// Why a host cannot take an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +63,8 @@ pub enum Rule {
     Disk,
     /// Its disk is nearly full, whatever was given out of it: it takes no new volumes.
     DiskNearlyFull,
+    /// It does not reach the pool of a volume of the instance.
+    Pool,
 }
 
 impl Rule {
@@ -82,6 +86,7 @@ impl Rule {
             Rule::Machine => "smaller than the instance",
             Rule::Vcpus => "short of CPUs",
             Rule::Memory => "short of memory",
+            Rule::Pool => "without the storage that the instance's volumes need",
             Rule::Disk => "short of disk space",
             Rule::DiskNearlyFull => "with a disk that is nearly full",
         }
@@ -97,8 +102,8 @@ pub struct Demand {
     uefi: bool,
     /// Its boot volume holds software for other CPUs than our hosts have.
     foreign: bool,
-    /// Space for those of its volumes that are nowhere yet.
-    disk_mib: u64,
+    /// For those of its volumes that are nowhere yet, or may pass to another host.
+    space: Space,
     /// Where its other volumes are: no place but these will do, and all of them must be the same.
     reach: Vec<Name>,
     /// Where others of its group are.
@@ -153,12 +158,13 @@ fn demand_of_any_architecture(state: &State, instance: &Object) -> Result<(Size,
     let Spec::Instance(spec) = &instance.spec else { return Err(Rule::Unknown) };
     let size = size(state, instance).ok_or(Rule::Size)?;
     let Size { vcpus, memory_mib, firmware } = size;
-    let (mut disk_mib, mut reach) = (0, Vec::new());
+    let (mut space, mut reach) = (Space::default(), Vec::new());
     for volume in state.strong_targets(instance) {
         let Some(volume) = state.get(&volume) else { continue };
         match (volume.placement(), &volume.spec) {
+            (Some(_), _) if state.may_pass_on(volume) => space.add(volume.pool(), 0),
             (Some(placement), _) => reach.push(placement.host.clone()),
-            (None, Spec::BlockStorage(volume)) => disk_mib += u64::from(volume.size_gb) << 10,
+            (None, Spec::BlockStorage(spec)) => space.add(volume.pool(), spec.size_gb),
             _ => {}
         }
     }
@@ -171,7 +177,7 @@ fn demand_of_any_architecture(state: &State, instance: &Object) -> Result<(Size,
         memory_mib,
         uefi: firmware == BootMode::Uefi,
         foreign: false,
-        disk_mib,
+        space,
         reach,
         apart_from: apart_from.unwrap_or_default(),
         joined: Joined::wanted(state, instance),
@@ -190,7 +196,7 @@ pub(crate) fn fits(state: &State, instance: &Object, host: &str) -> Result<Size,
     let found = state.get(&Urn::global(Kind::Host, host)).ok_or(Rule::Unknown)?;
     let (size, demand) = demand_of_any_architecture(state, instance)?;
     let offer = Offer { machine_mib: u64::MAX, ..Offer::of(found).ok_or(Rule::Unknown)? };
-    check(&demand, host, offer, state.allocated(host))?;
+    check(state, &demand, host, offer, state.allocated(host))?;
     Ok(size)
 }
 
@@ -206,7 +212,7 @@ pub fn choose(state: &State, instance: &Object) -> Option<String> {
 pub fn choose_for(state: &State, demand: &Demand) -> Option<String> {
     let fits = |host: &str| {
         let offer = Offer::of(state.get(&Urn::global(Kind::Host, host))?)?;
-        check(demand, host, offer, state.allocated(host)).ok()?;
+        check(state, demand, host, offer, state.allocated(host)).ok()?;
         Some(offer.joined.min(demand.joined))
     };
     match demand.reach.as_slice() {
@@ -281,7 +287,7 @@ fn judge(state: &State, demand: &Demand) -> Verdict {
         let name = host.urn.name();
         let Some(offer) = Offer::of(host) else { continue };
         let taken = state.allocated(name);
-        match check(demand, name, offer, taken) {
+        match check(state, demand, name, offer, taken) {
             Ok(()) => {
                 let free_mib = offer.memory_mib.saturating_sub(taken.memory_mib);
                 let best = (offer.joined.min(demand.joined), free_mib);
@@ -295,7 +301,13 @@ fn judge(state: &State, demand: &Demand) -> Verdict {
     verdict
 }
 
-fn check(demand: &Demand, name: &str, offer: Offer<'_>, taken: Allocation) -> Result<(), Rule> {
+fn check(
+    state: &State,
+    demand: &Demand,
+    name: &str,
+    offer: Offer<'_>,
+    taken: Allocation,
+) -> Result<(), Rule> {
     let refuse = |rule, refused| if refused { Err(rule) } else { Ok(()) };
     refuse(Rule::Joining, !offer.seen)?;
     refuse(Rule::Zone, *offer.zone != *demand.zone)?;
@@ -316,23 +328,7 @@ fn check(demand: &Demand, name: &str, offer: Offer<'_>, taken: Allocation) -> Re
     refuse(Rule::Machine, demand.memory_mib > offer.machine_mib)?;
     refuse(Rule::Vcpus, taken.vcpus + u64::from(demand.vcpus) > offer.vcpus)?;
     refuse(Rule::Memory, taken.memory_mib + demand.memory_mib > offer.memory_mib)?;
-    check_disk(offer, taken, demand.disk_mib)
-}
-
-fn check_disk(offer: Offer<'_>, taken: Allocation, more_mib: u64) -> Result<(), Rule> {
-    match more_mib {
-        0 => Ok(()),
-        _ if offer.disk_nearly_full => Err(Rule::DiskNearlyFull),
-        _ if offer.disk_mib.is_some_and(|limit| taken.disk_mib + more_mib > limit) => Err(Rule::Disk),
-        _ => Ok(()),
-    }
-}
-
-/// Whether `host` has space for so much more of volumes.
-pub(crate) fn has_space(state: &State, host: &str, more_mib: u64) -> bool {
-    let found = state.get(&Urn::global(Kind::Host, host));
-    let Some(offer) = found.and_then(|host| Offer::of(host)) else { return false };
-    check_disk(offer, state.allocated(host), more_mib).is_ok()
+    demand.space.check(state, offer, taken)
 }
 
 /// Whether `host` can give so many more vCPUs and MiB of memory to an instance that it has.
@@ -343,19 +339,6 @@ pub(crate) fn has_room(state: &State, host: &str, (vcpus, memory_mib): (u32, u64
     // What takes no more always fits, however full its host is.
     (vcpus == 0 || taken.vcpus + u64::from(vcpus) <= offer.vcpus)
         && (memory_mib == 0 || taken.memory_mib + memory_mib <= offer.memory_mib)
-}
-
-/// Space that volumes of `instance` will take which are nowhere yet, in MiB.
-pub(crate) fn new_space_mib(state: &State, instance: &Object) -> u64 {
-    let volumes = state.strong_targets(instance);
-    let unbound =
-        volumes.iter().filter_map(|urn| state.get(urn)).filter(|volume| volume.placement().is_none());
-    unbound
-        .map(|volume| match &volume.spec {
-            Spec::BlockStorage(volume) => u64::from(volume.size_gb) << 10,
-            _ => 0,
-        })
-        .sum()
 }
 
 /// What one State says to demands it was asked about: asked again, it is not worked out again.

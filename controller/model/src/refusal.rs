@@ -54,6 +54,7 @@ impl Refusal {
         Refusal::new(RefusalClass::Forbidden, detail)
     }
 
+    /// Of a request with these fields at fault.
     pub fn invalid(faults: Vec<FieldError>) -> Refusal {
         Refusal::of(RefusalClass::Invalid, faults)
     }

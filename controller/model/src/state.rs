@@ -111,6 +111,8 @@ pub struct State {
     /// Objects that may be in a step on their way (`transition`).
     pub(crate) under_way: OrdSet<Urn>,
     pub(crate) allocated: OrdMap<Name, Allocation>,
+    /// MiB that are given out of each pool.
+    pub(crate) pooled: OrdMap<Uuid, u64>,
     /// Hosts that may take something, the emptiest of each zone first.
     pub(crate) rooms: OrdSet<Room>,
     /// (group, host, instance) of every placed instance of an anti-affinity group.

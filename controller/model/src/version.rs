@@ -19,7 +19,7 @@
 //! |---|---|
 //! | 1 | everything before there was a version |
 //! | 2 | `Command::Digest`: replicas compare what they have; `Command::Compare`, `Command::Resume`: a restored cluster is compared with its hosts; `Command::Put` of the region: its zones change; since when a host has failed at something |
-//! | 3 | how full the disk of a host is, in `Command::HostSeen`; `Command::Create`: a PUT that only creates; `Command::Adopt`, and what hosts say for it of what they have without a row; networks that carry packets: their VNIs, the NICs in guests' hardware, and how hosts carry them; `Command::Instance`: what is wanted of an instance, whatever it is doing; what hosts offer to guests, and newer hardware for these; subjects of up to 288 characters; volumes that running guests let go of; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; sessions of browsers |
+//! | 3 | how full the disk of a host is, in `Command::HostSeen`; `Command::Create`: a PUT that only creates; `Command::Adopt`, and what hosts say for it of what they have without a row; networks that carry packets: their VNIs, the NICs in guests' hardware, and how hosts carry them; `Command::Instance`: what is wanted of an instance, whatever it is doing; what hosts offer to guests, and newer hardware for these; subjects of up to 288 characters; volumes that running guests let go of; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; pools; sessions of browsers |
 
 use rempart_api::Kind;
 use serde::{Deserialize, Serialize};
@@ -72,6 +72,9 @@ impl ClusterVersion {
 
     /// The first at which a storage SKU can limit its volumes.
     pub(crate) const WITH_VOLUME_LIMITS: ClusterVersion = ClusterVersion(3);
+
+    /// The first at which volumes can lie in pools.
+    pub(crate) const WITH_POOLS: ClusterVersion = ClusterVersion(3);
 
     /// The first whose controllers take sessions of browsers.
     pub const WITH_SESSIONS: ClusterVersion = ClusterVersion(3);
@@ -146,6 +149,7 @@ impl Command {
             Self::HostSeen(seen) if seen.report.leftovers.iter().any(|left| left.last_desired.is_some()) => {
                 ClusterVersion(3)
             }
+            Self::HostSeen(seen) if !seen.report.pools.is_empty() => ClusterVersion::WITH_POOLS,
             Self::HostSeen(seen) if seen.report.network.is_some() => ClusterVersion::WITH_NETWORKS,
             Self::HostSeen(seen) if seen.report.virtualization.guest_hardware.is_some() => {
                 ClusterVersion::WITH_GUEST_HARDWARE

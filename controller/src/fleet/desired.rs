@@ -5,17 +5,31 @@ use std::sync::Arc;
 
 use rempart_api::{Kind, Urn};
 use rempart_model::{DesiredObject, Detail, Object, State};
-use rempart_proto::agent::v1::{Desired, OrphanOrders, Stamp};
+use rempart_proto::agent::v1::{Desired, OrphanAction, OrphanOrder, OrphanOrders, Stamp};
 use tonic::Status;
 
 use super::last_sent::LastSent;
 use super::networks::Carried;
 use super::{Fleet, wire};
 
-/// What operators ordered of the host, beside what is desired of it.
+/// What the host is to do about what it has beside what is desired of it: as operators ordered, or because another host has it now.
 pub(super) fn orders(state: &State, host: &str) -> OrphanOrders {
     match state.get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
-        Some(Detail::Host(detail)) => wire::orders(&detail.orders),
+        Some(Detail::Host(detail)) => {
+            let mut all = wire::orders(&detail.orders);
+            let passed = detail
+                .report
+                .leftovers
+                .iter()
+                .filter(|left| state.by_uid(left.uid).is_some_and(|volume| volume.has_passed_from(host)));
+            all.orders.extend(
+                passed.map(|left| OrphanOrder {
+                    uid: left.uid.to_string(),
+                    action: OrphanAction::LetGo.into(),
+                }),
+            );
+            all
+        }
         _ => OrphanOrders::default(),
     }
 }

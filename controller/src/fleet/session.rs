@@ -107,14 +107,16 @@ async fn serve(
         return Err(Status::permission_denied(words));
     }
     fleet.caught_up().await?;
-    let (before, leftovers) =
+    let (before, leftovers, pools) =
         match fleet.inner.replica.state().get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
-            Some(Detail::Host(detail)) => {
-                (detail.report.virtualization.clone(), detail.report.leftovers.clone())
-            }
+            Some(Detail::Host(detail)) => (
+                detail.report.virtualization.clone(),
+                detail.report.leftovers.clone(),
+                detail.report.pools.clone(),
+            ),
             _ => {
                 let reason = "not known yet: the hypervisor has not answered".to_owned();
-                (Virtualization { reason, ..Virtualization::default() }, Vec::new())
+                (Virtualization { reason, ..Virtualization::default() }, Vec::new(), Vec::new())
             }
         };
     if outgoing.is_closed() {
@@ -122,7 +124,7 @@ async fn serve(
         return Ok("the agent left before it was welcomed");
     }
     // What it had it has until it says otherwise: orders about it stand.
-    let mut known = HostReport { leftovers, ..wire::host_report(&hello, &before)? };
+    let mut known = HostReport { leftovers, pools, ..wire::host_report(&hello, &before)? };
     // Behind whatever the session that it takes over from has proposed.
     let seen = see(fleet, &hello, shown, known.clone(), open.takes_over).await;
     fleet.note_introduction(host, &seen);
@@ -196,6 +198,12 @@ async fn serve(
                 }
                 if opening.is_awaited() {
                     continue;
+                }
+                // Only a whole message says what is this host's no more.
+                if changed.iter().filter_map(|urn| state.get(urn)).any(|volume| volume.has_passed_from(host)) {
+                    ordered = orders(&state, host);
+                    let whole = everything(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
+                    send(outgoing, ControllerSays::Desired(whole)).await?;
                 }
                 let mut desired = difference(fleet, &state, host, &changed, &mut sent)?;
                 if itself || changed.iter().any(|urn| urn.kind() == Kind::Network) {
@@ -285,6 +293,7 @@ async fn see(
     let state = fleet.inner.replica.state();
     if state.core().version < ClusterVersion::WITH_DISK_USAGE {
         (report.disk, report.network) = (None, None);
+        report.pools.clear();
         report.virtualization.guest_hardware = None;
         report.leftovers.iter_mut().for_each(|left| left.last_desired = None);
     }
@@ -325,6 +334,9 @@ async fn take(
     }
     if let Some(disk) = &observed.disk {
         (report.disk, report.disk_mib) = (Some(wire::disk_usage(disk)), disk.offered_mib);
+    }
+    if let Some(pools) = &observed.pools {
+        report.pools = wire::pools(pools);
     }
     if report != *known {
         see(fleet, hello, shown, report.clone(), false).await?;

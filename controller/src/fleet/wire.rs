@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use rempart_api::fleet::{
-    Acceleration, DiskUsage, GuestHardware, HostNetwork, HostReport, HypervisorHealth, LastDesired, LastDisk,
-    LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
+    Acceleration, DiskUsage, GuestHardware, HostNetwork, HostPool, HostReport, HypervisorHealth, LastDesired,
+    LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
+    VolumePool,
 };
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
@@ -34,6 +35,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         leftovers: Vec::new(),
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
+        pools: Vec::new(),
     })
 }
 
@@ -55,6 +57,17 @@ pub(super) fn disk_usage(disk: &proto::DiskUsage) -> DiskUsage {
         images_mib: disk.images_mib,
         copies_mib: disk.copies_mib,
     }
+}
+
+/// Words are the host's, not ours: bounded before they are kept.
+pub(super) fn pools(pools: &proto::Pools) -> Vec<HostPool> {
+    let pool = |pool: &proto::Pool| HostPool {
+        name: pool.name.chars().take(64).collect(),
+        id: uid(&pool.id).ok(),
+        trouble: pool.trouble.chars().take(512).collect(),
+        disk: disk_usage(&pool.disk.unwrap_or_default()),
+    };
+    pools.pools.iter().take(64).map(pool).collect()
 }
 
 fn virtualization(offered: &proto::Virtualization) -> Virtualization {
@@ -168,6 +181,11 @@ fn last_volume(volume: proto::Volume) -> Option<LastDesired> {
         source_image_ref: origin.and_then(|origin| serde_json::from_str(&origin.image).ok()),
         boot: origin.and_then(|origin| boot(origin.firmware())),
         encrypted: volume.encryption.is_some(),
+        pool: volume.pool.map(|pool| VolumePool {
+            name: pool.name.chars().take(64).collect(),
+            id: uid(&pool.id).ok(),
+            made: pool.made,
+        }),
         customer_key: volume
             .encryption
             .and_then(|encryption| encryption.customer_key)
@@ -258,6 +276,11 @@ pub(super) fn volume(volume: DesiredVolume, key: Option<[u8; 32]>) -> proto::Vol
             snapshot_uid: from.snapshot.to_string(),
         }),
         from_backup: volume.from_backup,
+        pool: volume.pool.map(|pool| proto::VolumePool {
+            name: pool.name,
+            id: uid_or_nothing(pool.id),
+            made: pool.made,
+        }),
         limits: volume.limits.map(|limits| proto::VolumeLimits {
             iops: limits.iops,
             bytes_per_second: u64::from(limits.bandwidth_mb.unwrap_or_default()) << 20,

@@ -118,7 +118,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         .collect();
     let zones = zones(state, &hosts);
     let overdue = overdue_resources(state);
-    let now = now();
+    let (now, pools) = (now(), state.pools());
     let waits = |object: &&std::sync::Arc<Object>| {
         let since = current_step(state, object).map_or(object.created_at, |step| step.since);
         now.unix_ms() - since.unix_ms() >= WAITS_LONG_MS
@@ -128,6 +128,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         list: &list,
         hosts: &hosts,
         zones: &zones,
+        pools: &pools,
         overdue: &overdue,
         waiting_long: state.waiting().filter(waits).count(),
         without_backup: volumes_without_backup(state),
@@ -151,6 +152,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         instances: hosts.iter().map(|(.., host)| host.instances).sum(),
         waiting: state.waiting_count() as u64,
         overdue,
+        pools,
     }
 }
 

@@ -41,7 +41,29 @@ pub(super) fn room<'a>(state: &'a State) -> Passing {
     let expected =
         hosts.iter().filter(|host| !matches!(host.2.host_state, HostState::Joining | HostState::Revoked));
     passing.gauge("rempart_host_up", expected.map(|host| one(host, host.2.reachable.into())));
+    pools(state, &mut passing);
     passing
+}
+
+/// As each host sees them.
+fn pools(state: &State, passing: &mut Passing) {
+    let all = state.pools();
+    let seen = all.iter().flat_map(|status| {
+        status.hosts.iter().map(move |host| (("pool", &*status.pool.name), ("host", &**host), status))
+    });
+    passing.gauge(
+        "rempart_pool_up",
+        seen.clone().map(|(pool, host, status)| ([pool, host], u64::from(status.pool.id.is_some()))),
+    );
+    let bytes = seen.filter(|(.., status)| status.pool.id.is_some()).flat_map(|(pool, host, status)| {
+        let amounts = [
+            ("size", status.pool.disk.size_mib),
+            ("free", status.pool.disk.free_mib),
+            ("allocated", status.allocated_mib),
+        ];
+        amounts.map(|(what, mib)| ([pool, host, ("what", what)], mib << 20))
+    });
+    passing.gauge("rempart_pool_bytes", bytes);
 }
 
 fn of_host<'a>(state: &State, object: &'a Object) -> Option<(&'a str, &'a str, HostStatus)> {

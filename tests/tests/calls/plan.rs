@@ -82,7 +82,7 @@ pub(crate) fn next(dice: &mut Dice, state: &State, key: &str) -> Call {
 /// In the end all is written once more as it is, and goes, users before what they use; a name of each kind is asked for
 /// afterwards.
 pub(crate) fn ending(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 27] = [
+    const ORDER: [Kind; 28] = [
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -160,7 +160,7 @@ fn kind(dice: &mut Dice, who: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANTS: [(usize, Kind); 21] = [
+    const TENANTS: [(usize, Kind); 22] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),

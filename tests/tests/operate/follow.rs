@@ -76,8 +76,14 @@ async fn one_request_is_found_in_all_logs_down_to_libvirt() {
         let (seen, documented) = (metrics(&log).await, documented(heading));
         assert!(documented.len() >= 8, "{documented:?}");
         for name in &documented {
-            let rare =
-                ["_refused_total", "_ended_total", "rempart_refusals_", "rempart_oidc_fetches_", "_backup_"];
+            let rare = [
+                "_refused_total",
+                "_ended_total",
+                "rempart_refusals_",
+                "rempart_oidc_fetches_",
+                "_backup_",
+                "_pool_",
+            ];
             let is_rare = rare.iter().any(|part| name.contains(part));
             assert!(is_rare || seen.contains(name.as_str()), "{name} is documented and not there:\n{seen}");
         }

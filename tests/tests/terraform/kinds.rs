@@ -166,6 +166,16 @@ fn samples() -> Vec<Sample> {
             }),
         ),
         sample(
+            here(Kind::BackupBucket, "item"),
+            json!({ "place": "s3://mine", "endpoint": "https://a.example", "accessKeyId": "a", "secretAccessKey": "s" }),
+            json!({ "place": "s3://mine", "endpoint": "https://b.example", "accessKeyId": "b", "secretAccessKey": "s", "region": "r" }),
+        ),
+        sample(
+            here(Kind::BackupSchedule, "other"),
+            json!({ "everyHours": 1, "keep": 1 }),
+            json!({ "everyHours": 1, "keep": 1, "bucketRef": "item" }),
+        ),
+        sample(
             here(Kind::BackupSchedule, "item"),
             json!({ "everyHours": 1, "keep": 1 }),
             json!({ "everyHours": 2, "keep": 2, "target": "item", "blockStorageRefs": ["item"], "instanceRefs": ["item"], "quiesce": true }),
@@ -251,6 +261,8 @@ async fn every_kind_is_imported_and_every_drift_is_seen() {
         let expected: &[&str] = match resource.kind {
             // Only for directories.
             Kind::BackupTarget => &["same_disk"],
+            // Never shown.
+            Kind::BackupBucket => &["secret_access_key"],
             // With ports or without.
             Kind::SecurityGroupRule => &["icmp"],
             _ => &[],

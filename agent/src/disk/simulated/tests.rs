@@ -90,6 +90,14 @@ async fn real_and_simulated_disks_keep_one_contract() {
     let controllers = crate::identity::tests::controllers(Vec::new());
     let backups = Backups::new(controllers.clone(), data.clone(), Default::default(), 1, stop.clone());
     let source = ImageSource::new(controllers, stop);
-    let local = Local { data, images, source, keys: Default::default(), backups, offered_mib: None };
+    let local = Local {
+        data,
+        images,
+        source,
+        keys: Default::default(),
+        backups,
+        offered_mib: None,
+        pools: Vec::new(),
+    };
     tokio::task::spawn_blocking(move || contract(&local)).await.unwrap();
 }

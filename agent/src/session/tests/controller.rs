@@ -224,6 +224,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
             from_backup: false,
             encryption: None,
             limits: None,
+            pool: None,
         }],
         instances: vec![wire::Instance {
             uid: INSTANCE.to_string(),

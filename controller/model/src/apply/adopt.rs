@@ -139,6 +139,7 @@ impl Tx {
             detail.content = volume.content.clone().map(Arc::new);
             detail.boot = volume.boot;
             detail.encrypted = volume.encrypted;
+            detail.pool = volume.pool.clone().map(Box::new);
             detail.customer_key = volume
                 .customer_key
                 .clone()

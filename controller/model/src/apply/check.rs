@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::compute::PowerState;
 use rempart_api::snapshot::COPIED_FROM;
-use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS};
+use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
 use rempart_api::{Beside, Kind, Reference, ReferenceError, StringMap, Urn};
 
 use super::Tx;
@@ -14,6 +14,7 @@ use crate::encryption;
 use crate::kinds::{Fixed, IMMUTABLE, IMMUTABLE_WHILE_ON, Link, Spec, Strength};
 use crate::limits;
 use crate::object::{Detail, Object};
+use crate::pools;
 use crate::refusal::{FieldError, Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
 use crate::version::ClusterVersion;
@@ -122,6 +123,7 @@ impl Tx {
         if urn.kind() == Kind::StorageSku && self.state.core.version >= ClusterVersion::WITH_VOLUME_LIMITS {
             limits::check(put, &mut faults);
             encryption::check(put, &mut faults);
+            pools::check(put, &mut faults);
         }
         if self.state.core.version >= ClusterVersion::WITH_VOLUME_LIMITS {
             check_our_extensions(put, old, &mut faults);
@@ -293,7 +295,7 @@ const OURS: &str = "rempart.";
 
 fn check_our_extensions(put: &PutCommand, old: Option<&Object>, faults: &mut Vec<FieldError>) {
     let known: &[&str] = match put.urn.kind() {
-        Kind::StorageSku => &[LIMITS, BANDWIDTH, ENCRYPTION],
+        Kind::StorageSku => &[LIMITS, BANDWIDTH, ENCRYPTION, POOL],
         Kind::InstanceSku | Kind::NetworkSku => &[],
         _ => return,
     };

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::Tx;
 use crate::kinds::Spec;
 use crate::object::{Detail, Hardware, HardwareDisk, HardwareNic, LeavingDisk, Object};
-use crate::placement;
+use crate::placement::{Rule, Space};
 use crate::planted;
 use crate::refusal::Refusal;
 use crate::version::ClusterVersion;
@@ -22,16 +22,26 @@ use crate::version::ClusterVersion;
 impl Tx {
     /// Volumes attached to an instance that has its place go there, too.
     pub(super) fn check_space(&self, object: &Object, host: &str) -> Result<(), Refusal> {
-        let more_mib = placement::new_space_mib(&self.state, object);
-        if placement::has_space(&self.state, host, more_mib) {
+        let space = Space::of_new_volumes(&self.state, object);
+        if self.has_space(&space, host)? {
             return Ok(());
         }
         Err(Refusal::conflict(format!(
             "there is no room for {} GB more of volumes where {} is; attach less, or create the instance anew with all its \
              volumes",
-            more_mib >> 10,
+            space.gb(),
             object.urn
         )))
+    }
+
+    /// Whether `host` has room. That it does not reach a pool is another matter, and refused here.
+    pub(super) fn has_space(&self, space: &Space, host: &str) -> Result<bool, Refusal> {
+        match space.check_on(&self.state, host) {
+            Err(Rule::Pool) => Err(Refusal::conflict(
+                "the storage of the volume's SKU is out of reach where it is needed; choose another SKU, or ask the operator",
+            )),
+            checked => Ok(checked.is_ok()),
+        }
     }
 
     /// Binds every volume the instance names to `host`, and gives each volume and NIC its slot.
@@ -102,6 +112,9 @@ impl Tx {
         match detail.work.placement() {
             Some(placement) if *placement.host == *host => return Ok(()),
             Some(_) if planted("disk-on-another-host") => return Ok(()),
+            Some(_)
+                if self.state.may_pass_on(volume)
+                    && Space::of(volume.pool(), 0).check_on(&self.state, host).is_ok() => {}
             Some(_) => {
                 return Err(Refusal::conflict(format!(
                     "{} has its data where this instance does not run; detach it, or create the instance anew",
@@ -111,12 +124,23 @@ impl Tx {
             None => {}
         }
         let mut bound = (**volume).clone();
-        let epoch = self.state.first_epoch();
-        if let Detail::Volume(detail) = &mut bound.detail {
-            detail.work.bind(self.state.shared_name(host), epoch);
-        }
+        self.give_volume_to(&mut bound, host);
         self.write(bound);
         Ok(())
+    }
+
+    /// It is this host's from now on, and so in the pool that this host has under that name.
+    pub(super) fn give_volume_to(&self, volume: &mut Object, host: &str) {
+        let Detail::Volume(detail) = &mut volume.detail else { return };
+        let mut epoch = self.state.first_epoch();
+        if let Some(before) = detail.work.placement() {
+            epoch = epoch.max(before.epoch + 1);
+            detail.work.change(volume.resource_version);
+        }
+        detail.work.bind(self.state.shared_name(host), epoch);
+        if let Some(pool) = &mut detail.pool {
+            pool.id = pool.id.or_else(|| self.state.pool_of(host, &pool.name));
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::answer::{Answer, Outcome};
 use crate::command::{FillCommand, PutCommand};
 use crate::kinds::{Spec, check_digest};
 use crate::object::{Detail, Layout, Notes, Object};
-use crate::placement;
+use crate::placement::Space;
 use crate::refusal::{FieldError, Refusal, RefusalClass};
 use crate::transition::{Step, current_step};
 
@@ -166,6 +166,7 @@ impl Tx {
                 let new = new.clone();
                 if old.is_none() {
                     self.state.settle_encryption(&mut object);
+                    self.state.settle_pool(&mut object);
                     self.settle_copy(&mut object, &new)?;
                     self.settle_restored(&mut object, &new)?;
                 }
@@ -233,11 +234,10 @@ impl Tx {
         if let Some(Spec::BlockStorage(old)) = old
             && old.size_gb != new.size_gb
         {
-            let more_mib = u64::from(new.size_gb - old.size_gb) << 10;
+            let more_gb = new.size_gb - old.size_gb;
             if let Some(placement) = detail.work.placement()
-                && !placement::has_space(&self.state, &placement.host, more_mib)
+                && !self.has_space(&Space::of(detail.pool.as_deref(), more_gb), &placement.host)?
             {
-                let more_gb = new.size_gb - old.size_gb;
                 let why = format!(
                     "there is no room for {more_gb} GB more where {} has its data; grow it by less",
                     object.urn

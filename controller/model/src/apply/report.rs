@@ -84,6 +84,11 @@ impl Tx {
         } else if noted || *volume.work.realised() != realised {
             volume.work.report(realised);
             if report.present && report.failure.is_none() {
+                // Its host hears of that before any other can have it.
+                if let Some(pool) = volume.pool.as_mut().filter(|pool| !pool.made) {
+                    pool.made = true;
+                    volume.work.change(before.resource_version);
+                }
                 self.end_growth(&mut object);
             }
             self.write(object);

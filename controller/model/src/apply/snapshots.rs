@@ -5,7 +5,7 @@
 //!   DELETE ── deleting ──> host ── each: gone ──> no more
 //! ```
 //!
-//! What always holds: all volumes of a snapshot are on one host; a volume that is in a snapshot is not deleted before that; it takes
+//! What always holds: all volumes of a snapshot are on one host when it is taken; a volume that is in a snapshot is not deleted before that; it takes
 //! room, and counts for quotas, as large as it was; no guest runs on what is being restored; a snapshot stays while it is copied.
 
 use std::sync::Arc;
@@ -23,8 +23,9 @@ use crate::explain::is_on;
 use crate::object::{
     CopiedFrom, Detail, Failure, KeptState, KeptVolume, Object, SnapshotDetail, VolumeDetail,
 };
-use crate::placement;
+use crate::placement::Space;
 use crate::refusal::{FieldError, Refusal};
+use crate::state::State;
 
 /// Most snapshots that a volume is in.
 const MOST: usize = 32;
@@ -38,7 +39,7 @@ impl Tx {
     ) -> Result<(), Refusal> {
         let volumes = self.volumes_named(&object.urn, spec);
         let mut kept = Vec::with_capacity(volumes.len());
-        let mut host = None;
+        let (mut host, mut space) = (None, Space::default());
         for volume in &volumes {
             let (size_gb, detail) = self.check_keepable(volume)?;
             host = detail.work.placement().map(|placement| placement.host.clone());
@@ -46,6 +47,7 @@ impl Tx {
                 let why = format!("{} is in {MOST} snapshots, and that is the most; delete one", volume.urn);
                 return Err(Refusal::conflict(why));
             }
+            space.add(volume.pool(), size_gb);
             kept.push(KeptVolume {
                 volume: volume.urn.clone(),
                 uid: volume.uid,
@@ -53,9 +55,9 @@ impl Tx {
                 state: KeptState::Asked,
             });
         }
-        let more_gb: u64 = kept.iter().map(|volume| u64::from(volume.size_gb)).sum();
+        let more_gb = space.gb();
         if let Some(host) = host
-            && !placement::has_space(&self.state, &host, more_gb << 10)
+            && !self.has_space(&space, &host)?
         {
             return Err(Refusal::conflict(format!(
                 "there is no room for {more_gb} GB more where its volumes are: a snapshot may come to take as much as they do; \
@@ -282,17 +284,17 @@ impl Tx {
         }
         let source = self.state.by_uid(kept.uid).map(|source| (&source.detail, source.placement()));
         let Some((Detail::Volume(source), Some(there))) = source else { return Ok(()) };
-        if !placement::has_space(&self.state, &there.host, u64::from(new.size_gb) << 10) {
+        if !self.has_space(&Space::of(object.pool(), new.size_gb), &there.host)? {
             return Err(Refusal::conflict_at(
                 "/spec/sizeGB",
                 format!("there is no room for {} GB more where {snapshot} is", new.size_gb),
             ));
         }
-        let (content, boot, host) = (source.content.clone(), source.boot, there.host.clone());
-        let epoch = self.state.first_epoch();
+        // What lies in a pool stands on no image.
+        let content = source.content.clone().filter(|_| source.pool.is_none() && object.pool().is_none());
+        self.give_volume_to(object, &there.host);
         if let Detail::Volume(detail) = &mut object.detail {
-            (detail.content, detail.boot) = (content, boot);
-            detail.work.bind(host, epoch);
+            (detail.content, detail.boot) = (content, source.boot);
             detail.copied_from = Some(CopiedFrom { volume: kept.uid, snapshot: found.uid });
         }
         Ok(())
@@ -303,18 +305,25 @@ impl Tx {
         if snapshot.kept().is_empty() {
             return Ok(());
         }
-        let volumes = self.state.collection(&snapshot.urn.sibling(Kind::BlockStorage, ""));
-        let waits = |volume: &&Arc<Object>| {
-            matches!(&volume.detail, Detail::Volume(detail)
-                if detail.may_need_source() && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid))
-        };
-        match volumes.filter(|volume| !volume.is_deleting()).find(waits) {
+        match self.state.copy_of(snapshot) {
             Some(volume) => Err(Refusal::conflict(format!(
                 "{} is being copied to {}; delete it when that is done, or delete that",
                 snapshot.urn, volume.urn
             ))),
             None => Ok(()),
         }
+    }
+}
+
+impl State {
+    /// A volume that is being made from a snapshot.
+    pub(crate) fn copy_of(&self, snapshot: &Object) -> Option<&Arc<Object>> {
+        self.collection(&snapshot.urn.sibling(Kind::BlockStorage, "")).find(|volume| {
+            let Detail::Volume(detail) = &volume.detail else { return false };
+            !volume.is_deleting()
+                && detail.may_need_source()
+                && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid)
+        })
     }
 }
 

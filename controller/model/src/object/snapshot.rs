@@ -10,7 +10,7 @@ use super::Failure;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct SnapshotDetail {
-    /// What it is of. All of them are on one host.
+    /// What it is of. All of them are on one host when it is taken.
     pub volumes: Vec<KeptVolume>,
     /// The moment that it shows; none before it was taken.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use rempart_api::Timestamp;
-use rempart_api::storage::{BlobSpec, BootMode};
+use rempart_api::fleet::VolumePool;
+use rempart_api::storage::{BlobSpec, BlockStorageSpec, BootMode};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -46,6 +47,9 @@ pub struct VolumeDetail {
     /// What it has to do with backups.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub backups: Option<Box<VolumeBackups>>,
+    /// The pool that it lies in; none: on its host's own disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<Box<VolumePool>>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref)] // serde asks for it
@@ -54,6 +58,11 @@ fn has_no_snapshots(size_gb: &u32) -> bool {
 }
 
 impl VolumeDetail {
+    /// What it and its snapshots may come to take, in MiB.
+    pub(crate) fn room_mib(&self, spec: &BlockStorageSpec) -> u64 {
+        (u64::from(spec.size_gb) + u64::from(self.snapshots_gb)) << 10
+    }
+
     /// Whether its host may have yet to read what it starts from: a failed attempt is reported, too.
     pub fn may_need_source(&self) -> bool {
         !self.work.is_made() || self.work.realised().failure.is_some()

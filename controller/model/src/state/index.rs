@@ -38,6 +38,7 @@ impl State {
             self.keep_room(old, new.map(|new| &**new));
         }
         self.take_room(old, new);
+        self.count_pooled(old, new.map(|new| &**new));
         self.count(old, new.map(|new| &**new));
         self.count_child(urn, old, new.map(|new| &**new));
     }

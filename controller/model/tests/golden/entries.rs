@@ -478,6 +478,7 @@ pub(crate) fn host_report() -> HostReport {
         leftovers: Vec::new(),
         disk: None,
         network: None,
+        pools: Vec::new(),
     }
 }
 
@@ -546,6 +547,8 @@ pub(crate) fn report_of_lost_rows() -> HostReport {
         boot: Some(BootMode::Bios),
         encrypted: false,
         content: Some(blob(BlobFormat::Qcow2)),
+        customer_key: None,
+        pool: None,
     };
     let instance = LastInstance {
         machine: "pc-q35-7.2".into(),
@@ -760,6 +763,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             schedule: None,
             instance_ref: None,
             quiesce: false,
+            bucket_ref: None,
         }),
         Spec::from(BackupSpec {
             block_storage_ref: Some(reference("block-storages/v")),
@@ -767,6 +771,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             schedule: Some("nightly".into()),
             instance_ref: None,
             quiesce: false,
+            bucket_ref: None,
         }),
         Spec::from(BackupBucketSpec {
             place: "s3://mine/a".into(),
@@ -804,6 +809,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             target: Some("main".into()),
             instance_refs: Vec::new(),
             quiesce: false,
+            bucket_ref: None,
         }),
     ]
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rempart_api::backup::BackedUpInstance;
 use rempart_api::compute::PowerState;
+use rempart_api::fleet::{HostPool, VolumePool};
 use rempart_api::network::Cidr;
 use rempart_api::storage::{BlobFormat, BootMode};
 use rempart_api::{Condition, Kind, Phase, ProblemSource, Status, Urn};
@@ -178,6 +180,8 @@ fn objects() -> Vec<Object> {
                     snapshots_gb: 0,
                     copied_from: None,
                     backups: None,
+                    customer_key: None,
+                    pool: None,
                 })),
                 Kind::Image => Detail::Image(Box::new(ImageDetail {
                     content: Some(Arc::new(blob(BlobFormat::Raw))),
@@ -327,6 +331,33 @@ fn objects() -> Vec<Object> {
         detail.silent = true;
     }
     objects.push(silent);
+    let of_kind = |kind| objects.iter().find(|object| object.spec.kind() == kind).unwrap().clone();
+    let mut later = [Kind::Host, Kind::BlockStorage, Kind::Backup].map(of_kind);
+    if let [Detail::Host(host), Detail::Volume(volume), Detail::Backup(backup)] =
+        later.each_mut().map(|object| &mut object.detail)
+    {
+        let (name, id, key) =
+            ("nas".to_owned(), Some(uuid(8)), Some(Box::new(crate::entries::customer_key())));
+        host.report.pools =
+            vec![HostPool { name: name.clone(), id, trouble: "why".into(), disk: Default::default() }];
+        (volume.pool, volume.customer_key) =
+            (Some(Box::new(VolumePool { name, id, made: true })), key.clone());
+        volume.backups.get_or_insert_default().restored_from =
+            Some(RestoredFrom { backup: uuid(7), volume: id, size_gb: 1 });
+        backup.others = vec![BackupDisk { customer_key: key, ..backup.first.clone() }];
+        backup.bucket = Some(a_volume().sibling(Kind::BackupBucket, "b"));
+        backup.instance = Some(BackedUpInstance {
+            name: "vm".into(),
+            sku_ref: crate::reference("skus/s"),
+            vcpus: 1,
+            memory_mib: 1024,
+            boot: Default::default(),
+            connected: true,
+            ssh_keys: vec!["ssh-ed25519 AAAA".into()],
+            annotations: map(&[("a", "b")]),
+        });
+    }
+    objects.extend(later);
     objects
 }
 
@@ -343,6 +374,7 @@ fn backup() -> BackupDetail {
             size_gb: 10,
             sku: reference("skus/x"),
             boot: Some(BootMode::Uefi),
+            customer_key: None,
         },
         others: Vec::new(),
         instance: None,
@@ -353,6 +385,7 @@ fn backup() -> BackupDetail {
         broken: true,
         removed: true,
         failure: Some(failure()),
+        bucket: None,
     }
 }
 

@@ -69,6 +69,7 @@ fn leftover(uid: Uuid, desired: &DesiredObject, running: bool) -> Option<Leftove
                 source_image_ref: volume.origin.image.clone(),
                 boot: volume.origin.boot,
                 encrypted: volume.encrypted,
+                pool: volume.pool.clone(),
                 customer_key: volume.customer_key.clone(),
                 content: volume.content.as_deref().cloned(),
             };

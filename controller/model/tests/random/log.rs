@@ -310,6 +310,7 @@ impl Log {
             }),
             (Ok(_), Command::Fill(_)) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
+            (Ok(_), Command::Unlock(_)) => note("unlock"),
             (Ok(_), Command::Backup(_)) => note("backup"),
             (Ok(_), Command::Place(_)) => note("place"),
             (Ok(_), Command::HostSeen(_)) => note("host seen"),

@@ -3,6 +3,7 @@ use super::*;
 fn check(method: Method, path: &str) -> String {
     match Route::parse(path).ok_or_else(no_route).and_then(|route| route.place.call(&method)) {
         Ok(call) => match call {
+            Call::Unlock { urn, .. } => format!("unlock {urn}"),
             Call::List { from: urn, .. } => format!("list {} {}", urn.kind(), urn.tenant()),
             Call::Get { urn } => format!("get {urn}"),
             Call::Put { urn, .. } | Call::Create { urn, .. } => format!("put {urn}"),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use rempart_api::Timestamp;
 use rempart_api::cluster::{CertificateUse, Replica, ReplicaList, ReplicaReport, ReplicaRole};
-use rempart_api::fleet::HostState;
+use rempart_api::fleet::{HostState, PoolStatus};
 use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 
 use super::Host;
@@ -18,6 +18,7 @@ pub(super) struct Facts<'a> {
     pub(super) list: &'a ReplicaList,
     pub(super) hosts: &'a [Host],
     pub(super) zones: &'a [ZoneStatus],
+    pub(super) pools: &'a [PoolStatus],
     pub(super) overdue: &'a [OverdueResource],
     /// Instances that have waited for a host for longer than a moment.
     pub(super) waiting_long: usize,
@@ -40,6 +41,7 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<Finding> {
         of_a_controller(facts, replica, &mut found);
     }
     of_hosts(facts, &mut found);
+    of_pools(facts, &mut found);
     of_resources(facts, &mut found);
     found.sort_by_key(|finding| finding.urgency);
     found
@@ -290,6 +292,26 @@ fn of_zones(facts: &Facts<'_>, found: &mut Vec<Finding>) {
             let message = format!("Zone {name} has given out {given} of {whole} MiB of memory.");
             say(found, Urgency::Soon, "no-room", message, "Add a host before new instances have to wait");
         }
+    }
+}
+
+fn of_pools(facts: &Facts<'_>, found: &mut Vec<Finding>) {
+    for PoolStatus { pool, hosts, .. } in facts.pools {
+        let (urgency, how) = match pool.id {
+            None => (Urgency::Now, format!("cannot be used: {}", pool.trouble)),
+            Some(_) if pool.disk.is_nearly_full() => {
+                (Urgency::Now, "is nearly full, and gets no new volumes".to_owned())
+            }
+            Some(_) if pool.disk.is_low() => (Urgency::Soon, "is filling up".to_owned()),
+            Some(_) => continue,
+        };
+        say(
+            found,
+            urgency,
+            "pool",
+            format!("Pool {} of {} {how}.", pool.name, names(hosts)),
+            "rempart fleet pools",
+        );
     }
 }
 

@@ -83,6 +83,7 @@ impl Scene {
             allocated: HostResources { vcpus: 1, memory_mib: 100, disk_mib: None },
         };
         of(&Facts {
+            pools: &[],
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,

@@ -1,0 +1,128 @@
+//! Pools: directories for volumes besides this host's own, which other hosts may have mounted, too.
+//!
+//! ```text
+//!   POOL/volumes/              made by the operator: without it, the pool is taken for not mounted
+//!   POOL/volumes/<uid>.qcow2   stands on no base image, for those are each host's own
+//!   POOL/id                    written by the first host that finds none
+//! ```
+//!
+//! A host has a link in its data directory to each volume that is bound to it, and touches no other file of the pool. All else in the
+//! agent goes by that link.
+//!
+//! What never happens: a file is taken for gone, or made, in a pool that is not mounted or is another one.
+
+use super::usage;
+use crate::durable;
+use rempart_daemon::settings::value;
+use rempart_proto::agent::v1 as wire;
+use rustix::fs::Access;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use uuid::Uuid;
+
+/// A pool in this host's settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pool {
+    /// What storage SKUs call it.
+    pub name: String,
+    directory: PathBuf,
+}
+
+/// How this host stands to a volume in a pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Link {
+    /// It has the link to the volume's file.
+    pub is_there: bool,
+    /// The pool has that file.
+    pub has_file: bool,
+}
+
+impl std::str::FromStr for Pool {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.split_once('=').map(|(name, path)| (name.trim(), path.trim()));
+        let (name, path) = parts
+            .filter(|(_, path)| path.starts_with('/'))
+            .ok_or("a pool is a name and an absolute path, as in nas=/mnt/nas")?;
+        Ok(Self { name: value::machine(name)?, directory: path.into() })
+    }
+}
+
+impl Pool {
+    /// How it is now. Blocks.
+    pub fn observe(&self) -> wire::Pool {
+        let name = self.name.clone();
+        match self.id().and_then(|id| Ok((id, usage::of_file_system(&self.volumes_dir())?))) {
+            Ok((id, disk)) => {
+                wire::Pool { name, id: id.to_string(), trouble: String::new(), disk: Some(disk) }
+            }
+            Err(error) => wire::Pool { name, trouble: error.to_string(), ..wire::Pool::default() },
+        }
+    }
+
+    /// Where a volume's file is, if this is the pool `id`.
+    pub fn file(&self, id: Uuid, volume: Uuid) -> io::Result<PathBuf> {
+        match self.id()? {
+            found if found == id => Ok(self.volumes_dir().join(format!("{volume}.qcow2"))),
+            found => Err(io::Error::other(format!(
+                "{} is pool {found}, and the volume lies in pool {id}: mount that one",
+                self.directory.display()
+            ))),
+        }
+    }
+
+    fn volumes_dir(&self) -> PathBuf {
+        self.directory.join("volumes")
+    }
+
+    fn id(&self) -> io::Result<Uuid> {
+        let (volumes, file) = (self.volumes_dir(), self.directory.join("id"));
+        rustix::fs::access(&volumes, Access::WRITE_OK).map_err(|errno| {
+            let hint = "is the pool mounted, and writable? A new one needs that directory";
+            io::Error::other(format!("{}: {errno}; {hint}", volumes.display()))
+        })?;
+        let read = || {
+            if !file.try_exists()? {
+                let id = Uuid::now_v7();
+                let own = self.directory.join(format!("id.{id}"));
+                // Of hosts that come at once, one wins; the others read its id at their next look.
+                let named = durable::replace(&own, format!("{id}\n").as_bytes())
+                    .and_then(|()| fs::hard_link(&own, &file));
+                durable::remove(&durable::unfinished(&own)).and(durable::remove(&own)).and(named)?;
+            }
+            Uuid::try_parse(fs::read_to_string(&file)?.trim()).map_err(io::Error::other)
+        };
+        read().map_err(|error| io::Error::other(format!("{}: {error}", file.display())))
+    }
+}
+
+/// Makes `link` lead to `file`. A link that leads elsewhere is replaced; a file never is.
+pub fn link(file: &Path, link: &Path) -> io::Result<()> {
+    unlink(link)?;
+    std::os::unix::fs::symlink(file, link)?;
+    durable::sync_directory(durable::parent(link)?)
+}
+
+/// Removes `link` if it is one.
+pub fn unlink(link: &Path) -> io::Result<()> {
+    if link.is_symlink() { durable::remove(link) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pool_that_is_not_mounted_or_another_one_has_no_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let pool: Pool = format!("nas = {}", dir.path().display()).parse().unwrap();
+        assert!(pool.observe().trouble.contains("mounted"));
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        fs::create_dir(pool.volumes_dir()).unwrap();
+        let id = pool.observe().id.parse().unwrap();
+        assert!(pool.file(id, Uuid::max()).is_ok());
+        assert!(pool.file(Uuid::max(), Uuid::max()).unwrap_err().to_string().contains("mount that one"));
+        assert!(["nas", "nas=mnt", "=/mnt", "my nas=/mnt"].iter().all(|text| text.parse::<Pool>().is_err()));
+    }
+}

@@ -1,0 +1,40 @@
+//! `rempart fleet pools`.
+
+use rempart_api::fleet::PoolStatus;
+
+use crate::failure::Result;
+use crate::output::{self, Format};
+use crate::quantity::mebibytes;
+use crate::screen::harmless;
+use crate::session::Session;
+use crate::table::{Cell, render};
+
+pub(super) async fn list(session: &Session<'_>, format: Format) -> Result<()> {
+    let pools =
+        session.client.installation().await.map_err(|error| session.failed("list pools", &error))?.pools;
+    if format != Format::Table {
+        return output::value(session.screen, format, &pools);
+    }
+    if pools.is_empty() {
+        session.screen.note("No host in touch has a pool; the agent's setting pools names them. Hosts' own disks: rempart list hosts");
+        return Ok(());
+    }
+    let rows: Vec<_> = pools.iter().map(row).collect();
+    session.screen.print(&render(
+        session.screen,
+        &["NAME", "SIZE", "FREE", "ALLOCATED", "HOSTS", "HEALTH"],
+        &rows,
+    ))
+}
+
+fn row(PoolStatus { pool, hosts, allocated_mib }: &PoolStatus) -> Vec<Cell> {
+    let health = match pool.id {
+        None => &pool.trouble,
+        Some(_) if pool.disk.is_nearly_full() => "nearly full",
+        Some(_) if pool.disk.is_low() => "filling up",
+        Some(_) => "well",
+    };
+    let [size, free, allocated] = [pool.disk.size_mib, pool.disk.free_mib, *allocated_mib]
+        .map(|mib| pool.id.map(|_| mebibytes(mib)).unwrap_or_default());
+    [harmless(&pool.name), size, free, allocated, hosts.join(","), harmless(health)].map(Cell::from).into()
+}

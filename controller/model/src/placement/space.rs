@@ -1,0 +1,91 @@
+//! Room for volumes: on a host's own disk, and in the pools that it reaches.
+
+use std::collections::BTreeMap;
+
+use rempart_api::fleet::VolumePool;
+use rempart_api::{Kind, Urn};
+use uuid::Uuid;
+
+use super::Rule;
+use crate::kinds::Spec;
+use crate::object::Object;
+use crate::occupancy::{Allocation, Offer};
+use crate::state::State;
+
+/// What is asked for beyond what is given out, in MiB.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Space {
+    local_mib: u64,
+    /// By name, and by id where no other of that name will do. Each has to be in reach, also for nothing more.
+    pools: BTreeMap<(String, Option<Uuid>), u64>,
+}
+
+impl Space {
+    /// So many GB more in a pool, or on the own disk.
+    pub(crate) fn of(pool: Option<&VolumePool>, more_gb: u32) -> Space {
+        let mut space = Space::default();
+        space.add(pool, more_gb);
+        space
+    }
+
+    /// For those volumes of `instance` that are nowhere yet.
+    pub(crate) fn of_new_volumes(state: &State, instance: &Object) -> Space {
+        let mut space = Space::default();
+        for volume in state.strong_targets(instance).iter().filter_map(|urn| state.get(urn)) {
+            if let (Spec::BlockStorage(spec), None) = (&volume.spec, volume.placement()) {
+                space.add(volume.pool(), spec.size_gb);
+            }
+        }
+        space
+    }
+
+    pub(crate) fn add(&mut self, pool: Option<&VolumePool>, more_gb: u32) {
+        let sum = match pool {
+            Some(pool) => self.pools.entry((pool.name.clone(), pool.id)).or_default(),
+            None => &mut self.local_mib,
+        };
+        *sum += u64::from(more_gb) << 10;
+    }
+
+    /// All of it.
+    pub(crate) fn gb(&self) -> u64 {
+        (self.local_mib + self.pools.values().sum::<u64>()) >> 10
+    }
+
+    /// Whether `host` has it.
+    pub(crate) fn check_on(&self, state: &State, host: &str) -> Result<(), Rule> {
+        let offer = state.get(&Urn::global(Kind::Host, host)).and_then(|host| Offer::of(host));
+        self.check(state, offer.ok_or(Rule::Unknown)?, state.allocated(host))
+    }
+
+    pub(super) fn check(&self, state: &State, offer: Offer<'_>, taken: Allocation) -> Result<(), Rule> {
+        for ((name, id), more_mib) in &self.pools {
+            let pool = offer.pools.iter().find(|pool| pool.name == *name);
+            let pool = pool
+                .filter(|pool| pool.id.is_some() && (id.is_none() || pool.id == *id))
+                .ok_or(Rule::Pool)?;
+            let limit_mib = pool
+                .disk
+                .size_mib
+                .saturating_sub(pool.disk.reserve_mib)
+                .saturating_mul(offer.disk_percent.into())
+                / 100;
+            check_disk(*more_mib, state.pooled_mib(pool.id), Some(limit_mib), pool.disk.is_nearly_full())?;
+        }
+        check_disk(self.local_mib, taken.disk_mib, offer.disk_mib, offer.disk_nearly_full)
+    }
+}
+
+fn check_disk(
+    more_mib: u64,
+    taken_mib: u64,
+    limit_mib: Option<u64>,
+    is_nearly_full: bool,
+) -> Result<(), Rule> {
+    match more_mib {
+        0 => Ok(()),
+        _ if is_nearly_full => Err(Rule::DiskNearlyFull),
+        _ if limit_mib.is_some_and(|limit| taken_mib + more_mib > limit) => Err(Rule::Disk),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,120 @@
+//! Pools: which volumes lie in one, how much of each is given out, and when a volume may pass to another host.
+//!
+//! A volume in a pool is bound to one host at a time, like any other. It passes to another host that reaches the same pool only while no
+//! instance has it and its host has done all that it was asked.
+
+use std::collections::BTreeMap;
+
+use rempart_api::Kind;
+use rempart_api::fleet::{PoolStatus, VolumePool};
+use rempart_api::storage::POOL;
+use uuid::Uuid;
+
+use crate::command::PutCommand;
+use crate::kinds::Spec;
+use crate::object::{Detail, Object};
+use crate::refusal::FieldError;
+use crate::state::State;
+use crate::version::ClusterVersion;
+
+impl Object {
+    /// The pool of a volume that lies in one.
+    pub fn pool(&self) -> Option<&VolumePool> {
+        if let Detail::Volume(detail) = &self.detail { detail.pool.as_deref() } else { None }
+    }
+
+    /// Whether it is a volume in a pool, and another host than this one has it.
+    pub fn has_passed_from(&self, host: &str) -> bool {
+        matches!(&self.detail, Detail::Volume(detail) if detail.pool.is_some() && !detail.gone)
+            && self.placement().is_some_and(|placement| *placement.host != *host)
+    }
+}
+
+impl State {
+    /// Of a volume that is created now.
+    pub(crate) fn settle_pool(&self, volume: &mut Object) {
+        let name = self.sku_says(volume, POOL).filter(|_| self.core.version >= ClusterVersion::WITH_POOLS);
+        if let Detail::Volume(detail) = &mut volume.detail {
+            detail.pool =
+                name.map(|name| Box::new(VolumePool { name: name.to_owned(), id: None, made: false }));
+        }
+    }
+
+    /// Which pool `host` reaches under this name.
+    pub(crate) fn pool_of(&self, host: &str, name: &str) -> Option<Uuid> {
+        let Detail::Host(host) = &self.get(&rempart_api::Urn::global(Kind::Host, host))?.detail else {
+            return None;
+        };
+        host.report.pools.iter().find(|pool| pool.name == name)?.id
+    }
+
+    /// Whether its host has nothing to do with a volume, and another one could have it.
+    pub(crate) fn may_pass_on(&self, volume: &Object) -> bool {
+        let Detail::Volume(detail) = &volume.detail else { return false };
+        let holds = |user: &Object| match &user.detail {
+            Detail::Snapshot(_) => {
+                user.is_deleting() || user.is_copy_under_way() || self.copy_of(user).is_some()
+            }
+            Detail::Instance(_) => user.placement().is_some(),
+            _ => true,
+        };
+        volume.pool().is_some_and(|pool| pool.made)
+            && detail.work.is_done()
+            && detail.capture.is_none()
+            && !self.referrers(&volume.urn).any(|user| holds(user))
+    }
+
+    /// MiB that are given out of a pool.
+    pub(crate) fn pooled_mib(&self, pool: Option<Uuid>) -> u64 {
+        pool.and_then(|pool| self.pooled.get(&pool)).copied().unwrap_or_default()
+    }
+
+    /// Counts what a volume takes of its pool: `old` no more, and `new` from now on.
+    pub(crate) fn count_pooled(&mut self, old: Option<&Object>, new: Option<&Object>) {
+        let share = |object: &Object| match (&object.spec, &object.detail) {
+            (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
+                Some((volume.pool.as_ref()?.id?, volume.room_mib(spec)))
+            }
+            _ => None,
+        };
+        if let Some((pool, mib)) = old.and_then(share) {
+            match self.pooled_mib(Some(pool)) - mib {
+                0 => self.pooled.remove(&pool),
+                left => self.pooled.insert(pool, left),
+            };
+        }
+        if let Some((pool, mib)) = new.and_then(share) {
+            *self.pooled.entry(pool).or_default() += mib;
+        }
+    }
+
+    /// All pools, by name.
+    pub fn pools(&self) -> Vec<PoolStatus> {
+        let mut all = BTreeMap::new();
+        for host in self.of_kind(Kind::Host) {
+            let Detail::Host(detail) = &host.detail else { continue };
+            for pool in detail.report.pools.iter().filter(|_| detail.reachable) {
+                let new = || PoolStatus {
+                    pool: pool.clone(),
+                    hosts: Vec::new(),
+                    allocated_mib: self.pooled_mib(pool.id),
+                };
+                all.entry((&pool.name, pool.id, &pool.trouble))
+                    .or_insert_with(new)
+                    .hosts
+                    .push(host.urn.name().to_owned());
+            }
+        }
+        all.into_values().collect()
+    }
+}
+
+/// Of a storage SKU.
+pub(crate) fn check(put: &PutCommand, faults: &mut Vec<FieldError>) {
+    if let Some(Err(error)) = put.extensions.get(POOL).map(|name| rempart_api::check_short_name(name)) {
+        faults.push(FieldError::extension(POOL, error.to_string()));
+    }
+}
+
+#[cfg(test)]
+mod tests;
