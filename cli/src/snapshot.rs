@@ -1,4 +1,6 @@
-//! `snapshot create`, `restore` and `copy`. Listing and deleting them is what `list` and `delete` do.
+//! `snapshot create`, `restore`, `copy` and `image`. Listing and deleting them is what `list` and `delete` do.
+
+mod image;
 
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::{Kind, Reference, Urn};
@@ -31,6 +33,11 @@ Without --quiesce it shows what was on the disks, as a power cut would leave it:
 Examples: rempart snapshot copy monday data-of-monday
           rempart snapshot copy before-upgrade old-data --volume data --size 50")]
     Copy(NewVolume),
+    /// Make an image from a snapshot; the guest runs on
+    #[command(
+        after_help = "Example: rempart snapshot create ready --instance web-1; rempart snapshot image ready web-template"
+    )]
+    Image(image::NewImage),
 }
 
 /// `snapshot create`
@@ -88,6 +95,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     match command {
         Command::Create(create) => self::create(session, format, create).await,
         Command::Restore(restore) => self::restore(session, format, restore).await,
+        Command::Image(new) => image::run(session, format, new).await,
         Command::Copy(copy) => self::copy(session, format, copy).await,
     }
 }

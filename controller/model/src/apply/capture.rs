@@ -31,7 +31,15 @@ impl Tx {
         };
         let Detail::Image(detail) = &mut image.detail else { return Ok(()) };
         detail.size_gb = spec.size_gb;
-        if beside.work.placement().is_none() || !beside.work.is_made() {
+        if beside.restored_from().is_some() && beside.work.placement().is_none() {
+            return Err(Refusal::conflict(format!(
+                "{} has no data of its own yet: it is made with the first instance that uses it; try again when that is active",
+                source.urn
+            )));
+        }
+        // What a snapshot or a backup brings only its host can read.
+        let is_brought = beside.copied_from.is_some() || beside.restored_from().is_some();
+        if beside.work.placement().is_none() || !beside.work.is_made() && !is_brought {
             detail.content.clone_from(&beside.content);
             return Ok(());
         }

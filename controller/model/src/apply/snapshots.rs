@@ -320,7 +320,7 @@ impl State {
     pub(crate) fn copy_of(&self, snapshot: &Object) -> Option<&Arc<Object>> {
         self.collection(&snapshot.urn.sibling(Kind::BlockStorage, "")).find(|volume| {
             let Detail::Volume(detail) = &volume.detail else { return false };
-            !volume.is_deleting()
+            (!volume.is_deleting() || detail.capture.is_some())
                 && detail.may_need_source()
                 && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid)
         })

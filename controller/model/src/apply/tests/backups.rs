@@ -248,3 +248,20 @@ fn a_tenants_bucket_is_no_directory_and_keeps_its_secret() {
     world.deleted(&bucket);
     assert!(world.gone(&backup("b")));
 }
+
+#[test]
+fn an_image_of_a_volume_whose_data_has_not_come_is_not_blank() {
+    let mut world = backed_up();
+    world.created(&here(Kind::Snapshot, "b"), of_volume("data"));
+    world.report("h1");
+    let image = Urn::in_tenant(Kind::Image, "t1", "i");
+    let [restored, copied] = [("restored", RESTORED_FROM), ("copied", rempart_api::snapshot::COPIED_FROM)].map(|(name, extension)| {
+let mut put = world.put_command(&volume(name), volume_spec(1));
+put.extensions.insert(extension.to_owned(), "b".to_owned());
+world.apply(Command::Put(Box::new(put))).unwrap();
+json!({ "blockStorageRef": format!("workspaces/w1/block-storages/{name}"), "cpuArchitecture": "amd64" })
+});
+    refused(world.put(&image, restored), RefusalClass::Conflict, "no data of its own yet");
+    world.created(&image, copied);
+    assert_eq!(world.status(&image)["state"], "creating", "its host copies it");
+}

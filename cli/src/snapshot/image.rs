@@ -1,0 +1,90 @@
+//! `rempart snapshot image`: an image of a guest that runs on, by way of a volume that is copied from a snapshot and goes again.
+
+use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::{Value, json};
+
+use super::{show, volumes};
+use crate::args::Patience;
+use crate::argument;
+use crate::failure::{Failure, Result};
+use crate::output::Format;
+use crate::resources::ask_to_go;
+use crate::session::{Session, full_name, referred};
+use crate::ssh::login;
+use crate::wait::{self, Goal};
+
+/// `snapshot image`
+#[derive(Debug, clap::Args)]
+pub(crate) struct NewImage {
+    /// Which snapshot
+    #[arg(value_parser = argument::name)]
+    name: String,
+    /// Name of the new image
+    #[arg(value_name = "IMAGE", value_parser = argument::name)]
+    to: String,
+    /// Which volume of the snapshot; the boot volume when not given
+    #[arg(long, value_name = "NAME", value_parser = argument::name)]
+    volume: Option<String>,
+    /// How it boots; as the image that the volume was made from, when not given
+    #[arg(long, value_parser = ["uefi", "bios"], ignore_case = true)]
+    boot: Option<String>,
+}
+
+pub(super) async fn run(session: &Session<'_>, format: Format, new: &NewImage) -> Result<()> {
+    let (snapshot, image) = (session.urn(Kind::Snapshot, &new.name)?, session.urn(Kind::Image, &new.to)?);
+    let all = volumes(&session.get(&snapshot).await?.status, &snapshot);
+    let Some(source) = all.iter().find(|urn| new.volume.as_deref().is_none_or(|name| urn.name() == name))
+    else {
+        let names: Vec<_> = all.iter().map(Urn::name).collect();
+        return Err(Failure::usage(format!("{} has no such volume", full_name(&snapshot)))
+            .next(format!("It has: {}", names.join(", "))));
+    };
+    let view = session.get(source).await?;
+    if view.status.is_some_and(|status| status["encrypted"] == true) {
+        return Err(Failure::usage(format!("{} is encrypted, and an image is not", full_name(source)))
+            .next("To make one all the same, first copy it to a SKU that does not encrypt: rempart snapshot copy --help"));
+    }
+    let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;
+    let mut body = described(session, source, &view.spec, new.boot.as_deref()).await?;
+    body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&copy));
+    let from = format!("{}/{}", snapshot.name(), source.name());
+    let spec = json!({ "sizeGB": view.spec["sizeGB"], "skuRef": view.spec["skuRef"] });
+    session.create(&copy, &json!({ "spec": spec, "extensions": { COPIED_FROM: from } })).await?;
+    let asked = session.create(&image, &body).await;
+    // It stays by itself until it is copied.
+    ask_to_go(session, &copy).await?;
+    let asked = asked?;
+    session.screen.if_interrupted("Interrupted; it is made without you.");
+    let view = wait::until(session, &image, Goal::Active, Patience { no_wait: false, timeout: None })
+        .await?
+        .unwrap_or(asked);
+    session.screen.note(&format!(
+        "{} is there. A machine from it: rempart run NAME --image {}",
+        full_name(&image),
+        new.to
+    ));
+    show(session, format, Kind::Image, &view)
+}
+
+/// The new image is like the one that the volume was made from.
+async fn described(session: &Session<'_>, volume: &Urn, spec: &Value, boot: Option<&str>) -> Result<Value> {
+    let origin = match referred(&spec["sourceImageRef"], Kind::Image, volume) {
+        Some(urn) => session.find(&urn).await?,
+        None => None,
+    };
+    let mut body = match (origin, boot) {
+        (Some(origin), _) => {
+            json!({ "spec": origin.spec, "annotations": { login::ANNOTATION: login::of_image(&origin) } })
+        }
+        (None, Some(_)) => json!({ "spec": { "cpuArchitecture": "amd64", "initializer": "cloudinit-22" } }),
+        (None, None) => {
+            return Err(Failure::usage(format!("no image says how {} boots", full_name(volume)))
+                .next("Say it: --boot uefi, or --boot bios"));
+        }
+    };
+    if let Some(boot) = boot {
+        body["spec"]["boot"] = json!(boot.to_uppercase());
+    }
+    Ok(body)
+}
