@@ -110,7 +110,8 @@ export interface SnapshotStatus extends Status {
 }
 
 export interface BackupSpec {
-  blockStorageRef: Reference;
+  blockStorageRef?: Reference;
+  instanceRef?: Reference;
   schedule?: string;
 }
 export interface BackupStatus extends Status {
@@ -118,12 +119,18 @@ export interface BackupStatus extends Status {
   verifiedAt?: string;
   sizeGB: number;
   storedMB?: number;
+  volumes?: BackedUpVolume[];
+}
+export interface BackedUpVolume {
+  name: string;
+  sizeGB: number;
   skuRef: Reference;
 }
 export interface BackupScheduleSpec {
   everyHours: number;
   keep: number;
   blockStorageRefs?: Reference[];
+  instanceRefs?: Reference[];
 }
 
 export interface Cidr {

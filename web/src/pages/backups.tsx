@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import { create, creation } from "../api/call";
 import { collection, nameOf } from "../api/path";
-import type { Backup, Volume } from "../api/resource";
+import type { BackedUpVolume, Backup, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
 import { command, terraform } from "../parts/commands";
 import { Name, Text } from "../parts/field";
@@ -21,7 +21,7 @@ import { stamp } from "./snapshots";
 const columns: () => Column<Backup>[] = () => [
   { title: t.name, cell: (view) => <Explained view={view} /> },
   { title: t.state, cell: (view) => <State view={view} /> },
-  { title: t.of, cell: ({ spec }) => nameOf(spec.blockStorageRef.resource) },
+  { title: t.of, cell: ({ spec }) => nameOf((spec.instanceRef ?? spec.blockStorageRef)?.resource ?? "") },
   { title: t.when, cell: ({ status }) => <When at={status?.takenAt} />, wide: true },
   { title: t.verified, cell: ({ status }) => <When at={status?.verifiedAt} /> },
   { title: t.size, cell: ({ status }) => gigabytes(status?.sizeGB ?? 0), number: true, wide: true },
@@ -35,7 +35,7 @@ const columns: () => Column<Backup>[] = () => [
     title: "",
     cell: (view) => (
       <div class="row end">
-        <Restore view={view} />
+        {view.status?.volumes?.map((was) => <Restore key={was.name} view={view} was={was} />)}
         <Deletes view={view} kind="backup" blocked={view.metadata.deletedAt ? t.why.deleting : false}>
           {t.backupIsLost}
         </Deletes>
@@ -121,21 +121,21 @@ export function TakeBackup({ place, of }: { place: Place; of?: Volume }) {
   );
 }
 
-function Restore({ view }: { view: Backup }) {
+function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
   const { name, tenant = "", workspace = "" } = view.metadata;
   const place = { tenant, workspace };
-  const least = view.status?.sizeGB ?? 1;
-  const [to, setTo] = useState(`${nameOf(view.spec.blockStorageRef.resource).slice(0, 110)}-restored`);
+  const least = was.sizeGB;
+  const [to, setTo] = useState(`${was.name.slice(0, 110)}-restored`);
   const [size, setSize] = useState(String(least));
   const [machine, setMachine] = useState("");
   const ref = `${collection("block-storages", place)}/${to}`;
   const body = {
-    extensions: { "rempart.storage/backup": name },
-    spec: { sizeGB: Number(size), skuRef: view.status?.skuRef ?? { resource: "" } },
+    extensions: { "rempart.storage/backup": `${name}/${was.name}` },
+    spec: { sizeGB: Number(size), skuRef: was.skuRef },
   };
   return (
     <Asks
-      label={t.restore}
+      label={view.spec.instanceRef ? `${t.restore} ${was.name}` : t.restore}
       kind="quiet"
       blocked={view.metadata.deletedAt ? t.why.deleting : view.status?.storedMB === undefined ? t.why.notReady : false}
       title={t.copyOf(name)}
@@ -147,6 +147,7 @@ function Restore({ view }: { view: Backup }) {
           "restore",
           name,
           to,
+          `--volume=${was.name}`,
           Number(size) > least && `--size=${size}`,
           "-t",
           tenant,

@@ -23,8 +23,10 @@ const columns: () => Column<BackupSchedule>[] = () => [
   { title: t.kept, cell: ({ spec }) => number(spec.keep), number: true },
   {
     title: t.of,
-    cell: ({ spec }) =>
-      spec.blockStorageRefs?.length ? listed(spec.blockStorageRefs.map((one) => nameOf(one.resource))) : t.allVolumes,
+    cell: ({ spec }) => {
+      const named = [...(spec.instanceRefs ?? []), ...(spec.blockStorageRefs ?? [])];
+      return named.length ? listed(named.map((one) => nameOf(one.resource))) : t.allVolumes;
+    },
     wide: true,
   },
   {

@@ -5,6 +5,7 @@ import networks from "./networks.json";
 import progress from "./progress.json";
 import refusals from "./refusals.json";
 import region from "./region.json";
+import storage from "./storage.json";
 import uploads from "./uploads.json";
 
-export const table = { ...refusals, ...networks, ...uploads, ...consoles, ...progress, ...region };
+export const table = { ...refusals, ...networks, ...uploads, ...consoles, ...progress, ...region, ...storage };
