@@ -89,6 +89,15 @@ groups:
         annotations:
           summary: 'The disk space of {{ $value }} hosts is {{ $labels.level }}'
           symptom: docs/operating/symptoms.md#host-disk
+      - alert: RempartPool
+        expr: >-
+          min by (pool) (rempart_pool_up) == 0
+          or min by (pool) (rempart_pool_bytes{what="free"} / ignoring (what) rempart_pool_bytes{what="size"}) < 0.15
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Pool {{ $labels.pool }} is filling up, or a host cannot use it'
+          symptom: docs/operating/symptoms.md#pool
       - alert: RempartNoRoom
         expr: >-
           sum by (zone) (max by (host, zone) (rempart_host_memory_bytes{what="allocated"}))
