@@ -46,7 +46,7 @@ packages: ## Build Debian packages of a release, with checksums and lists of wha
 bench: ## Measure release builds: requests, simulated hosts, memory, start of a guest, failover, packets (docs/performance.md)
 	@scripts/setup --release
 	programs=$$(scripts/release $(CARGO) --locked); \
-	REMPART_PROGRAMS=$$programs $(CARGO) test --release --locked -p rempart-tests --test bench --test terraform -- --ignored --nocapture; \
+	REMPART_PROGRAMS=$$programs $(CARGO) test --release --locked -p rempart-tests --test bench --test terraform --test volumes -- --ignored --nocapture; \
 	$(CARGO) test --release --locked -p rempart-net --test packets -- --ignored --nocapture --test-threads=1
 
 # A failing seed says how it is run again. `make test` runs a fixed set and a few fresh ones.

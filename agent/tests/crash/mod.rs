@@ -32,6 +32,7 @@ use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::world::Host;
 use rempart_identity::Identity;
 use rempart_net::{DataPlane, LocalNic, Mac, Network, NetworkSpec, Subnet};
+use rustix::process::{Pid, Signal, kill_process};
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -426,12 +427,26 @@ impl Stage {
                 begun.push(name.to_owned());
                 if kill_during == Some(begun.len()) {
                     child.kill().unwrap();
+                    self.kill_libvirtd_at(name);
                 }
             } else if line.starts_with("end ") {
                 ended += 1;
+                if end_after == Some(ended) {
+                    self.kill_libvirtd_at(&begun[ended - 1]);
+                }
             }
         }
         (child.wait().unwrap(), begun, ended)
+    }
+
+    /// It dies with the agent where that changes disks of a running guest; with `LIBVIRTD_DIES` at every step.
+    fn kill_libvirtd_at(&self, step: &str) {
+        let of_disks = ["grow running volume", "take snapshot", "attach disk", "detach disk"];
+        if of_disks.contains(&step) || std::env::var_os("LIBVIRTD_DIES").is_some() {
+            kill_process(Pid::from_raw(self.libvirt.daemon_pid()).unwrap(), Signal::KILL).unwrap();
+            self.libvirt.stop_daemon();
+            self.libvirt.start_daemon();
+        }
     }
 
     /// What has to be true once a stage is over, whoever died in it.

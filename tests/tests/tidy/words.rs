@@ -167,6 +167,7 @@ const WAITING: Exceptions = &[
     ("tests/tests/bench/fleet/plane.rs", "until all hosts are in touch; a while at rest is measured"),
     ("tests/tests/bench/fleet/restart.rs", "paces somebody who tries until a server answers"),
     ("tests/tests/bench/fleet/work.rs", "paces looks at what may not be followed by more"),
+    ("tests/tests/volumes/figures.rs", "paces looks at what is measured"),
     ("tests/tests/capture.rs", "kills an agent at various moments of a copy"),
     (
         "tests/tests/fleet.rs",

@@ -1,15 +1,14 @@
 //! Backups of a guest that writes: made while the agent dies, found damaged, restored into a guest, and without any cluster.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use super::*;
 
-fn backup(name: &str) -> Urn {
+pub(super) fn backup(name: &str) -> Urn {
     Urn::in_workspace(Kind::Backup, "acme", "w", name)
 }
 
-async fn verified(lab: &Lab, name: &str) {
+pub(super) async fn verified(lab: &Lab, name: &str) {
     lab.status(&backup(name), "to be verified", |status| status["verifiedAt"].is_string()).await;
 }
 
@@ -24,9 +23,7 @@ fn chunks(below: &Path) -> Vec<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_outlives_its_volume_and_its_cluster() {
     let mut lab = Lab::open(1).await;
-    let place = tempfile::tempdir().expect("a place for backups");
-    let target = json!({ "spec": { "place": place.path(), "sameDisk": true } });
-    lab.operator.put(&Urn::global(Kind::BackupTarget, "main"), &target).await.expect("a target");
+    let place = offer_target(&lab, "main").await;
     running(&lab, "web").await;
 
     // The agent dies at once.
@@ -38,6 +35,14 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
     verified(&lab, "one").await;
     let status = lab.status(&volume("web"), "to say so", |status| status["backedUpAt"].is_string()).await;
     assert_eq!(status["state"], "active", "{status}");
+
+    // One in another target is not looked for in this one.
+    let _second = offer_target(&lab, "second").await;
+    let elsewhere = json!({ "spec": { "blockStorageRef": "block-storages/web", "target": "second" } });
+    lab.alice.put(&backup("elsewhere"), &elsewhere).await.expect("accepted");
+    verified(&lab, "elsewhere").await;
+    delete(&lab, &backup("elsewhere")).await;
+    assert_eq!(reason(&lab.status(&backup("one"), "to be there", |_| true).await), "");
 
     // A bit flips in what backups have in common; nobody had to restore anything to find it.
     let stored = chunks(place.path());
@@ -72,21 +77,8 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
 
 /// With the root key and the directory alone: the same disk as in the volume that was made from it.
 fn without_a_cluster(lab: &Lab, place: &Path, volume: &str) {
-    let run = |program: &str, arguments: &[&str]| {
-        let done = Command::new(rempart_tests::binary(program).expect("it is built"))
-            .args(arguments)
-            .output()
-            .expect("it runs");
-        assert!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
-        String::from_utf8(done.stdout).expect("text")
-    };
     let text = |path: &Path| path.to_str().expect("a path").to_owned();
-    let workspaces =
-        std::fs::read_dir(place).expect("a directory").map(|entry| entry.expect("an entry").path());
-    let workspaces: Vec<_> = workspaces.collect();
-    let workspace = workspaces[0].file_name().and_then(|name| name.to_str()).expect("a uid");
-    let root_key = text(&lab.cluster.layout.cluster_dir().join("root.key"));
-    let key = run("rempart-controller", &["volume-key", "--root-key", &root_key, "--workspace", workspace]);
+    let key = workspace_key(lab, place);
     let (key_file, image) = (lab.agent.data_dir.join("key"), lab.agent.data_dir.join("restored"));
     std::fs::write(&key_file, key).expect("a file");
     let (place, key_file, output) = (text(place), text(&key_file), text(&image));

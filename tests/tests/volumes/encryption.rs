@@ -28,12 +28,7 @@ async fn encrypted(lab: &Lab, name: &str, more: Value) -> ResourceView {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_guest_writes_on_an_encrypted_volume_is_nowhere_in_clear() {
     let mut lab = Lab::open(1).await;
-    let sku = Urn::in_tenant(Kind::StorageSku, "public", "safe");
-    let body = json!({
-        "spec": { "iops": 500, "minVolumeSize": 1, "type": "local-ephemeral" },
-        "extensions": { "rempart.storage/encryption": "luks" },
-    });
-    lab.operator.put(&sku, &body).await.expect("a class of storage");
+    offer_sku(&lab, "safe", "encryption", "luks").await;
     encrypted(&lab, "boot", json!({ "spec": { "sourceImageRef": "tenants/public/images/tiny" } })).await;
     encrypted(&lab, "data", json!({})).await;
     let spec = json!({ "sizeGB": 1, "skuRef": "skus/le500" });
@@ -73,9 +68,7 @@ async fn what_a_guest_writes_on_an_encrypted_volume_is_nowhere_in_clear() {
     take(&mut lab, "s", json!({ "blockStorageRef": "block-storages/data" }), None).await;
     let from_snapshot = json!({ "extensions": { "rempart.storage/snapshot": "s" } });
     encrypted(&lab, "copy", from_snapshot).await;
-    let place = tempfile::tempdir().expect("a place for backups");
-    let target = json!({ "spec": { "place": place.path(), "sameDisk": true } });
-    lab.operator.put(&Urn::global(Kind::BackupTarget, "nas"), &target).await.expect("a target");
+    let place = offer_target(&lab, "nas").await;
     let backup = Urn::in_workspace(Kind::Backup, "acme", "w", "b");
     let of_data = json!({ "spec": { "blockStorageRef": "block-storages/data" } });
     lab.alice.put(&backup, &of_data).await.expect("accepted");
@@ -92,11 +85,7 @@ async fn what_a_guest_writes_on_an_encrypted_volume_is_nowhere_in_clear() {
     let boots = console(&lab.agent, &uid).matches("tiny: ready").count();
     lab.cut_host_power();
     lab.boot_host();
-    until_some("the guest to be up", PATIENCE, || async {
-        let said = console(&lab.agent, &uid);
-        if said.matches("tiny: ready").count() > boots { Ok(()) } else { Err(said) }
-    })
-    .await;
+    booted(&lab, "vm", boots + 1).await;
     let mut shell = Shell::open(&lab, &uid);
     let read = format!("dd if=$d bs=1M skip=200 count=1 2>/dev/null | grep -c {SECRET} | sed s/^/lines-/");
     let lines = format!("lines-{}", (1 << 20) / (SECRET.len() + 1));

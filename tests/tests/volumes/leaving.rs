@@ -26,13 +26,13 @@ fn rempart(lab: &Lab, home: &Path, line: &str) -> Output {
     command(lab, home, line).output().expect("it runs")
 }
 
-fn good(lab: &Lab, home: &Path, line: &str) -> String {
+pub(super) fn good(lab: &Lab, home: &Path, line: &str) -> String {
     let output = rempart(lab, home, line);
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")
 }
 
-fn fails(lab: &Lab, home: &Path, line: &str, word: &str) {
+pub(super) fn fails(lab: &Lab, home: &Path, line: &str, word: &str) {
     let output = rempart(lab, home, line);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains(word), "{line}: {said}");

@@ -2,9 +2,14 @@
 //! die.
 
 mod backups;
+mod customer_key;
 mod encryption;
+mod figures;
+mod instances;
 mod leaving;
+mod pools;
 mod quiesce;
+mod shuffle;
 
 use std::io::Write as _;
 use std::net::Shutdown;
@@ -50,7 +55,10 @@ impl<'a> Shell<'a> {
         let number = ASKED.fetch_add(1, Ordering::Relaxed);
         let before = console(&self.lab.agent, &self.uid).len();
         let serial = &volume.replace('-', "")[12..];
-        let find = format!("d=/dev/$(grep -l {serial} /sys/block/vd*/serial | cut -d/ -f4)");
+        // A disk that was just attached takes a moment to show.
+        let find = format!(
+            "until d=/dev/$(grep -l {serial} /sys/block/vd*/serial | cut -d/ -f4); [ -b $d ]; do sleep 0.1; done"
+        );
         // Typed it is a sum, so that its echo is not taken for its end.
         writeln!(self.port, "{find}; {line}; echo done-$(({}+1))", number - 1).expect("it is typed");
         self.lab.says(&self.uid, &format!("done-{number}")).await;
@@ -90,6 +98,57 @@ async fn running(lab: &Lab, name: &str) -> String {
     lab.says(&uid, "tiny: ready").await;
     lab.status(&urn, "to be on", |status| status["powerState"] == "on" && status["state"] == "active").await;
     uid
+}
+
+/// A storage SKU with one extension.
+async fn offer_sku(lab: &Lab, name: &str, extension: &str, value: &str) {
+    let spec = json!({ "iops": 500, "minVolumeSize": 1, "type": "local-durable" });
+    let body = json!({ "spec": spec, "extensions": { format!("rempart.storage/{extension}"): value } });
+    lab.operator.put(&Urn::in_tenant(Kind::StorageSku, "public", name), &body).await.expect("a SKU");
+}
+
+/// A directory that is the target of backups.
+async fn offer_target(lab: &Lab, name: &str) -> tempfile::TempDir {
+    let place = tempfile::tempdir().expect("a place for backups");
+    let target = json!({ "spec": { "place": place.path(), "sameDisk": true } });
+    lab.operator.put(&Urn::global(Kind::BackupTarget, name), &target).await.expect("a target");
+    place
+}
+
+/// The domain of an instance, once its guest has booted so often.
+async fn booted(lab: &Lab, name: &str, times: usize) -> String {
+    let uid = lab.operator.explain(&instance(name)).await.expect("it is there").uid.expect("its uid");
+    until_some("the guest to be up", PATIENCE, || async {
+        let said = console(&lab.agent, &uid);
+        if said.matches("tiny: ready").count() >= times { Ok(()) } else { Err(said) }
+    })
+    .await;
+    uid
+}
+
+/// One of our programs, which has to succeed; what it printed.
+fn run(program: &str, arguments: &[&str]) -> String {
+    let mut command = std::process::Command::new(rempart_tests::binary(program).expect("it is built"));
+    let done = command.args(arguments).output().expect("it runs");
+    assert!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
+    String::from_utf8(done.stdout).expect("text")
+}
+
+/// The private key of the backups in `place`, as the operator gives it to their tenant.
+fn workspace_key(lab: &Lab, place: &std::path::Path) -> String {
+    let workspace =
+        std::fs::read_dir(place).expect("a directory").flatten().next().expect("backups").file_name();
+    let root_key = lab.cluster.layout.cluster_dir().join("root.key");
+    run(
+        "rempart-controller",
+        &[
+            "volume-key",
+            "--root-key",
+            &root_key.to_string_lossy(),
+            "--workspace",
+            &workspace.to_string_lossy(),
+        ],
+    )
 }
 
 /// Its volumes besides the boot volume, from now on.

@@ -178,8 +178,8 @@ fn no_two_devices_share_an_address() {
         .collect();
     let distinct: BTreeSet<_> = addresses.iter().collect();
     assert_eq!(addresses.len(), distinct.len());
-    // Ports, disks, seed, VGA, rng, balloon.
-    assert_eq!(addresses.len(), Port::all(SLOTS - 1).count() + SLOTS as usize + 4);
+    // Ports, disks, seed, VGA, rng, balloon, the guest agent's controller.
+    assert_eq!(addresses.len(), Port::all(SLOTS - 1).count() + SLOTS as usize + 5);
     // Beyond 1a are q35's own devices.
     let last = Port::all(SLOTS - 1).last().unwrap();
     assert!(last.number() >> 3 < 0x1b, "{last:?}");

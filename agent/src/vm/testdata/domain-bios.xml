@@ -2,7 +2,7 @@
   <name>rempart-0198f0e4-7d3c-7a51-9c1b-2f6f1a6a0001</name>
   <uuid>0198f0e4-7d3c-7a51-9c1b-2f6f1a6a0001</uuid>
   <metadata>
-    <rempart:domain xmlns:rempart="urn:rempart:domain:1" definition="d00e0dee50156d66ca124536e06d3f17" host="41d58dbcd723f881cbbb5ad78bcefb49"/>
+    <rempart:domain xmlns:rempart="urn:rempart:domain:1" definition="8a8b4ac419e1450173ffdd671756c400" host="41d58dbcd723f881cbbb5ad78bcefb49"/>
   </metadata>
   <memory unit="MiB">512</memory>
   <currentMemory unit="MiB">512</currentMemory>
@@ -129,6 +129,9 @@
       <target chassis="19" port="0x27"/>
       <address type="pci" domain="0x0000" bus="0x00" slot="0x04" function="0x7"/>
     </controller>
+    <controller type="virtio-serial" index="0" model="virtio">
+      <address type="pci" domain="0x0000" bus="0x00" slot="0x1b" function="0x0"/>
+    </controller>
     <disk type="file" device="disk">
       <driver name="qemu" type="qcow2" cache="none" discard="unmap"/>
       <source file="/var/lib/rempart/volumes/boot.qcow2"/>
@@ -159,6 +162,9 @@
         <model name="isa-serial"/>
       </target>
     </serial>
+    <channel type="unix">
+      <target type="virtio" name="org.qemu.guest_agent.0"/>
+    </channel>
     <input type="mouse" bus="ps2"/>
     <input type="keyboard" bus="ps2"/>
     <graphics type="vnc">

@@ -84,7 +84,12 @@ fn furnished() -> (World, Vec<Urn>) {
     world.back_up(&backup, BackupEvent::Stored(1));
     world.report("h1");
     world.back_up(&backup, BackupEvent::Checked(true));
-    urns.extend([pool, nic, public, group, rule, snapshot, target, backup, schedule]);
+    let bucket = here(Kind::BackupBucket, "mine");
+    world.created(
+        &bucket,
+        json!({"place": "s3://b", "endpoint": "https://e", "accessKeyId": "a", "secretAccessKey": "s"}),
+    );
+    urns.extend([bucket, pool, nic, public, group, rule, snapshot, target, backup, schedule]);
     urns.extend([
         Urn::in_tenant(Kind::InstanceSku, "t1", "seca.dxs"),
         Urn::in_tenant(Kind::StorageSku, "t1", "rd100"),

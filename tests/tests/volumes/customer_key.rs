@@ -1,0 +1,72 @@
+//! A tenant holds the key: their machine waits for it, it is on no disk of the operator, and it alone opens their backups.
+
+use std::process::Command;
+
+use super::leaving::{fails, good};
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_waits_for_its_tenants_key() {
+    let mut lab = Lab::open(1).await;
+    let home = tempfile::tempdir().expect("a home");
+    let home = home.path();
+    let text = |name: &str| home.join(name).display().to_string();
+    // Keys of age that have nothing to do with the cluster; one as Notepad saves it.
+    std::fs::write(text("seed"), format!("{}=", "A".repeat(43))).expect("a file");
+    let [key, other] = [1, 2].map(|number| {
+        let uid = uuid::Uuid::from_u128(number).to_string();
+        run("rempart-controller", &["volume-key", "--root-key", &text("seed"), "--workspace", &uid])
+    });
+    std::fs::write(text("key"), format!("\u{feff}{}", key.replace('\n', "\r\n"))).expect("a file");
+    std::fs::write(text("other"), other).expect("a file");
+    offer_sku(&lab, "own", "encryption", "customer-key").await;
+    let place = offer_target(&lab, "main").await;
+
+    good(&lab, home, "run vm -w w --image tiny --volume-sku own --data-volume data:1 --no-network --no-wait");
+    let asks =
+        |status: &Value| status["conditions"][0]["message"].to_string().contains("rempart volume unlock");
+    lab.status(&instance("vm"), "to ask for the key", asks).await;
+    good(&lab, home, "volume unlock vm-boot data -w w --key-file key");
+    let (uid, data) = (booted(&lab, "vm", 1).await, volume_uid(&lab, "data").await);
+    Shell::open(&lab, &uid).write(&data, "mine-alone").await;
+    good(&lab, home, "backup create b -w w --volume data --timeout 120");
+
+    lab.cut_host_power();
+    lab.boot_host();
+    lab.status(&instance("vm"), "to ask again", asks).await;
+    fails(&lab, home, "volume unlock data -w w --key-file other", "first given");
+    assert!(!lab.qemu_runs(&uid));
+    good(&lab, home, "volume unlock vm-boot data -w w --key-file key");
+    booted(&lab, "vm", 2).await;
+
+    good(&lab, home, "backup restore b back -w w");
+    good(&lab, home, "volume attach vm back -w w --no-wait");
+    lab.status(&volume("back"), "to ask, too", asks).await;
+    fails(&lab, home, "volume unlock back -w w --key-file other", "key of the backup");
+    good(&lab, home, "volume unlock back -w w --key-file key");
+    let back = volume_uid(&lab, "back").await;
+    lab.active(&instance("vm")).await;
+    for volume in [&data, &back] {
+        Shell::open(&lab, &uid).check(volume, "mine-alone").await;
+    }
+
+    std::fs::write(text("operators"), workspace_key(&lab, place.path())).expect("a file");
+    let opens = |key: &str| {
+        let mut verify = Command::new(rempart_tests::binary("rempart-restore").expect("it is built"));
+        verify
+            .arg("verify")
+            .arg(place.path())
+            .args(["--key-file", &text(key)])
+            .output()
+            .expect("it runs")
+            .status
+            .success()
+    };
+    assert!(opens("key") && !opens("operators"));
+    let secret = key.lines().find(|line| line.starts_with("AGE-")).expect("a key");
+    let mut search = Command::new("grep");
+    search.args(["-rlaF", "--exclude=serial.log", "-e", secret, "-e", "mine-alone"]);
+    let found =
+        search.arg(lab.agent.data_dir.parent().expect("the lab's directory")).output().expect("it runs");
+    assert_eq!(String::from_utf8_lossy(&found.stdout), "");
+}

@@ -1,0 +1,140 @@
+//! What snapshots, backups and new volumes take from the request until they are there, beside the bare tools.
+
+#![allow(clippy::print_stdout)] // figures are printed
+
+use std::io::Read as _;
+use std::time::{Duration, Instant};
+
+use super::backups::{backup, verified};
+use super::*;
+
+/// Random data in the volume that is backed up.
+const DATA_GIB: u64 = 2;
+
+async fn seconds<T>(work: impl Future<Output = T>) -> f64 {
+    let begun = Instant::now();
+    work.await;
+    begun.elapsed().as_secs_f64()
+}
+
+/// Puts it, and looks closely for when it is active.
+async fn made(lab: &Lab, urn: &Urn, body: Value) {
+    let begun = Instant::now();
+    let mut view = lab.alice.put(urn, &body).await.expect("accepted").1;
+    while view.status.as_ref().is_none_or(|status| status["state"] != "active") {
+        assert!(begun.elapsed() < 5 * PATIENCE, "{view:?}");
+        tokio::time::sleep(Duration::from_millis(3).max(begun.elapsed() / 50)).await;
+        view = lab.view(urn).await.expect("it is there");
+    }
+}
+
+/// The median of pairs.
+fn say(what: &str, tool: &str, mut pairs: Vec<(f64, f64)>) {
+    pairs.sort_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
+    let (ours, bare) = pairs[pairs.len() / 2];
+    println!(
+        "{what}: {ours:.3} s; {tool}: {bare:.3} s; {:.2} times (median of {} pairs)",
+        ours / bare,
+        pairs.len()
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "figures, not a test: make bench"]
+async fn volumes_beside_the_bare_tools() {
+    let settings = [("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "100000"), ("REMPART_AGENT_DISK_MIB", "1000000")];
+    let lab = Lab::open_with(1, &settings).await;
+    lab.active(&lab.create("off", json!({})).await).await;
+    backups(&lab).await;
+    many(&lab).await;
+
+    let ours = seconds(running(&lab, "web")).await;
+    let (uid, bare) = (booted(&lab, "web", 1).await, booted(&lab, "off", 0).await);
+    let virsh =
+        |line: String| lab.hypervisor.virsh(&line.split(' ').collect::<Vec<_>>()).expect("it does it");
+    let started = seconds(async {
+        virsh(format!("start {bare}"));
+        booted(&lab, "off", 1).await
+    });
+    say(
+        "a volume from an image until its guest is up",
+        "virsh start of one that is there",
+        vec![(ours, started.await)],
+    );
+
+    let mut times = Vec::new();
+    for round in 0..9 {
+        let of_it = json!({ "spec": { "instanceRef": "instances/web" } });
+        times.push(seconds(made(&lab, &snapshot(&format!("s{round}")), of_it)).await);
+    }
+    // It would take the files of these for a mistake.
+    let mut lab = lab;
+    lab.kill_agent();
+    let pairs = times.into_iter().enumerate().map(|(round, ours)| {
+        let (begun, name) = (Instant::now(), format!("v{round}"));
+        lab.hypervisor
+            .virsh(&["snapshot-create-as", &uid, &name, "--disk-only", "--atomic", "--no-metadata"])
+            .expect("a snapshot");
+        (ours, begun.elapsed().as_secs_f64())
+    });
+    say("snapshot of a running guest", "virsh snapshot-create-as", pairs.collect());
+}
+
+fn with_volumes(lab: &Lab, names: &[String]) -> Value {
+    let volumes: Vec<_> =
+        names.iter().map(|name| json!({ "deviceRef": format!("block-storages/{name}") })).collect();
+    lab.body("off", json!({ "dataVolumes": volumes }))
+}
+
+async fn backups(lab: &Lab) {
+    let _place = offer_target(lab, "main").await;
+    let spec = json!({ "sizeGB": DATA_GIB, "skuRef": "skus/le500" });
+    made(lab, &volume("full"), json!({ "spec": spec })).await;
+    made(lab, &instance("off"), with_volumes(lab, &["full".to_owned()])).await;
+    let (file, copy) =
+        (path_of(lab, &volume_uid(lab, "full").await), lab.agent.data_dir.join("copy").display().to_string());
+    let mut random = std::fs::File::open("/dev/urandom").expect("it opens").take(DATA_GIB << 30);
+    std::io::copy(&mut random, &mut std::fs::File::create(&copy).expect("a file")).expect("it is written");
+    qemu_img(&["convert", "-n", "-t", "writeback", "-f", "raw", "-O", "qcow2", &copy, &file]);
+    let (mut stores, mut restores) = (Vec::new(), Vec::new());
+    for _ in 0..3 {
+        std::fs::remove_file(&copy).expect("it was there");
+        // On the disk at its end, as a backup is.
+        let bare = seconds(async {
+            qemu_img(&["convert", "-U", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", &file, &copy])
+        })
+        .await;
+        let of_it = json!({ "spec": { "blockStorageRef": "block-storages/full" } });
+        stores.push((seconds(made(lab, &backup("b"), of_it)).await, bare));
+        verified(lab, "b").await;
+        made(lab, &volume("back"), json!({ "spec": spec, "extensions": { "rempart.storage/backup": "b" } }))
+            .await;
+        restores.push((
+            seconds(made(lab, &instance("off"), with_volumes(lab, &["back".to_owned()]))).await,
+            bare,
+        ));
+        made(lab, &instance("off"), with_volumes(lab, &[])).await;
+        delete(lab, &volume("back")).await;
+        delete(lab, &backup("b")).await;
+    }
+    say("backup", "qemu-img convert", stores);
+    say("restore", "qemu-img convert", restores);
+}
+
+async fn many(lab: &Lab) {
+    let names: Vec<_> = (0..50).map(|number| format!("v{number}")).collect();
+    let spec = json!({ "sizeGB": 1, "skuRef": "skus/le500", "sourceImageRef": "tenants/public/images/tiny" });
+    let ours = seconds(async {
+        for name in &names {
+            made(lab, &volume(name), json!({ "spec": spec })).await;
+        }
+        made(lab, &instance("off"), with_volumes(lab, &names)).await;
+    });
+    let bare = seconds(async {
+        for name in &names {
+            qemu_img(&["create", "-f", "qcow2", &lab.agent.data_dir.join(name).to_string_lossy(), "1G"]);
+        }
+    });
+    say("50 volumes at once", "qemu-img create of one after the other", vec![(ours.await, bare.await)]);
+    made(lab, &instance("off"), with_volumes(lab, &[])).await;
+}

@@ -1,0 +1,81 @@
+//! A whole machine is backed up to its tenant's own bucket, and comes back three ways: restored, without the cluster, and from an image.
+
+use std::path::Path;
+
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+
+use super::backups::{backup, verified};
+use super::leaving::good;
+use super::*;
+
+/// The URL of an S3 server whose buckets are the directories in `root`.
+async fn s3(root: &Path) -> String {
+    let mut builder =
+        s3s::service::S3ServiceBuilder::new(s3s_fs::FileSystem::new(root).expect("a directory"));
+    builder.set_auth(s3s::auth::SimpleAuth::from_single("alice", "hush"));
+    let (service, port) =
+        (builder.build(), tokio::net::TcpListener::bind("127.0.0.2:0").await.expect("a port"));
+    let url = format!("http://{}", port.local_addr().expect("its address"));
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = port.accept().await {
+            tokio::spawn(
+                Builder::new(TokioExecutor::new())
+                    .serve_connection(TokioIo::new(stream), service.clone())
+                    .into_owned(),
+            );
+        }
+    });
+    url
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_comes_back_from_its_tenants_bucket() {
+    let lab = Lab::open_with(1, &[("REMPART_AGENT_BUCKET_NETWORKS", "127.0.0.2/32")]).await;
+    let home = tempfile::tempdir().expect("a home");
+    let home = home.path();
+    std::fs::create_dir(home.join("mine")).expect("a bucket");
+    let endpoint = s3(home).await;
+    let inside = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let inside = format!("https://{}", inside.local_addr().expect("its address"));
+    for (name, endpoint) in [("mine", &endpoint), ("inside", &inside)] {
+        let spec = json!({ "place": "s3://mine", "endpoint": endpoint, "accessKeyId": "alice", "secretAccessKey": "hush" });
+        lab.alice
+            .put(&Urn::in_workspace(Kind::BackupBucket, "acme", "w", name), &json!({ "spec": spec }))
+            .await
+            .expect("a bucket");
+    }
+    assert!(!good(&lab, home, "list backup-buckets -w w -o json").contains("secretAccessKey"));
+    let uid = running(&lab, "web").await;
+    let data = new_volume(&lab, "web", "web-data").await;
+    Shell::open(&lab, &uid).write(&data, "then").await;
+
+    good(&lab, home, "backup create refused -w w --volume web-data --bucket inside --no-wait");
+    lab.status(&backup("refused"), "to say why", |status| status.to_string().contains("at a public address"))
+        .await;
+    good(&lab, home, "backup create b -w w --instance web --bucket mine --timeout 120");
+    verified(&lab, "b").await;
+    Shell::open(&lab, &uid).write(&data, "later").await;
+    good(&lab, home, "backup restore b again -w w");
+
+    let text = |name: &str| home.join(name).display().to_string();
+    std::fs::write(text("key"), workspace_key(&lab, &home.join("mine"))).expect("a file");
+    std::fs::write(text("s3"), "aws_access_key_id = alice\naws_secret_access_key = hush").expect("a file");
+    let line = format!(
+        "restore s3://mine --endpoint {endpoint} --credentials-file {0}/s3 --key-file {0}/key --instance web --output {0}/out",
+        home.display()
+    );
+    run("rempart-restore", &line.split(' ').collect::<Vec<_>>());
+    good(&lab, home, "import out/domain.xml -w w --name far");
+    for (name, volume) in [("again", "again-data"), ("far", "far-data-1")] {
+        good(&lab, home, &format!("start {name} -w w --timeout 120"));
+        let uid = booted(&lab, name, 1).await;
+        Shell::open(&lab, &uid).check(&volume_uid(&lab, volume).await, "then").await;
+    }
+
+    good(&lab, home, "snapshot create s -w w --instance web");
+    good(&lab, home, "snapshot image s template -w w");
+    good(&lab, home, "run twin -w w --image template --no-network");
+    lab.says(&booted(&lab, "twin", 1).await, "boot 2 of this disk").await;
+    assert_eq!(lab.boots(&uid), 1, "the first one ran on");
+}

@@ -1,0 +1,120 @@
+//! A guest writes and checks one volume without pause, while everything is done to its volumes in random order, and agent and libvirtd
+//! die. `VOLUME_STEPS` and `VOLUME_SEED` choose another run.
+
+use rempart_tests::Dice;
+
+use super::backups::{backup, verified};
+use super::*;
+
+/// Each round writes 64 KiB to one of 16 places, after it has compared what was there with the checksum of that time.
+const WRITER: &str = "(i=0; while [ ! -e /run/end ]; do i=$((i+1)); p=$((100+i%16)); \
+    [ ! -e /run/$p ] || dd if=$d bs=64k skip=$p count=1 iflag=direct | md5sum | cmp -s - /run/$p || touch /run/wrong; \
+    head -c 65536 /dev/urandom >/run/b; md5sum </run/b >/run/$p; dd if=/run/b of=$d bs=64k seek=$p oflag=direct || touch /run/wrong; \
+    [ $i -lt 32 ] || touch /run/enough; sleep 0.1; done) 2>/dev/null & true";
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    AttachOrDetach,
+    Grow,
+    Snapshot,
+    DropSnapshot,
+    BackUp,
+    Write,
+}
+
+fn setting(name: &str, usual: u64) -> u64 {
+    std::env::var(name).map_or(usual, |text| text.parse().expect("a number"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_lost_whatever_the_order() {
+    use Step::*;
+    let seed = setting("VOLUME_SEED", 1);
+    let (mut dice, mut lab) = (Dice::new(seed), Lab::open(1).await);
+    let _place = offer_target(&lab, "main").await;
+    let uid = running(&lab, "web").await;
+    let quiet = new_volume(&lab, "web", "quiet").await;
+    let mut word = "first".to_owned();
+    Shell::open(&lab, &uid).write(&quiet, &word).await;
+    let busy = new_volume(&lab, "web", "busy").await;
+    Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
+    let (mut has_quiet, mut size_gb, mut snapshots, mut deck, mut backed_up) =
+        (false, 1, Vec::new(), Vec::new(), None);
+    for number in 0..setting("VOLUME_STEPS", 12) {
+        if deck.is_empty() {
+            deck = vec![AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
+        }
+        let (step, name) = (deck.swap_remove(dice.roll(deck.len())), format!("n{number}"));
+        eprintln!("seed {seed}, step {number}: {step:?}");
+        let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
+        let awaited = match step {
+            AttachOrDetach => {
+                has_quiet = !has_quiet;
+                attach(&lab, "web", &["busy", "quiet"][..=usize::from(has_quiet)]).await;
+                instance("web")
+            }
+            Grow if size_gb < 6 => {
+                size_gb += 1;
+                let (urn, spec) = (
+                    volume(dice.pick(&["busy", "quiet"])),
+                    json!({ "sizeGB": size_gb, "skuRef": "skus/le500" }),
+                );
+                lab.alice.put(&urn, &json!({ "spec": spec })).await.expect("accepted");
+                urn
+            }
+            Snapshot => {
+                lab.alice.put(&snapshot(&name), &of_all).await.expect("accepted");
+                snapshots.push(snapshot(&name));
+                snapshot(&name)
+            }
+            DropSnapshot if !snapshots.is_empty() => {
+                lab.alice.delete(&snapshots.swap_remove(dice.roll(snapshots.len()))).await.expect("accepted");
+                instance("web")
+            }
+            BackUp => {
+                let of_quiet = json!({ "spec": { "blockStorageRef": "block-storages/quiet" } });
+                lab.alice
+                    .put(&backup(&name), if has_quiet { &of_all } else { &of_quiet })
+                    .await
+                    .expect("accepted");
+                backed_up = Some((name.clone(), word.clone()));
+                backup(&name)
+            }
+            Write if has_quiet => {
+                let mut shell = Shell::open(&lab, &uid);
+                shell.check(&quiet, &word).await;
+                word = name;
+                shell.write(&quiet, &word).await;
+                continue;
+            }
+            Grow | DropSnapshot | Write => continue,
+        };
+        match dice.roll(4) {
+            0 => {
+                lab.kill_agent();
+                lab.start_agent();
+            }
+            1 => lab
+                .hypervisor
+                .stop_daemon()
+                .and_then(|()| lab.hypervisor.start_daemon())
+                .expect("it comes back"),
+            _ => {}
+        }
+        lab.active(&awaited).await;
+    }
+
+    let (name, then) = backed_up.expect("six steps have a backup");
+    verified(&lab, &name).await;
+    let from = json!({ "rempart.storage/backup": format!("{name}/quiet") });
+    let body = json!({ "spec": { "sizeGB": size_gb, "skuRef": "skus/le500" }, "extensions": from });
+    lab.alice.put(&volume("back"), &body).await.expect("a volume");
+    attach(&lab, "web", &["busy", "quiet", "back"]).await;
+    lab.active(&instance("web")).await;
+    let mut shell = Shell::open(&lab, &uid);
+    let end = "until [ -e /run/enough ]; do sleep 1; done; touch /run/end; wait; [ -e /run/wrong ] || echo right-$((1+1))";
+    shell.run(&busy, end, "right-2").await;
+    shell.check(&quiet, &word).await;
+    shell.check(&volume_uid(&lab, "back").await, &then).await;
+    assert_eq!(lab.boots(&uid), 1);
+}
