@@ -13,19 +13,27 @@ import { whenSignedOut } from "./api/call";
 import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type Standing } from "./api/session";
 import { routes } from "./pages/routes";
 import { SignIn } from "./pages/sign-in";
-import { Refused, words } from "./parts/action";
+import { words } from "./parts/action";
 import { Frame, Who, theme } from "./parts/frame";
 import { go, match, useAddress, usePage } from "./parts/router";
+import { retold } from "./said";
 import { t } from "./words";
 
-/** A link of `rempart web` leads to `/sign-in#...`. */
-async function begin(): Promise<Standing> {
-  if (location.pathname === "/sign-in") {
-    const link = location.hash;
-    history.replaceState(null, "", "/");
-    if (link) return { session: await redeem(link) };
+/** A link of `rempart web` leads to `/sign-in#...`; what failed at an identity provider, to a page that has the reason. */
+const failure = document.querySelector<HTMLMetaElement>("meta[name=not-signed-in]")?.content;
+const signsIn = location.pathname === "/sign-in" || Boolean(failure);
+
+async function begin(): Promise<Standing & { refused?: string }> {
+  if (!signsIn) return whoAmI();
+  const link = location.hash;
+  history.replaceState(null, "", "/");
+  if (failure) return { ...(await whoAmI()), refused: await retold(failure) };
+  if (!link) return whoAmI();
+  try {
+    return { session: await redeem(link) };
+  } catch (error) {
+    return { ...(await whoAmI()), refused: words(error) };
   }
-  return whoAmI();
 }
 
 function SignedIn({ session, onLanguage }: { session: Session; onLanguage: () => void }) {
@@ -65,9 +73,10 @@ function SignedIn({ session, onLanguage }: { session: Session; onLanguage: () =>
 }
 
 function App() {
-  const [session, setSession] = useState<Session | undefined>(location.pathname === "/sign-in" ? undefined : remembered);
+  const [session, setSession] = useState<Session | undefined>(signsIn ? undefined : remembered);
   const [issuers, setIssuers] = useState<Issuer[]>();
   const [problem, setProblem] = useState<string>();
+  const [earlier, setEarlier] = useState<Session>();
   const [, redraw] = useState(0);
   const goingOn = useRef<(() => void)[]>([]);
   // `3 min ago` becomes 4, and what waits for long is worth a look, without an event.
@@ -87,9 +96,16 @@ function App() {
         }),
     );
     begin().then(
-      (now) => ("session" in now ? signedIn(now.session) : (remember(undefined), setSession(undefined), setIssuers(now.issuers))),
+      (now) => {
+        if ("session" in now && !now.refused) return signedIn(now.session);
+        remember(undefined);
+        setSession(undefined);
+        setProblem(now.refused);
+        setEarlier("session" in now ? now.session : undefined);
+        setIssuers("issuers" in now ? now.issuers : []);
+      },
       // With a page on the screen, its own requests say what is wrong.
-      (error: unknown) => remembered() || (setProblem(words(error)), setIssuers([])),
+      (error: unknown) => session || (setProblem(words(error)), setIssuers([])),
     );
   }, []);
   const signedIn = (session: Session) => {
@@ -97,6 +113,7 @@ function App() {
     setSession(session);
     setIssuers(undefined);
     setProblem(undefined);
+    setEarlier(undefined);
     goingOn.current.splice(0).forEach((goOn) => goOn());
   };
   return (
@@ -104,8 +121,7 @@ function App() {
       {session && <SignedIn session={session} onLanguage={() => redraw((count) => count + 1)} />}
       {issuers && (
         <Cover over={Boolean(session)}>
-          <Refused>{problem}</Refused>
-          <SignIn issuers={issuers} again={Boolean(session)} onSession={signedIn} />
+          <SignIn issuers={issuers} again={Boolean(session)} refused={problem} earlier={earlier} onSession={signedIn} />
         </Cover>
       )}
     </>

@@ -79,7 +79,7 @@ function send({ method, path, body, headers }: Request, signal?: AbortSignal): P
   return fetch(path, sent);
 }
 
-function unreachable(error: unknown): unknown {
+export function unreachable(error: unknown): unknown {
   return error instanceof TypeError ? new Problem(0, "unreachable") : error;
 }
 
@@ -135,6 +135,12 @@ export async function create(ref: string, body: Body): Promise<void> {
 
 export const remove = (ref: string, version?: number) =>
   call<void>({ method: "DELETE", path: apiPath(ref), headers: since(version) });
+
+/** Deletes, and waits some seconds for the name to be free again. */
+export async function discard(ref: string): Promise<void> {
+  await remove(ref);
+  for (let attempt = 0; attempt < RETRIES && (await find(ref)); attempt++) await pause(200 * 2 ** attempt);
+}
 
 export const act = (path: string, body?: unknown) => call<void>({ method: "POST", path, body });
 

@@ -10,6 +10,7 @@ const PROVIDERS = {
   images: "seca.storage",
   snapshots: "rempart.storage",
   backups: "rempart.storage",
+  "backup-buckets": "rempart.storage",
   "backup-schedules": "rempart.storage",
   networks: "seca.network",
   nics: "seca.network",

@@ -1,6 +1,6 @@
 // Who is signed in. The cookie is the browser's to keep: no script can read it.
 
-import { Problem, problemOf } from "./call";
+import { Problem, problemOf, unreachable } from "./call";
 
 export interface Session {
   subject: string;
@@ -17,8 +17,11 @@ export interface Issuer {
 
 export type Standing = { session: Session } | { issuers: Issuer[] };
 
+const ask = (request?: RequestInit) => fetch("/session", request).catch((error: unknown) => Promise.reject(unreachable(error)));
+
 export async function whoAmI(): Promise<Standing> {
-  const response = await fetch("/session", { headers: { accept: "application/json" } });
+  // Without headers of its own, so that it is the request that the HTML has begun.
+  const response = await ask();
   const said = (await response.json().catch(() => ({}))) as Partial<Session> & { issuers?: Issuer[] };
   if (said.subject) return { session: said as Session };
   if (said.issuers) return { issuers: said.issuers };
@@ -45,7 +48,7 @@ export function signInAddress(issuer: Issuer, next: string): string {
 /** Redeems a link of `rempart web`: all of it, or what follows the `#`. */
 export async function redeem(text: string): Promise<Session> {
   const link = text.trim().replace(/^.*#(link=)?/, "");
-  const response = await fetch("/session", {
+  const response = await ask({
     method: "POST",
     headers: { "content-type": "application/json", "x-rempart-web": "1" },
     body: JSON.stringify({ link }),

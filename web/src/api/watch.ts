@@ -1,5 +1,5 @@
-// Resources as they are now, by the API's events. A tab has one connection for all that its page shows, and none while nobody looks at
-// it: browsers allow six for each site.
+// Resources as they are now, by the API's events. A tab has one connection for all that its page shows, two for a long list, and none
+// while nobody looks at it: browsers allow six for each site.
 
 import { useEffect, useState } from "preact/hooks";
 import { Problem, get } from "./call";
@@ -20,12 +20,12 @@ interface Reader {
   show: (watched: Watched) => void;
 }
 
-/** The API takes so many at once. */
+/** The API takes so many on one connection. */
 const MOST = 64;
 const readers = new Set<Reader>();
 /** What cannot be watched, and why. */
 const barred = new Map<string, Problem>();
-let source: EventSource | undefined;
+let sources: EventSource[] = [];
 /** What the connection is for, and what has been sent of that. */
 let asked: string[] = [];
 let known: ReadonlyMap<string, Resource> = new Map();
@@ -33,6 +33,8 @@ let sent: ReadonlySet<string> = new Set();
 let arranging = false;
 /** Connections in a row that were refused. */
 let refusals = 0;
+
+let setBroken = (_broken: boolean) => {};
 
 function tell(reader: Reader): void {
   const refs = [...reader.refs];
@@ -49,28 +51,41 @@ function arrange(): void {
   arranging = true;
   queueMicrotask(() => {
     arranging = false;
-    const refs = [...new Set([...readers].flatMap((reader) => [...reader.refs]))]
-      .filter((ref) => !barred.has(ref))
-      .sort()
-      .slice(0, MOST);
+    const refs = [...new Set([...readers].flatMap((reader) => [...reader.refs]))].filter((ref) => !barred.has(ref)).sort();
     const same = refs.join() === asked.join();
-    if (!same || document.hidden) {
-      source?.close();
-      source = undefined;
-    }
+    if (!same || document.hidden) disconnect();
     asked = refs;
+    if (!refs.length || document.hidden) setBroken(false);
     if (!refs.length) readers.forEach(tell);
-    else if (!source && !document.hidden) connect(refs);
+    else if (!sources.length && !document.hidden) connect(refs);
     else if (same) readers.forEach(tell);
   });
 }
 
+function disconnect(): void {
+  sources.forEach((source) => source.close());
+  sources = [];
+}
+
 function connect(refs: string[]): void {
+  const count = Math.ceil(refs.length / MOST);
+  const parts = new Map<number, [string, Resource][]>();
+  sources = Array.from({ length: count }, (_, at) =>
+    listen(refs.slice(at * MOST, (at + 1) * MOST), (items) => {
+      if (parts.set(at, [...items]).size < count) return;
+      refusals = 0;
+      known = new Map([...parts.values()].flat());
+      sent = new Set(refs);
+      readers.forEach(tell);
+    }),
+  );
+}
+
+function listen(refs: string[], onCurrent: (items: ReadonlyMap<string, Resource>) => void): EventSource {
   const items = new Map<string, Resource>();
   const opened = new EventSource(
     `/providers/rempart.events/v1/events?${refs.map((ref) => `of=${encodeURIComponent(ref)}`).join("&")}`,
   );
-  source = opened;
   const on = (name: string, take: (data: string) => void) =>
     opened.addEventListener(name, (event) => take((event as MessageEvent<string>).data));
   on("reset", () => items.clear());
@@ -79,18 +94,17 @@ function connect(refs: string[]): void {
     items.set(resource.metadata.ref, resource);
   });
   on("gone", (data) => items.delete((JSON.parse(data) as { ref: string }).ref));
-  on("current", () => {
-    refusals = 0;
-    known = new Map(items);
-    sent = new Set(refs);
-    readers.forEach(tell);
-  });
-  opened.addEventListener("error", () => {
+  on("current", () => onCurrent(items));
+  on("open", () => setBroken(false));
+  on("error", () => {
+    if (!sources.includes(opened)) return;
+    setBroken(true);
     // The browser connects again by itself, unless it was refused.
-    if (opened.readyState !== EventSource.CLOSED || source !== opened) return;
-    source = undefined;
+    if (opened.readyState !== EventSource.CLOSED) return;
+    disconnect();
     void findRefused(refs);
   });
+  return opened;
 }
 
 /** An EventSource does not tell why it was refused. Plain requests do, and ask to sign in where that helps. */
@@ -106,6 +120,22 @@ async function findRefused(refs: string[]): Promise<void> {
 }
 
 document.addEventListener("visibilitychange", arrange);
+
+/** Longer than a browser takes to connect again. */
+const PATIENCE_MS = 5000;
+
+/** Whether no events have been able to come for a while. For the frame alone. */
+export function useCutOff(): boolean {
+  const [broken, set] = useState(false);
+  const [long, setLong] = useState(false);
+  setBroken = set;
+  useEffect(() => {
+    if (!broken) return;
+    const timer = setTimeout(() => setLong(true), PATIENCE_MS);
+    return () => (clearTimeout(timer), setLong(false));
+  }, [broken]);
+  return long;
+}
 
 const NOTHING: Watched = { items: new Map(), current: false };
 

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { create, creation } from "../api/call";
 import { collection } from "../api/path";
 import { Asks } from "../parts/action";
-import { terraform } from "../parts/commands";
+import { applied, terraform } from "../parts/commands";
 import { Name } from "../parts/field";
 import { save } from "../parts/save";
 import { t } from "../words";
@@ -35,6 +35,7 @@ export function NewAccount({ tenant }: { tenant: string }) {
       title={t.newAccount}
       confirm={t.create}
       forms={{
+        rempart: applied("service-account", ref, body("PUBLIC-KEY")),
         requests: [creation(ref, body("PUBLIC-KEY"))],
         terraform: terraform("service_account", ref, body("PUBLIC-KEY")),
       }}

@@ -6,7 +6,7 @@ import { bodyOf, change } from "../api/change";
 import { apiPath, collection, nameOf, resolve, type Place } from "../api/path";
 import type { Body, Instance, InstanceSpec, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, type Forms } from "../parts/commands";
+import { command, terraform, type Forms } from "../parts/commands";
 import { Pick } from "../parts/pick";
 import { t } from "../words";
 
@@ -23,6 +23,7 @@ function forms(view: Instance, deed: "attach" | "detach", volume: string, edit: 
   return {
     rempart: command("rempart", "volume", deed, name, volume, "-t", tenant, "-w", workspace),
     requests: [{ method: "PUT", path: apiPath(ref), body: withVolumes(view, edit) }],
+    terraform: terraform("instance", ref, withVolumes(view, edit)),
   };
 }
 
@@ -41,6 +42,10 @@ export async function makeVolume(place: Place, name: string, body: Body, machine
     throw error;
   }
 }
+
+/** The command that makes a volume, and the one that attaches it where a machine is named. */
+export const thenAttached = (making: string, { tenant, workspace }: Place, name: string, machine: string) =>
+  machine ? `${making}\n${command("rempart", "volume", "attach", machine, name, "-t", tenant, "-w", workspace)}` : making;
 
 const isFree = (volume: Volume) => !volume.status?.attachedTo && !volume.metadata.deletedAt;
 

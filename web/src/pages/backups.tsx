@@ -1,12 +1,12 @@
-// Backups of volumes: what is there, new ones, and a new volume from one. They lie where the operator keeps them.
+// Backups of volumes and of machines: what is there, new ones, and a new volume from one.
 
 import { useState } from "preact/hooks";
 import { create, creation } from "../api/call";
 import { collection, nameOf } from "../api/path";
-import type { BackedUpVolume, Backup, Volume } from "../api/resource";
+import type { BackedUpVolume, Backup, Instance, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
 import { command, terraform } from "../parts/commands";
-import { Name, Text } from "../parts/field";
+import { Choice, Name, Text } from "../parts/field";
 import { ago, gigabytes, mebibytes, moment } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
 import { Pick } from "../parts/pick";
@@ -14,8 +14,10 @@ import { Deletes, Explained } from "../parts/resource";
 import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { t } from "../words";
-import { makeVolume } from "./attach";
+import { makeVolume, thenAttached } from "./attach";
+import { Bucket, Quiesce, optionsOf } from "./backup-options";
 import { Schedules } from "./schedules";
+import { VolumeCost } from "./storage-class";
 import { stamp } from "./snapshots";
 
 const columns: () => Column<Backup>[] = () => [
@@ -80,29 +82,39 @@ interface Place {
   workspace: string;
 }
 
-/** Of a volume, or of one that is chosen. */
-export function TakeBackup({ place, of }: { place: Place; of?: Volume }) {
-  const [volume, setVolume] = useState(of?.metadata.name ?? "");
-  const [now] = useState(stamp);
+/** Of a volume, of a machine with all its volumes, or of either that is chosen. */
+export function TakeBackup({ place, of }: { place: Place; of?: Volume | Instance }) {
+  const [source, setSource] = useState(of?.metadata.name ?? "");
+  const [kind, setKind] = useState(of?.metadata.kind ?? "block-storage");
+  const [quiesce, setQuiesce] = useState(false);
+  const [bucket, setBucket] = useState("");
+  const [now, setNow] = useState(stamp);
   const [typed, setName] = useState<string>();
-  const name = typed ?? (volume && `${volume.slice(0, 100)}-${now}`);
+  const name = typed ?? (source && `${source.slice(0, 100)}-${now}`);
   const ref = `${collection("backups", place)}/${name}`;
-  const body = { spec: { blockStorageRef: { resource: `block-storages/${volume}` } } };
+  const machine = kind === "instance";
+  const sources = machine ? "instances" : "block-storages";
+  const body = {
+    spec: { [machine ? "instanceRef" : "blockStorageRef"]: { resource: `${sources}/${source}` }, ...optionsOf(quiesce, bucket) },
+  };
   return (
     <Asks
       label={of ? t.backUp : t.newBackup}
-      kind={of ? "quiet" : "main"}
+      kind={!of ? "main" : machine ? undefined : "quiet"}
       blocked={of?.metadata.deletedAt ? t.why.deleting : false}
-      title={of ? t.backupOf(volume) : t.newBackup}
+      title={of ? t.backupOf(source) : t.newBackup}
       confirm={t.backUp}
+      onOpen={() => (setNow(stamp()), setName(undefined))}
       forms={{
         rempart: command(
           "rempart",
           "backup",
           "create",
           name || "monday",
-          "--volume",
-          volume || "data",
+          machine ? "--instance" : "--volume",
+          source || "data",
+          quiesce && "--quiesce",
+          bucket !== "" && `--bucket=${bucket}`,
           "-t",
           place.tenant,
           "-w",
@@ -114,9 +126,28 @@ export function TakeBackup({ place, of }: { place: Place; of?: Volume }) {
       task={() => create(ref, body)}
     >
       {!of && (
-        <Pick label={t.volume} collection={collection("block-storages", place)} value={volume} onValue={setVolume} required />
+        <>
+          <Choice
+            label={t.kind}
+            value={kind}
+            onValue={(kind) => (setKind(kind), setSource(""))}
+            options={[
+              ["block-storage", t.volume],
+              ["instance", t.wholeMachine],
+            ]}
+          />
+          <Pick
+            label={machine ? t.machine : t.volume}
+            collection={collection(sources, place)}
+            value={source}
+            onValue={setSource}
+            required
+          />
+        </>
       )}
       <Name label={t.name} value={name} onValue={setName} hint={t.guestRunsOn} />
+      <Bucket place={place} value={bucket} onValue={setBucket} />
+      <Quiesce checked={quiesce} onValue={setQuiesce} />
     </Asks>
   );
 }
@@ -141,18 +172,23 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
       title={t.copyOf(name)}
       confirm={t.restore}
       forms={{
-        rempart: command(
-          "rempart",
-          "backup",
-          "restore",
-          name,
+        rempart: thenAttached(
+          command(
+            "rempart",
+            "backup",
+            "restore",
+            name,
+            to,
+            `--volume=${was.name}`,
+            Number(size) > least && `--size=${size}`,
+            "-t",
+            tenant,
+            "-w",
+            workspace,
+          ),
+          place,
           to,
-          `--volume=${was.name}`,
-          Number(size) > least && `--size=${size}`,
-          "-t",
-          tenant,
-          "-w",
-          workspace,
+          machine,
         ),
         requests: [creation(ref, body)],
         terraform: terraform("block_storage", ref, body),
@@ -169,6 +205,7 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
         onValue={setMachine}
         hint={t.restoreHint}
       />
+      <VolumeCost tenant={tenant} sku={nameOf(body.spec.skuRef.resource)} sizeGB={Number(size)} />
     </Asks>
   );
 }

@@ -33,7 +33,7 @@ export function Document() {
   const ref = query.get("ref") ?? "";
   const makes = query.has("new");
   const [known, setKnown] = useState<Resource>();
-  const [text, setText] = useState("");
+  const [text, setText] = useState<string>();
   const [changed, setChanged] = useState<{ now: Resource; by: Difference[] }>();
   const [missing, setMissing] = useState<string>();
   const [marks, setMarks] = useState<Mark[]>([]);
@@ -53,7 +53,7 @@ export function Document() {
     setMarks([]);
     let written: Read | undefined;
     try {
-      written = fromYaml(text);
+      written = fromYaml(text ?? "");
       if (known) return show(await put(ref, written.body, version));
       await create(ref, written.body);
       show(await get<Resource>(apiPath(ref)));
@@ -80,7 +80,7 @@ export function Document() {
       </p>
       <Refused>{missing}</Refused>
       {known && <Explanation view={known as Resource<unknown, Status>} />}
-      {text && (
+      {text !== undefined && (
         <form onSubmit={submit}>
           <div class="row">
             <h2>{t.document}</h2>

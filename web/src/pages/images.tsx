@@ -1,13 +1,14 @@
 // Disks that machines begin with: the tenant's own, and those that all tenants share. A disk file becomes one here.
 
 import { useState } from "preact/hooks";
-import { problemOf, put, remove, some } from "../api/call";
+import { create, find, problemOf, remove, some } from "../api/call";
 import { apiPath, asName, collection, skusOf } from "../api/path";
 import type { Image, StorageSku, Workspace } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command } from "../parts/commands";
+import { command, terraform } from "../parts/commands";
 import { Choice, Name } from "../parts/field";
 import { ago, mebibytes } from "../parts/format";
+import { DEFAULT_WORKSPACE } from "../parts/frame";
 import { Listing, type Column } from "../parts/listing";
 import type { Params } from "../parts/router";
 import { State } from "../parts/state";
@@ -71,6 +72,9 @@ function send(path: string, file: File, onShare: (share: number) => void): Promi
 }
 
 async function upload(tenant: string, name: string, architecture: string, file: File, onShare: (share: number) => void) {
+  const image = `${collection("images", { tenant })}/${name}`;
+  if (await find(image)) throw new Error(t.why.nameTaken(name));
+  if (!crypto.subtle) throw new Error(t.why.noDigest);
   const head = new Uint8Array(await file.slice(0, 32).arrayBuffer());
   const isQcow = String.fromCharCode(...head.slice(0, 4)) === QCOW;
   const format = isQcow ? "qcow2" : (FORMATS[file.name.split(".").at(-1)?.toLowerCase() ?? ""] ?? "raw");
@@ -78,20 +82,28 @@ async function upload(tenant: string, name: string, architecture: string, file: 
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
   const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   const [sku] = await some<StorageSku>(skusOf("block-storages", { tenant }));
-  const [workspace] = await some<Workspace>(collection("workspaces", { tenant }));
-  if (!sku || !workspace) throw new Error(t.why.noWorkspace);
-  const volume = `${collection("block-storages", { tenant, workspace: workspace.metadata.name })}/${name}-upload`;
-  await put(volume, {
-    spec: { sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)), skuRef: { resource: `skus/${sku.metadata.name}` } },
+  const workspaces = collection("workspaces", { tenant });
+  const there = (await some<Workspace>(workspaces)).find(({ metadata }) => !metadata.deletedAt);
+  const workspace = there?.metadata.name ?? DEFAULT_WORKSPACE;
+  if (!there) await create(`${workspaces}/${workspace}`, { spec: {} });
+  // The bytes pass through a volume that is new, and nobody else's.
+  const volume = `${collection("block-storages", { tenant, workspace })}/upload-${crypto.randomUUID()}`;
+  await create(volume, {
+    spec: { sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)), skuRef: { resource: `skus/${sku?.metadata.name}` } },
   });
-  await send(`${apiPath(volume)}/content?format=${format}&sha256=${sha256}`, file, onShare);
-  await put(`${collection("images", { tenant })}/${name}`, {
-    spec: { blockStorageRef: { resource: volume }, cpuArchitecture: architecture, initializer: "cloudinit-22" },
-  });
+  try {
+    await send(`${apiPath(volume)}/content?format=${format}&sha256=${sha256}`, file, onShare);
+    await create(image, {
+      spec: { blockStorageRef: { resource: volume }, cpuArchitecture: architecture, initializer: "cloudinit-22" },
+    });
+  } catch (error) {
+    await remove(volume).catch(() => {});
+    throw error;
+  }
   await remove(volume);
 }
 
-function Upload({ tenant }: { tenant: string }) {
+export function Upload({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
   const [file, setFile] = useState<File>();
   const [architecture, setArchitecture] = useState("amd64");
@@ -110,10 +122,24 @@ function Upload({ tenant }: { tenant: string }) {
       confirm={t.upload}
       why={why}
       forms={{
-        rempart: command("rempart", "image", "upload", file?.name ?? "debian.qcow2", "--name", name || "debian", "-t", tenant),
+        rempart: command(
+          "rempart",
+          "image",
+          "upload",
+          file?.name ?? "debian.qcow2",
+          "--name",
+          name || "debian",
+          "--arch",
+          architecture,
+          "-t",
+          tenant,
+        ),
         requests: [],
+        terraform: terraform("image", `${collection("images", { tenant })}/${name || "debian"}`, {
+          spec: { sourceFile: file?.name ?? "debian.qcow2", cpuArchitecture: architecture, initializer: "cloudinit-22" },
+        }),
       }}
-      task={() => upload(tenant, name, architecture, file!, setShare)}
+      task={() => upload(tenant, name, architecture, file!, setShare).finally(() => setShare(undefined))}
     >
       <label class="field">
         <span>{t.diskFile}</span>

@@ -1,8 +1,8 @@
 // Who may do what in a tenant: its owners, roles given to people, and programs with keys of their own.
 
 import { useState } from "preact/hooks";
-import { put } from "../api/call";
-import { apiPath, asName, collection, tenantRef } from "../api/path";
+import { create, creation } from "../api/call";
+import { asName, collection, tenantRef } from "../api/path";
 import type { Role, RoleAssignment, ServiceAccount, Tenant } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
 import { Asks, Refused } from "../parts/action";
@@ -47,7 +47,7 @@ export function Members({ params }: { params: Params }) {
         <div class="row">
           <h2>{t.roles}</h2>
           <span class="end">
-            <Give tenant={tenant} roles={roles} workspaces={workspaces} />
+            <Give tenant={tenant} roles={roles} workspaces={workspaces} given={assignments} />
           </span>
         </div>
         {assignments.length ? (
@@ -104,13 +104,27 @@ export function Members({ params }: { params: Params }) {
   );
 }
 
-function Give({ tenant, roles, workspaces }: { tenant: string; roles: string[]; workspaces: string[] }) {
+interface GiveProps {
+  tenant: string;
+  roles: string[];
+  workspaces: string[];
+  given: RoleAssignment[];
+}
+
+function Give({ tenant, roles, workspaces, given }: GiveProps) {
   const [subject, setSubject] = useState("");
   const [role, setRole] = useState("seca.workspace-editor");
   const [workspace, setWorkspace] = useState("");
-  const name = `${asName(subject) || "bob"}-${role.replace(/^seca\./, "")}${workspace && `-${workspace}`}`.slice(0, 128);
+  const stem = asName(`${subject}-${role.replace(/^seca\./, "")}-${workspace}`.slice(0, 56));
+  // `a.b` and `a-b` are two people, with one stem.
+  let name = stem;
+  for (let count = 2; given.some(({ metadata }) => metadata.name === name); count++) name = `${stem}-${count}`;
+  const isSame = ({ spec }: RoleAssignment) =>
+    spec.subs.includes(subject.trim()) &&
+    spec.roles.includes(role) &&
+    spec.scopes.some((scope) => (scope.workspaces ?? []).join() === workspace);
   const ref = `${collection("role-assignments", { tenant })}/${name}`;
-  const body = { spec: { roles: [role], subs: [subject], scopes: [workspace ? { workspaces: [workspace] } : {}] } };
+  const body = { spec: { roles: [role], subs: [subject.trim()], scopes: [workspace ? { workspaces: [workspace] } : {}] } };
   return (
     <Asks
       label={t.giveRole}
@@ -119,10 +133,11 @@ function Give({ tenant, roles, workspaces }: { tenant: string; roles: string[]; 
       confirm={t.giveRole}
       forms={{
         rempart: applied("role-assignment", ref, body),
-        requests: [{ method: "PUT", path: apiPath(ref), body }],
+        requests: [creation(ref, body)],
         terraform: terraform("role_assignment", ref, body),
       }}
-      task={() => put(ref, body)}
+      why={given.some(isSame) ? t.why.hasRole : undefined}
+      task={() => create(ref, body)}
     >
       <Text label={t.subject} required maxLength={288} value={subject} onValue={setSubject} hint={t.subjectHint} />
       <Choice

@@ -6,7 +6,7 @@ import { collection, tenantRef } from "../api/path";
 import type { Countable, Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
 import { useWatch } from "../api/watch";
 import { Asks, Refused } from "../parts/action";
-import { command } from "../parts/commands";
+import { command, terraform } from "../parts/commands";
 import { Name } from "../parts/field";
 import { DEFAULT_WORKSPACE } from "../parts/frame";
 import { number } from "../parts/format";
@@ -179,7 +179,7 @@ function NewWorkspace({ tenant }: { tenant: string }) {
       forms={{
         rempart: command("rempart", "create", "workspace", name || "shop", "-t", tenant),
         requests: [creation(ref, { spec: {} })],
-        terraform: `resource "rempart_workspace" "${name}" {\n  name = "${name}"\n}`,
+        terraform: terraform("workspace", ref, { spec: {} }),
       }}
       task={() => create(ref, { spec: {} })}
       onDone={() => go(`/t/${tenant}/w/${name}/machines`)}

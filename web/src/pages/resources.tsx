@@ -22,6 +22,7 @@ const IN_WORKSPACE: Collection[] = [
   "snapshots",
   "backups",
   "backup-schedules",
+  "backup-buckets",
   "networks",
   "nics",
   "public-ips",

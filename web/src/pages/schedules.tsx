@@ -11,6 +11,7 @@ import { duration, listed, number } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
+import { Bucket, Quiesce, optionsOf } from "./backup-options";
 
 interface Place {
   tenant: string;
@@ -66,6 +67,8 @@ function NewSchedule({ place }: { place: Place }) {
   const [name, setName] = useState("");
   const [hours, setHours] = useState("24");
   const [keep, setKeep] = useState("14");
+  const [quiesce, setQuiesce] = useState(false);
+  const [bucket, setBucket] = useState("");
   const [volumes, setVolumes] = useState<string[]>([]);
   /** Nothing: all of the workspace. */
   const [chosen, choose] = useState<ReadonlySet<string>>();
@@ -81,6 +84,7 @@ function NewSchedule({ place }: { place: Place }) {
     spec: {
       everyHours: Number(hours),
       keep: Number(keep),
+      ...optionsOf(quiesce, bucket),
       ...(chosen && { blockStorageRefs: [...chosen].map((one) => ({ resource: `block-storages/${one}` })) }),
     },
   };
@@ -114,6 +118,8 @@ function NewSchedule({ place }: { place: Place }) {
           ))}
         </fieldset>
       )}
+      <Bucket place={place} value={bucket} onValue={setBucket} />
+      <Quiesce checked={quiesce} onValue={setQuiesce} />
     </Asks>
   );
 }

@@ -11,10 +11,14 @@ interface Props {
   issuers: readonly Issuer[];
   /** A session has ended while a page was in use: it stays as it is, and the provider opens beside it. */
   again?: boolean;
+  /** Why the attempt that led here failed. */
+  refused: string | undefined;
+  /** The session that this browser still has from before that attempt. */
+  earlier: Session | undefined;
   onSession: (session: Session) => void;
 }
 
-export function SignIn({ issuers, again, onSession }: Props) {
+export function SignIn({ issuers, again, refused, earlier, onSession }: Props) {
   const [link, setLink] = useState("");
   const { busy, problem, run } = useTask();
   const look = async () => {
@@ -38,7 +42,13 @@ export function SignIn({ issuers, again, onSession }: Props) {
           <Logo />
         </p>
       )}
-      <h1>{again ? t.signInAgain : t.signIn}</h1>
+      <h1>{again ? t.signInAgain : refused && !earlier ? t.notSignedIn : t.signIn}</h1>
+      <Refused>{problem ? undefined : refused}</Refused>
+      {earlier && (
+        <Button kind="main" onClick={() => onSession(earlier)}>
+          {t.goOnAs(earlier.subject)}
+        </Button>
+      )}
       {again && <p>{t.nothingIsLost}</p>}
       {issuers.map((issuer) => (
         <a
@@ -57,7 +67,7 @@ export function SignIn({ issuers, again, onSession }: Props) {
         </p>
         <Text label={t.link} value={link} onValue={setLink} required autocomplete="off" spellcheck={false} />
         <Refused>{problem}</Refused>
-        <Button type="submit" kind={issuers.length ? undefined : "main"} busy={busy}>
+        <Button type="submit" kind={issuers.length || earlier ? undefined : "main"} busy={busy}>
           {t.signIn}
         </Button>
       </form>

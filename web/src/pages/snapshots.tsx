@@ -13,6 +13,7 @@ import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
+import { Quiesce, optionsOf } from "./backup-options";
 import { StorageClass } from "./storage-class";
 
 export function Snapshots({ params }: { params: Params }) {
@@ -54,10 +55,11 @@ export const stamp = () => new Date().toISOString().slice(0, 16).replace(/[T:]/g
 /** Of a volume, or of all volumes of a machine at one moment. */
 export function TakeSnapshot({ of }: { of: Volume | Instance }) {
   const { name: source, tenant = "", workspace, kind, ref: what, deletedAt } = of.metadata;
-  const [name, setName] = useState(`${source}-${stamp()}`);
+  const [name, setName] = useState("");
+  const [quiesce, setQuiesce] = useState(false);
   const ref = `${collection("snapshots", { tenant, workspace })}/${name}`;
   const machine = kind === "instance";
-  const body = { spec: { [machine ? "instanceRef" : "blockStorageRef"]: { resource: what } } };
+  const body = { spec: { [machine ? "instanceRef" : "blockStorageRef"]: { resource: what }, ...optionsOf(quiesce) } };
   return (
     <Asks
       label={t.snapshot}
@@ -65,6 +67,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
       blocked={deletedAt ? t.why.deleting : false}
       title={t.snapshotOf(source)}
       confirm={t.create}
+      onOpen={() => setName(`${source.slice(0, 100)}-${stamp()}`)}
       forms={{
         rempart: command(
           "rempart",
@@ -73,6 +76,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
           name,
           machine ? "--instance" : "--volume",
           source,
+          quiesce && "--quiesce",
           "-t",
           tenant,
           "-w",
@@ -84,6 +88,7 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
       task={() => create(ref, body)}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.snapshotsAre} />
+      <Quiesce checked={quiesce} onValue={setQuiesce} />
     </Asks>
   );
 }
@@ -150,6 +155,7 @@ function Copy({ view }: { view: Snapshot }) {
           workspace,
         ),
         requests: [creation(target, body())],
+        terraform: terraform("block_storage", target, body()),
       }}
       task={task}
     >

@@ -1,20 +1,35 @@
 // Classes of storage, and what volumes of each get.
 
 import { useEffect, useState } from "preact/hooks";
-import { some } from "../api/call";
+import { find, some } from "../api/call";
 import { skusOf } from "../api/path";
 import type { StorageSku, VolumeLimits } from "../api/resource";
 import { Choice } from "../parts/field";
 import { mebibytes, number } from "../parts/format";
 import { t } from "../words";
+import { Cost, priceOf, rate } from "./price";
 
 export const speed = ({ iops, bandwidthMB }: VolumeLimits) =>
   [`${number(iops)} IOPS`, bandwidthMB && `${mebibytes(bandwidthMB)}/s`].filter(Boolean).join(" · ");
 
-export function classLabel({ metadata, spec, extensions }: StorageSku): string {
+export function classLabel(sku: StorageSku): string {
+  const { metadata, spec, extensions } = sku;
   const isLimited = extensions?.["rempart.storage/limits"] === "on";
   const bandwidthMB = isLimited ? Number(extensions?.["rempart.storage/bandwidth"] ?? 0) : 0;
-  return `${metadata.name} · ${speed({ iops: spec.iops, bandwidthMB })}`;
+  return [metadata.name, speed({ iops: spec.iops, bandwidthMB }), rate(sku, "gigabyte")].filter(Boolean).join(" · ");
+}
+
+/** What a volume of this class and size costs. */
+export function VolumeCost({ tenant, sku, sizeGB }: { tenant: string; sku: string; sizeGB: number }) {
+  const [known, setKnown] = useState<Record<string, StorageSku | undefined>>({});
+  useEffect(() => {
+    if (!sku) return;
+    void find<StorageSku>(`${skusOf("block-storages", { tenant })}/${sku}`).then(
+      (view) => setKnown((before) => ({ ...before, [sku]: view })),
+      () => {},
+    );
+  }, [sku]);
+  return <Cost price={priceOf(known[sku], "gigabyte", sizeGB)} />;
 }
 
 interface Props {

@@ -15,10 +15,10 @@ import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
-import { makeVolume } from "./attach";
+import { makeVolume, thenAttached } from "./attach";
 import { TakeBackup, When } from "./backups";
 import { TakeSnapshot } from "./snapshots";
-import { StorageClass, speed } from "./storage-class";
+import { StorageClass, VolumeCost, speed } from "./storage-class";
 
 export function Volumes({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;
@@ -86,7 +86,12 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
       title={t.newVolume}
       confirm={t.create}
       forms={{
-        rempart: command("rempart", "create", "volume", name || "data", "--size-gb", size, "-t", tenant, "-w", workspace),
+        rempart: thenAttached(
+          command("rempart", "create", "volume", name || "data", "--size-gb", size, "--sku", sku, "-t", tenant, "-w", workspace),
+          place,
+          name || "data",
+          machine,
+        ),
         requests: [creation(ref, body)],
         terraform: terraform("block_storage", ref, body),
       }}
@@ -102,6 +107,7 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
         value={machine}
         onValue={setMachine}
       />
+      <VolumeCost tenant={tenant} sku={sku} sizeGB={Number(size)} />
     </Asks>
   );
 }
@@ -109,7 +115,7 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
 function Grow({ view }: { view: Volume }) {
   const now = view.spec.sizeGB;
   const [size, setSize] = useState(String(now * 2));
-  const { name, tenant, workspace, ref } = view.metadata;
+  const { name, tenant = "", workspace, ref } = view.metadata;
   const grown = (volume: Volume) => bodyOf({ ...volume, spec: { ...volume.spec, sizeGB: Number(size) } });
   return (
     <Asks
@@ -136,6 +142,7 @@ function Grow({ view }: { view: Volume }) {
         onValue={setSize}
         hint={t.growHint}
       />
+      <VolumeCost tenant={tenant} sku={nameOf(view.spec.skuRef.resource)} sizeGB={Number(size)} />
     </Asks>
   );
 }

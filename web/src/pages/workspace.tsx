@@ -4,7 +4,7 @@ import { remove, someIfAny } from "../api/call";
 import { apiPath, collection, type Collection } from "../api/path";
 import type { Resource, Workspace } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command } from "../parts/commands";
+import { command, destroyed } from "../parts/commands";
 import { t } from "../words";
 
 const MADE_FOR = "rempart.run.made-for";
@@ -47,6 +47,7 @@ export function RemoveWorkspace({ view }: { view: Workspace }) {
       forms={{
         rempart: command("rempart", "delete", "workspace", name, "-t", tenant),
         requests: [{ method: "DELETE", path: apiPath(ref) }],
+        terraform: destroyed(view.metadata),
       }}
       task={() => removeAll(tenant, name, ref)}
     >

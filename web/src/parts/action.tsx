@@ -161,6 +161,8 @@ export function Asks({
   label: ComponentChildren;
   kind?: Button["kind"];
   blocked?: string | false | undefined;
+  /** Where a form begins with what is so now. */
+  onOpen?: () => void;
   onDone?: () => void;
 }) {
   const [open, setOpen] = useState(false);
@@ -170,7 +172,7 @@ export function Asks({
   };
   return (
     <>
-      <Button why={blocked} kind={kind} onClick={() => setOpen(true)}>
+      <Button why={blocked} kind={kind} onClick={() => (ask.onOpen?.(), setOpen(true))}>
         {label}
       </Button>
       {open && <Dialog {...ask} onClose={closed} />}

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { t } from "../words";
 import { Button, Dialog, words } from "./action";
+import type { Forms } from "./commands";
 import { Badge } from "./state";
 
 export interface Deed<R> {
@@ -11,6 +12,7 @@ export interface Deed<R> {
   danger?: boolean;
   /** Why it is not for this one. */
   why: (row: R) => string | undefined;
+  forms: (row: R) => Forms;
   task: (row: R) => Promise<unknown>;
 }
 
@@ -22,6 +24,12 @@ interface Props<R> {
 
 /** So many requests at once. */
 const ABREAST = 6;
+
+const together = (all: Forms[]): Forms => ({
+  rempart: all.flatMap((one) => one.rempart ?? []).join("\n"),
+  requests: all.flatMap((one) => one.requests),
+  terraform: all.flatMap((one) => one.terraform ?? []).join("\n"),
+});
 
 export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
   const [chosen, choose] = useState<{ deed: Deed<R>; rows: readonly R[] }>();
@@ -46,6 +54,8 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
     };
     await Promise.all(Array.from({ length: ABREAST }, work));
   };
+  // The report stays when the rows that it is about have gone.
+  if (!rows.length && !chosen) return null;
   return (
     <div class="row chosen" role="group" aria-label={t.chosen(rows.length)}>
       <b>{t.chosen(rows.length)}</b>
@@ -60,6 +70,7 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
           confirm={results.size ? t.close : chosen.deed.label}
           danger={Boolean(chosen.deed.danger) && !results.size}
           staysOpen={!results.size}
+          forms={together(chosen.rows.map(chosen.deed.forms))}
           task={run}
           onClose={() => choose(undefined)}
         >

@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 import type { Request } from "../api/call";
+import { apiPath, nameOf } from "../api/path";
 import type { Body } from "../api/resource";
 import { t } from "../words";
 
@@ -37,25 +38,55 @@ export function curl({ method, path, body, headers }: Request): string {
 /** `sizeGB` as `size_gb`, `vCPU` as `vcpu`, `publicIpRefs` as `public_ip_refs`. */
 const attribute = (member: string) => member.replace(/(?<=..)(?<![A-Z])(?=[A-Z])/g, "_").toLowerCase();
 
-function value(json: unknown, indent: string): string {
+/** Their keys are the user's, not attributes. */
+const MAPS = ["labels", "annotations", "extensions"];
+
+function value(json: unknown, indent: string, isMap = false): string {
   if (Array.isArray(json)) return `[${json.map((one) => value(one, indent)).join(", ")}]`;
-  if (typeof json === "string") return JSON.stringify(json).replaceAll("${", "$${").replaceAll("%{", "%%{");
+  if (typeof json === "string") return JSON.stringify(json).replace(/([$%])\{/g, "$1$1{");
   if (typeof json !== "object" || json === null) return String(json);
-  if ("resource" in json) return value(json.resource, indent);
+  if (!isMap && "resource" in json) return value(json.resource, indent);
   const inner = `${indent}  `;
   const members = Object.entries(json).filter(([, member]) => member !== undefined);
-  return `{\n${members.map(([name, member]) => `${inner}${attribute(name)} = ${value(member, inner)}\n`).join("")}${indent}}`;
+  const key = (name: string) => (isMap ? value(name, inner) : attribute(name));
+  return `{\n${members.map(([name, member]) => `${inner}${key(name)} = ${value(member, inner, MAPS.includes(name))}\n`).join("")}${indent}}`;
 }
 
 /** A resource of the Terraform provider. */
 export function terraform(kind: string, ref: string, body: Body): string {
   const name = ref.slice(ref.lastIndexOf("/") + 1);
-  const place = [...ref.matchAll(/(workspace|network)s\/([^/]+)\//g)].map(([, kind, name]) => ({ [kind!]: name }));
-  const members = Object.assign({}, ...place, { name }, body.labels && { labels: body.labels }, body.spec) as object;
-  // What Terraform calls it begins with a letter and has no dots.
-  const label = name.replaceAll(".", "-").replace(/^(?=\d)/, "_");
-  return `resource "rempart_${kind}" "${label}" ${value(members, "")}`;
+  const place = [...ref.matchAll(/(tenant|workspace|network)s\/([^/]+)\//g)].map(([, kind, name]) => ({ [kind!]: name }));
+  const { labels, annotations, extensions, spec } = body;
+  const members = Object.assign({}, ...place, { name, labels, annotations, extensions }, spec) as object;
+  return `resource "rempart_${kind}" "${label(name)}" ${value(members, "")}`;
 }
+
+/** What Terraform calls something begins with a letter and has no dots. */
+const label = (name: string) => name.replaceAll(".", "-").replace(/^(?=\d)/, "_");
+
+export const destroyed = (...all: { kind: string; name: string }[]) =>
+  command(
+    "terraform",
+    "destroy",
+    ...all.map(({ kind, name }) => `-target=rempart_${kind.replace("routing-", "route-").replaceAll("-", "_")}.${label(name)}`),
+  );
+
+/** Resources that are made in this order. Their references are paths, which tell Terraform no order. */
+export const terraformInOrder = (steps: readonly { kind: string; ref: string; body: Body }[]) =>
+  steps
+    .map(({ kind, ref, body }, at) => {
+      const before = steps[at - 1];
+      const block = terraform(kind, ref, body);
+      return before ? `${block.slice(0, -1)}  depends_on = [rempart_${before.kind}.${label(nameOf(before.ref))}]\n}` : block;
+    })
+    .join("\n\n");
+
+/** All forms of writing a resource as a whole. */
+export const written = (kind: string, ref: string, body: Body): Forms => ({
+  rempart: applied(kind, ref, body),
+  requests: [{ method: "PUT", path: apiPath(ref), body }],
+  terraform: terraform(kind.replaceAll("-", "_"), ref, body),
+});
 
 export function Copies({ text }: { text: string }) {
   const [copied, setCopied] = useState(false);
@@ -64,6 +95,8 @@ export function Copies({ text }: { text: string }) {
     setCopied(true);
     setTimeout(() => setCopied(false), 2000);
   };
+  // Pages without TLS have no clipboard.
+  if (!navigator.clipboard) return null;
   return (
     <button type="button" class="quiet" onClick={copy}>
       {copied ? t.copied : t.copy}

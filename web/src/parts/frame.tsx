@@ -6,6 +6,7 @@ import { someIfAny } from "../api/call";
 import { collection } from "../api/path";
 import type { Workspace } from "../api/resource";
 import { signOut, type Session } from "../api/session";
+import { useCutOff } from "../api/watch";
 import { languages, setLanguage, t } from "../words";
 import { Logo } from "./logo";
 import { Palette } from "./palette";
@@ -50,7 +51,8 @@ export const operatorEntries = (): Entry[] => [
 /** The workspace that the links of a tenant lead to, where the address names none. */
 export const DEFAULT_WORKSPACE = "default";
 
-function useWorkspaces(tenant: string | undefined): string[] {
+/** Asked again on entering another one, which may be new. */
+function useWorkspaces(tenant: string | undefined, entered: string | undefined): string[] {
   const [names, setNames] = useState<{ of?: string; names: string[] }>({ names: [] });
   useEffect(() => {
     if (!tenant) return;
@@ -59,7 +61,7 @@ function useWorkspaces(tenant: string | undefined): string[] {
       (all) => setNames({ of: tenant, names: all.map((one) => one.metadata.name) }),
       () => {},
     );
-  }, [tenant]);
+  }, [tenant, entered]);
   return names.of === tenant ? names.names : [];
 }
 
@@ -126,12 +128,13 @@ export function Frame({
   children: ComponentChildren;
 }) {
   const session = useSession();
+  const cutOff = useCutOff();
   // A document says where it belongs.
   const [, ofTenant, ofWorkspace] =
     /tenants\/([^/]+)(?:\/workspaces\/([^/]+))?\//.exec(new URLSearchParams(location.search).get("ref") ?? "") ?? [];
   const operating = path.startsWith("/region") || (path === "/document" && !ofTenant);
   const tenant = params.tenant ?? (operating ? undefined : (ofTenant ?? session.tenants?.[0]));
-  const workspaces = useWorkspaces(tenant);
+  const workspaces = useWorkspaces(tenant, params.workspace);
   const workspace = params.workspace ?? ofWorkspace ?? workspaces[0] ?? DEFAULT_WORKSPACE;
   const entries = operating || !tenant ? (session.operator ? operatorEntries() : []) : tenantEntries(tenant, workspace);
   const at = path.replace("/new-machine", "/machines");
@@ -181,7 +184,7 @@ export function Frame({
         <Palette
           entries={[...entries, ...(session.operator && !operating ? operatorEntries() : [])]}
           tenant={tenant}
-          workspaces={workspaces}
+          workspaces={[...new Set([workspace, ...workspaces])]}
         />
         <Settings onLanguage={onLanguage} />
       </header>
@@ -194,6 +197,11 @@ export function Frame({
           ))}
         </nav>
         <main id="main" tabIndex={-1}>
+          {cutOff && (
+            <p class="notice busy" role="alert">
+              {t.cutOff}
+            </p>
+          )}
           {children}
         </main>
       </div>

@@ -11,7 +11,7 @@ import { Refused, words } from "./action";
 import { setQuery, useAddress } from "./router";
 import { Search } from "./search";
 
-/** Rows of a page; each can be watched by itself, and something beside it (the API allows 64). */
+/** Rows of a page; each can be watched by itself, and something beside it. */
 const ROWS = 30;
 
 export interface Column<R> {
@@ -179,7 +179,7 @@ export function Listing<R extends Any = Resource<unknown, Status>>({
         </div>
       )}
       <Refused>{problem}</Refused>
-      {deeds && meant.length > 0 && deeds(meant)}
+      {deeds?.(meant)}
       {!rows ? (
         !problem && <p class="waiting">{t.loading}</p>
       ) : rows.length ? (

@@ -29,10 +29,9 @@ function useMachines(text: string, { tenant, workspaces }: Props): (readonly [st
       return named.map((name) => [`/t/${tenant}/w/${workspace}/machines/${name}`, `${name} · ${workspace}`] as const);
     };
     const timer = setTimeout(() => {
-      void Promise.all(workspaces.slice(0, MOST).map(search)).then(
-        (all) => setFound(all.flat()),
-        () => {},
-      );
+      // A workspace that one may not read hides nothing of the others.
+      const searches = workspaces.slice(0, MOST).map((workspace) => search(workspace).catch(() => []));
+      void Promise.all(searches).then((all) => ending.signal.aborted || setFound(all.flat()));
     }, 120);
     return () => (clearTimeout(timer), ending.abort());
   }, [text, tenant, workspaces.length]);

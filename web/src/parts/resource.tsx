@@ -6,7 +6,7 @@ import { apiPath } from "../api/path";
 import type { Resource, Status } from "../api/resource";
 import { t } from "../words";
 import { Asks } from "./action";
-import { command } from "./commands";
+import { command, destroyed } from "./commands";
 import { Explanation } from "./state";
 
 interface NamedProps {
@@ -50,6 +50,8 @@ export function Deletes({ view, kind, children, ...ask }: Deletes) {
       forms={{
         rempart: command("rempart", "delete", kind, name, ...place),
         requests: [{ method: "DELETE", path: apiPath(ref) }],
+        // Terraform only reads these.
+        ...(!/sku$|^region$/.test(view.metadata.kind) && { terraform: destroyed(view.metadata) }),
       }}
       task={() => remove(ref)}
       {...ask}

@@ -2,6 +2,7 @@
 
 import type { ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { t } from "../words";
 
 export type Params = Record<string, string>;
 export type Page = ComponentType<{ params: Params }>;
@@ -58,10 +59,26 @@ export function match(routes: readonly Route[], path: string): { load: Route[1];
     const wanted = pattern.split("/").filter(Boolean);
     if (wanted.length !== parts.length) continue;
     if (!wanted.every((part, at) => part.startsWith(":") || part === parts[at])) continue;
-    const named = wanted.flatMap((part, at) => (part.startsWith(":") ? [[part.slice(1), decodeURIComponent(parts[at]!)]] : []));
+    // Names need no escapes, and go into paths of the API as they are.
+    const named = wanted.flatMap((part, at) => (part.startsWith(":") ? [[part.slice(1), parts[at]!]] : []));
     return { load, params: Object.fromEntries(named) as Params, pattern };
   }
   return undefined;
+}
+
+/** Browsers do not fetch a program a second time that they failed to get. */
+function NotLoaded() {
+  return (
+    <>
+      <h1>{t.notLoaded}</h1>
+      <p>{t.notLoadedWhy}</p>
+      <p>
+        <button type="button" class="main" onClick={() => location.reload()}>
+          {t.loadAgain}
+        </button>
+      </p>
+    </>
+  );
 }
 
 const loaded = new Map<Route[1], Page>();
@@ -71,10 +88,12 @@ export function usePage(load: Route[1] | undefined): Page | undefined {
   const [, again] = useState(0);
   useEffect(() => {
     if (!load || loaded.has(load)) return;
-    void load().then((page) => {
-      loaded.set(load, page);
-      again((count) => count + 1);
-    });
+    void load()
+      .catch(() => NotLoaded)
+      .then((page) => {
+        loaded.set(load, page);
+        again((count) => count + 1);
+      });
   }, [load]);
   return load && loaded.get(load);
 }

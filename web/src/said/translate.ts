@@ -1,8 +1,8 @@
 // From a text of the API to the same in another language: whole, or not at all. Nobody reads half a sentence in each.
 //
 // A table has texts as the API's sources write them, `{}` for what is put in (`{:?}`: in quotes), and what they are in the other
-// language: `{0}` is the first that was put in, as it is; `{0!}` is words of the API itself, which are translated as well; and
-// `{0?host:hosts}` depends on how many it says.
+// language: `{0}` is the first that was put in, as it is; `{0!}` is words of the API itself, which are translated as well;
+// `{0=}` is a quotation, in whatever language it has; and `{0?host:hosts}` depends on how many it says.
 
 interface Pattern {
   /** What is put in is as short as can be, or else as long as can be. */
@@ -50,11 +50,11 @@ export function translator(table: Record<string, string>): Translate {
   const fill = (said: string, put: readonly string[]): string | undefined => {
     let whole = true;
     const filled = said.replace(
-      /\{(\d)(!)?(?:\?([^:}]*):([^}]*))?\}/g,
-      (_, at: string, isSaid?: string, one?: string, more?: string) => {
+      /\{(\d)([!=])?(?:\?([^:}]*):([^}]*))?\}/g,
+      (_, at: string, mark?: string, one?: string, more?: string) => {
         const value = put[Number(at)] ?? "";
         if (one !== undefined) return (Number(value) < 2 ? one : more) ?? "";
-        const shown = isSaid ? inner(value) : isPlain(value) ? value : undefined;
+        const shown = mark === "!" ? inner(value) : mark === "=" || isPlain(value) ? value : undefined;
         whole &&= shown !== undefined;
         return shown ?? "";
       },

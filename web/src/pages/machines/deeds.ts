@@ -3,6 +3,7 @@
 import { act, find, remove } from "../../api/call";
 import { deedPath, resolve } from "../../api/path";
 import type { Instance, Resource } from "../../api/resource";
+import { command, type Forms } from "../../parts/commands";
 import { t } from "../../words";
 
 export type Deed = "start" | "stop" | "restart";
@@ -16,6 +17,17 @@ export function whyNot(deed: Deed, view: Instance): string | undefined {
 }
 
 export const order = (deed: Deed, view: Instance) => act(deedPath(view.metadata.ref, deed));
+
+export const at = ({ tenant, workspace }: { tenant?: string; workspace?: string }) => ["-t", tenant, "-w", workspace] as const;
+
+export function forms(deed: Deed, view: Instance): Forms {
+  const { name, ref } = view.metadata;
+  return {
+    rempart: command("rempart", deed, name, ...at(view.metadata)),
+    requests: [{ method: "POST", path: deedPath(ref, deed) }],
+    ...(deed !== "restart" && { terraform: `power_state = "${deed === "start" ? "on" : "off"}"  # rempart_instance.${name}` }),
+  };
+}
 
 /** What `run` and these pages make for one machine alone says so. */
 const MADE_FOR = "rempart.run.made-for";

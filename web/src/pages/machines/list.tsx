@@ -3,12 +3,13 @@
 import { collection, nameOf, resolve, type Place } from "../../api/path";
 import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
 import { Bulk } from "../../parts/bulk";
+import { command } from "../../parts/commands";
 import { ago } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
 import { State } from "../../parts/state";
 import { t } from "../../words";
-import { order, removeWhole, whyNot } from "./deeds";
+import { at, forms, order, removeWhole, whyNot } from "./deeds";
 
 type Known = ReadonlyMap<string, Resource>;
 
@@ -30,6 +31,7 @@ function ForAll({ rows }: { rows: Instance[] }) {
     label: t.deeds[deed],
     means: deed === "start" ? t.startMeans : t.powerMeans[deed],
     why: (view: Instance) => whyNot(deed, view),
+    forms: (view: Instance) => forms(deed, view),
     task: (view: Instance) => order(deed, view),
   }));
   const deletion = {
@@ -37,6 +39,7 @@ function ForAll({ rows }: { rows: Instance[] }) {
     means: t.allDeleted,
     danger: true,
     why: (view: Instance) => (view.metadata.deletedAt ? t.why.deleting : undefined),
+    forms: ({ metadata }: Instance) => ({ rempart: command("rempart", "remove", metadata.name, ...at(metadata)), requests: [] }),
     task: removeWhole,
   };
   return <Bulk rows={rows} nameOf={(view) => view.metadata.name} deeds={[...power, deletion]} />;

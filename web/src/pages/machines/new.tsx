@@ -1,17 +1,18 @@
 // A new machine in one page: sensible without a single choice but its image.
 
 import { useEffect, useState } from "preact/hooks";
-import { find, some, someIfAny } from "../../api/call";
-import { apiPath, collection, deedPath, skusOf, tenantRef } from "../../api/path";
+import { creation, find, some, someIfAny } from "../../api/call";
+import { collection, deedPath, skusOf, tenantRef } from "../../api/path";
 import type { Image, Network, Region, SecurityGroup, Sku, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { Button, Refused, useTask, words } from "../../parts/action";
-import { Commands, command, terraform, type Forms } from "../../parts/commands";
+import { Commands, command, terraformInOrder, type Forms } from "../../parts/commands";
 import { Check, Choice, Lines, Name, Text } from "../../parts/field";
 import { plainSize } from "../../parts/format";
 import { go, type Params } from "../../parts/router";
 import { t } from "../../words";
 import { loginName, newPassword, withPassword } from "./login";
-import type { Step } from "../networks/parts";
+import type { Made, Step } from "../networks/parts";
+import { Cost, priceOf, sum } from "../price";
 import { classLabel } from "../storage-class";
 import { DEFAULT, carryOut, plan, type Wanted } from "./plan";
 import { Sizes, over, smallestFirst } from "./sizes";
@@ -86,7 +87,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   const [userData, setUserData] = useState("");
   const [password, setPassword] = useState("");
   const [steps, setSteps] = useState<Step[]>([]);
-  const [made] = useState(() => new Set<string>());
+  const [made] = useState<Made>(() => new Map());
   const { busy, problem, run } = useTask();
   const chosen = offer.images.find((one) => one.metadata.ref === image);
   const least = toGigabytes(chosen);
@@ -121,12 +122,14 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
     event.preventDefault();
     if (!wanted || busy) return;
     void run(async () => {
-      localStorage.setItem(KEYS, keys);
       await carryOut(await plan(place, offer.isNew, wanted), made);
+      // Only what the server took for public keys: people paste private ones by mistake.
+      localStorage.setItem(KEYS, keys);
       go(`/t/${tenant}/w/${workspace}/machines/${name}`);
     });
   };
   const taken = offer.skus.find((one) => one.metadata.name === sku);
+  const diskClass = offer.storageSkus.find((one) => one.metadata.name === storageSku);
   const missing = !chosen ? t.why.noImage : taken && over(taken, offer.usage) ? t.why.quota : undefined;
   const forms: Forms = {
     rempart: command(
@@ -140,9 +143,10 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
       "--zone",
       zone,
       wanted && wanted.sizeGB > least && `--size-gb=${wanted.sizeGB}`,
+      diskClass !== offer.storageSkus[0] && `--volume-sku=${storageSku}`,
       network === "" && "--no-network",
-      network && network !== DEFAULT && `--network=${network}`,
-      group !== DEFAULT && `--security-group=${group}`,
+      network !== "" && network !== DEFAULT && `--network=${network}`,
+      network !== "" && group !== DEFAULT && `--security-group=${group}`,
       wanted?.publicAddress && "--public-ip",
       sshKeys.length > 0 && "--ssh-key=id_ed25519.pub",
       Boolean(wanted?.userData) && "--user-data=user-data",
@@ -153,10 +157,10 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
       workspace,
     ),
     requests: [
-      ...steps.map(({ ref, body }) => ({ method: "PUT" as const, path: apiPath(ref), body })),
+      ...steps.map(({ ref, body }) => creation(ref, body)),
       { method: "POST", path: deedPath(steps.at(-1)?.ref ?? "", "start") },
     ],
-    terraform: steps.map(({ kind, ref, body }) => terraform(kind, ref, body)).join("\n\n"),
+    terraform: terraformInOrder(steps),
   };
   return (
     <form class="sheet" onSubmit={submit}>
@@ -244,6 +248,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
           hint={t.userDataHint}
         />
       </details>
+      <Cost price={sum(priceOf(taken, "machine"), priceOf(diskClass, "gigabyte", wanted?.sizeGB))} covers={t.machineCosts} />
       <Refused>{problem}</Refused>
       <Button type="submit" kind="main" busy={busy} why={missing}>
         {t.create}

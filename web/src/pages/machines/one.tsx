@@ -14,6 +14,7 @@ import { Explanation, State } from "../../parts/state";
 import { t } from "../../words";
 import { Trail } from "../activity";
 import { Attach, Detach } from "../attach";
+import { TakeBackup } from "../backups";
 import { TakeSnapshot } from "../snapshots";
 import { Delete, Interrupts, Start } from "./power";
 import { Resize } from "./resize";
@@ -86,6 +87,7 @@ export function Machine({ params }: { params: Params }) {
           <h2>{t.nav.volumes}</h2>
           <span class="end row">
             <TakeSnapshot of={view} />
+            <TakeBackup place={place} of={view} />
             <Attach view={view} />
           </span>
         </div>

@@ -1,10 +1,11 @@
 // What has to be there for a new machine, in the order of making it: the same as `rempart run` makes.
 
-import { act, someIfAny } from "../../api/call";
-import { collection, deedPath, type Place } from "../../api/path";
+import { Problem, act, find, someIfAny } from "../../api/call";
+import { collection, deedPath, nameOf, type Place } from "../../api/path";
 import { loginName } from "./login";
 import type { Image, Subnet } from "../../api/resource";
-import { make, networkParts, type Step } from "../networks/parts";
+import { make, networkParts, undo, type Made, type Step } from "../networks/parts";
+import { t } from "../../words";
 
 export interface Wanted {
   name: string;
@@ -93,8 +94,16 @@ export async function plan(place: Place, isNew: boolean, wanted: Wanted): Promis
   return steps;
 }
 
-/** Makes what is missing, and starts the machine. Once more, it goes on where it stopped. */
-export async function carryOut(steps: readonly Step[], made: Set<string>): Promise<void> {
-  await make(steps, made);
-  await act(deedPath(steps.at(-1)!.ref, "start"));
+/** Makes what is missing, and starts the machine. Of one that is refused, no disk or address stays. */
+export async function carryOut(steps: readonly Step[], made: Made): Promise<void> {
+  const { ref } = steps.at(-1)!;
+  if (!made.has(ref) && (await find(ref))) throw new Error(t.why.nameTaken(nameOf(ref)));
+  try {
+    await make(steps, made);
+  } catch (error) {
+    // Without an answer, the machine may be there.
+    if (error instanceof Problem && error.status >= 400 && error.status < 500 && !made.has(ref)) await undo(made);
+    throw error;
+  }
+  await act(deedPath(ref, "start"));
 }

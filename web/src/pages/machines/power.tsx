@@ -1,23 +1,12 @@
 // Starting, stopping, restarting and deleting a machine: from its row and from its page alike.
 
 import { useEffect, useState } from "preact/hooks";
-import { apiPath, deedPath, nameOf } from "../../api/path";
+import { apiPath, nameOf } from "../../api/path";
 import type { Instance, Resource } from "../../api/resource";
 import { Asks, Button, Refused, useTask } from "../../parts/action";
-import { command, type Forms } from "../../parts/commands";
+import { command, destroyed } from "../../parts/commands";
 import { t } from "../../words";
-import { belongings, order, removeAll, whyNot, type Deed } from "./deeds";
-
-export const at = ({ tenant, workspace }: { tenant?: string; workspace?: string }) => ["-t", tenant, "-w", workspace] as const;
-
-function forms(deed: Deed, view: Instance): Forms {
-  const { name, ref } = view.metadata;
-  return {
-    rempart: command("rempart", deed, name, ...at(view.metadata)),
-    requests: [{ method: "POST", path: deedPath(ref, deed) }],
-    ...(deed !== "restart" && { terraform: `power_state = "${deed === "start" ? "on" : "off"}"  # rempart_instance.${name}` }),
-  };
-}
+import { at, belongings, forms, order, removeAll, whyNot } from "./deeds";
 
 export function Start({ view }: { view: Instance }) {
   const { busy, problem, run } = useTask();
@@ -75,6 +64,7 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
           ? command("rempart", "delete", "vm", name, ...at(view.metadata))
           : command("rempart", "remove", name, ...at(view.metadata)),
         requests,
+        terraform: destroyed(...[view, ...(parts ?? [])].map((one) => one.metadata).filter((one) => !kept.has(one.ref))),
       }}
       task={() => removeAll(view, going)}
       onDone={onDone}

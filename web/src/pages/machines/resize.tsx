@@ -7,7 +7,7 @@ import type { Instance, Sku, Tenant, Usages } from "../../api/resource";
 import { Asks } from "../../parts/action";
 import { command } from "../../parts/commands";
 import { t } from "../../words";
-import { at } from "./power";
+import { at } from "./deeds";
 import { Sizes, smallestFirst } from "./sizes";
 
 export function Resize({ view }: { view: Instance }) {
@@ -28,16 +28,26 @@ export function Resize({ view }: { view: Instance }) {
       forms={{
         rempart: command("rempart", "resize", name, "--sku", sku, ...at(view.metadata)),
         requests: [{ method: "POST", path, body }],
-        terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}`,
+        terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}: ${t.replaces}`,
       }}
       task={() => act(path, body)}
     >
-      <Offered tenant={tenant} value={sku} onValue={setSku} />
+      <Offered tenant={tenant} now={now} value={sku} onValue={setSku} />
     </Asks>
   );
 }
 
-function Offered({ tenant, value, onValue }: { tenant: string; value: string; onValue: (sku: string) => void }) {
+function Offered({
+  tenant,
+  now,
+  value,
+  onValue,
+}: {
+  tenant: string;
+  now: string;
+  value: string;
+  onValue: (sku: string) => void;
+}) {
   const [skus, setSkus] = useState<Sku[]>([]);
   const [usage, setUsage] = useState<Usages>({});
   useEffect(() => {
@@ -51,6 +61,10 @@ function Offered({ tenant, value, onValue }: { tenant: string; value: string; on
     );
   }, [tenant]);
   // What the machine has now is given back: only its number counts on.
-  const { instances: _, ...amounts } = usage;
+  const own = skus.find((one) => one.metadata.name === now)?.spec;
+  const amounts: Usages = {
+    ...(usage.vCPU && { vCPU: { ...usage.vCPU, used: usage.vCPU.used - (own?.vCPU ?? 0) } }),
+    ...(usage.ramGB && { ramGB: { ...usage.ramGB, used: usage.ramGB.used - (own?.ram ?? 0) } }),
+  };
   return <Sizes skus={skus} usage={amounts} value={value} onValue={onValue} />;
 }

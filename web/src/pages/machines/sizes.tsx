@@ -1,8 +1,9 @@
-// Sizes of machines, with what the quota has left for each.
+// Sizes of machines, with their prices and what the quota has left for each.
 
 import type { Sku, Usages } from "../../api/resource";
 import { plainSize } from "../../parts/format";
 import { t } from "../../words";
+import { rate } from "../price";
 
 export const smallestFirst = (skus: Sku[]) =>
   [...skus].sort((one, other) => one.spec.ram - other.spec.ram || one.spec.vCPU - other.spec.vCPU);
@@ -35,6 +36,7 @@ export function Sizes({ skus, usage, value, onValue }: Props) {
       {skus.map((sku) => {
         const { name } = sku.metadata;
         const lacking = over(sku, usage);
+        const price = rate(sku, "machine");
         return (
           <label key={name} class={lacking && "off"}>
             <input type="radio" name="size" checked={name === value} disabled={Boolean(lacking)} onChange={() => onValue(name)} />
@@ -42,6 +44,7 @@ export function Sizes({ skus, usage, value, onValue }: Props) {
               {sku.spec.vCPU} vCPU · {plainSize(sku.spec.ram)}
             </b>
             <small>{lacking ? t.overQuota(lacking) : name.replace(/^seca\./, "")}</small>
+            {price && <small>{price}</small>}
           </label>
         );
       })}

@@ -1,11 +1,11 @@
 // Public addresses, and the machines that they lead to.
 
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { create, creation, someIfAny } from "../../api/call";
 import { collection, resolve } from "../../api/path";
 import type { Instance, Nic, PublicIp } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraform } from "../../parts/commands";
+import { command, terraform, written } from "../../parts/commands";
 import { Choice, Name } from "../../parts/field";
 import { ago } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
@@ -69,7 +69,17 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
       title={t.newAddress}
       confirm={t.create}
       forms={{
-        rempart: command("rempart", "create", "public-ip", name || "web", "-t", tenant, "-w", workspace),
+        rempart: command(
+          "rempart",
+          "create",
+          "public-ip",
+          name || "web",
+          version === "IPv6" && "--ipv6",
+          "-t",
+          tenant,
+          "-w",
+          workspace,
+        ),
         requests: [creation(ref, body)],
         terraform: terraform("public_ip", ref, body),
       }}
@@ -95,7 +105,7 @@ function Lead({ view }: { view: PublicIp }) {
   const place = { tenant, workspace };
   const [nics, setNics] = useState<(readonly [string, string])[]>([]);
   const [nic, setNic] = useState("");
-  const [holder, setHolder] = useState<string>();
+  const [cards, setCards] = useState<Nic[]>([]);
   const attached = Boolean(view.status?.attachedTo);
   const look = async () => {
     const [machines, cards] = await Promise.all([
@@ -108,12 +118,14 @@ function Lead({ view }: { view: PublicIp }) {
     });
     setNics(found);
     setNic((before) => before || (found[0]?.[0] ?? ""));
-    setHolder(cards.find((card) => card.spec.publicIpRefs?.some((one) => resolve(one, place) === ref))?.metadata.ref);
+    setCards(cards);
   };
   const others = (card: Nic) => (card.spec.publicIpRefs ?? []).filter((one) => resolve(one, place) !== ref);
   const edit = (card: Nic) =>
     bodyOf({ ...card, spec: { ...card.spec, publicIpRefs: attached ? others(card) : [...others(card), { resource: ref }] } });
-  const target = attached ? holder : nic;
+  const holder = cards.find((card) => card.spec.publicIpRefs?.some((one) => resolve(one, place) === ref));
+  const target = attached ? holder?.metadata.ref : nic;
+  const changed = cards.find((card) => card.metadata.ref === target);
   return (
     <Asks
       label={attached ? t.detach : t.attach}
@@ -122,18 +134,13 @@ function Lead({ view }: { view: PublicIp }) {
       why={target ? undefined : t.why.noMachine}
       title={name}
       confirm={attached ? t.detach : t.attach}
+      forms={changed && written("nic", changed.metadata.ref, edit(changed))}
+      onOpen={() => void look().catch(() => {})}
       task={() => change<Nic>(target!, edit)}
     >
-      <WhenOpen run={look} />
       {attached ? <p>{t.addressAway}</p> : <Choice label={t.machine} value={nic} onValue={setNic} options={nics} />}
     </Asks>
   );
-}
-
-/** Looks things up for a dialog once it is open. */
-function WhenOpen({ run }: { run: () => Promise<void> }) {
-  useEffect(() => void run().catch(() => {}), []);
-  return null;
 }
 
 function Delete({ view }: { view: PublicIp }) {

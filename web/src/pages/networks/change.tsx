@@ -1,18 +1,28 @@
 // Making and removing networks.
 
-import { useState } from "preact/hooks";
-import { apiPath, collection, type Place } from "../../api/path";
+import { useEffect, useState } from "preact/hooks";
+import { creation } from "../../api/call";
+import type { Place } from "../../api/path";
 import type { Network } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command } from "../../parts/commands";
+import { command, terraformInOrder } from "../../parts/commands";
 import { Name } from "../../parts/field";
 import { Deletes } from "../../parts/resource";
 import { t } from "../../words";
-import { make, networkParts, removeNetwork } from "./parts";
+import { make, networkParts, removeNetwork, type Step } from "./parts";
 
 export function NewNetwork({ place }: { place: Place }) {
   const [name, setName] = useState("");
-  const ref = `${collection("networks", place)}/${name}`;
+  const [steps, setSteps] = useState<Step[]>([]);
+  useEffect(() => {
+    let stale = false;
+    if (name)
+      void networkParts(place, name).then(
+        (steps) => stale || setSteps(steps),
+        () => {},
+      );
+    return () => void (stale = true);
+  }, [name]);
   return (
     <Asks
       label={t.newNetwork}
@@ -20,9 +30,10 @@ export function NewNetwork({ place }: { place: Place }) {
       confirm={t.create}
       forms={{
         rempart: command("rempart", "create", "network", name || "back", "-t", place.tenant, "-w", place.workspace),
-        requests: [{ method: "PUT", path: apiPath(ref), body: { spec: { cidr: { ipv4: "0.0.0.0/16" }, skuRef: "skus/n1k" } } }],
+        requests: steps.map(({ ref, body }) => creation(ref, body)),
+        terraform: terraformInOrder(steps),
       }}
-      task={async () => make(await networkParts(place, name), new Set())}
+      task={async () => make(await networkParts(place, name))}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.newNetworkHint} />
     </Asks>

@@ -1,6 +1,6 @@
 // A network and what makes it useful: blocks that the server chooses, a subnet for every zone, and a way to the internet.
 
-import { Problem, create, remove, some, someIfAny } from "../../api/call";
+import { Problem, create, discard, put, remove, some, someIfAny } from "../../api/call";
 import { collection, skusOf, type Collection, type Place } from "../../api/path";
 import type { Body, NetworkSku, Resource } from "../../api/resource";
 
@@ -37,17 +37,30 @@ export async function networkParts(place: Place, name: string, annotations?: Rec
   ];
 }
 
-/** Makes what is missing. Once more, it goes on where it stopped. */
-export async function make(steps: readonly Step[], made: Set<string>): Promise<void> {
+/** What a form has made so far, by `ref`. */
+export type Made = Map<string, Body>;
+
+/** Makes what is missing. Once more, it goes on where it stopped, with what is wanted by then. */
+export async function make(steps: readonly Step[], made: Made = new Map()): Promise<void> {
   for (const { ref, body, shared } of steps) {
-    if (made.has(ref)) continue;
+    if (JSON.stringify(made.get(ref)) === JSON.stringify(body)) continue;
     try {
-      await create(ref, body);
+      await (made.has(ref) ? put(ref, body) : create(ref, body));
     } catch (error) {
       const isThere = error instanceof Problem && error.status === 412;
       if (!isThere || !shared) throw error;
     }
-    made.add(ref);
+    if (!shared) made.set(ref, body);
+  }
+}
+
+/** Deletes it again, the last first. What cannot be deleted, for lack of the right, stays known for the next attempt. */
+export async function undo(made: Made): Promise<void> {
+  for (const ref of [...made.keys()].reverse()) {
+    await discard(ref).then(
+      () => made.delete(ref),
+      () => {},
+    );
   }
 }
 

@@ -9,6 +9,8 @@ import { Table } from "../../parts/listing";
 import { State } from "../../parts/state";
 import { Named } from "../../parts/resource";
 import { t } from "../../words";
+import { Upload } from "../images";
+import { priceColumns } from "./prices";
 
 /** The tenant that shares with all others. */
 const SHARED = { tenant: "public" };
@@ -33,7 +35,7 @@ export function Catalogue() {
       <h1>{t.nav.catalogue}</h1>
       <Refused>{problem?.message}</Refused>
       <h2>{t.sizes}</h2>
-      <Table
+      <Table<Sku>
         caption={t.sizes}
         rows={sizes}
         keyOf={keyOf}
@@ -41,10 +43,11 @@ export function Catalogue() {
           named,
           { title: "vCPU", cell: ({ spec }) => spec.vCPU, number: true },
           { title: t.memory, cell: ({ spec }) => plainSize(spec.ram), number: true },
+          ...priceColumns("machine"),
         ]}
       />
       <h2>{t.storageClasses}</h2>
-      <Table
+      <Table<StorageSku>
         caption={t.storageClasses}
         rows={below<StorageSku>(DISKS)}
         keyOf={keyOf}
@@ -52,6 +55,7 @@ export function Catalogue() {
           named,
           { title: "IOPS", cell: ({ spec }) => number(spec.iops), number: true },
           { title: t.kind, cell: ({ spec }) => spec.type },
+          ...priceColumns("gigabyte"),
         ]}
       />
       <h2>{t.networkClasses}</h2>
@@ -61,7 +65,12 @@ export function Catalogue() {
         keyOf={keyOf}
         columns={[named, { title: "Mbit/s", cell: ({ spec }) => number(spec.bandwidth), number: true }]}
       />
-      <h2>{t.sharedImages}</h2>
+      <div class="row">
+        <h2>{t.sharedImages}</h2>
+        <span class="end">
+          <Upload tenant={SHARED.tenant} />
+        </span>
+      </div>
       <Table
         caption={t.sharedImages}
         rows={below<Image>(collection("images", SHARED))}

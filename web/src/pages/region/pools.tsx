@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { create, creation } from "../../api/call";
 import type { AddressPool } from "../../api/region";
 import { Asks } from "../../parts/action";
-import { terraform } from "../../parts/commands";
+import { applied, terraform } from "../../parts/commands";
 import { Lines, Name } from "../../parts/field";
 import { Listing } from "../../parts/listing";
 import { Deletes, Named } from "../../parts/resource";
@@ -53,7 +53,11 @@ function NewPool() {
       kind="main"
       title={t.newPool}
       confirm={t.create}
-      forms={{ requests: [creation(ref, body)], terraform: terraform("address_pool", ref, body) }}
+      forms={{
+        rempart: applied("address-pool", ref, body),
+        requests: [creation(ref, body)],
+        terraform: terraform("address_pool", ref, body),
+      }}
       task={() => create(ref, body)}
     >
       <Name label={t.name} value={name} onValue={setName} />

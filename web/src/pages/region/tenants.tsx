@@ -2,10 +2,10 @@
 
 import { useState } from "preact/hooks";
 import { create, creation } from "../../api/call";
-import { apiPath, tenantRef } from "../../api/path";
+import { tenantRef } from "../../api/path";
 import type { Countable, Tenant } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraform } from "../../parts/commands";
+import { applied, terraform, written } from "../../parts/commands";
 import { Check, Name, Text } from "../../parts/field";
 import { listed, number } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
@@ -73,10 +73,10 @@ const quotaOf = (amounts: Record<string, string>) =>
 
 function Amounts({
   amounts,
-  onAmounts,
+  onAmount,
 }: {
   amounts: Record<string, string>;
-  onAmounts: (amounts: Record<string, string>) => void;
+  onAmount: (what: Countable, amount: string) => void;
 }) {
   return (
     <fieldset class="columns">
@@ -89,7 +89,7 @@ function Amounts({
           min={0}
           placeholder={t.unlimited}
           value={amounts[what] ?? ""}
-          onValue={(amount) => onAmounts({ ...amounts, [what]: amount })}
+          onValue={(amount) => onAmount(what, amount)}
         />
       ))}
     </fieldset>
@@ -123,7 +123,7 @@ function NewTenant() {
       title={t.newTenant}
       confirm={t.create}
       forms={{
-        rempart: command("rempart", "create", "tenant", name || "acme", "--owner", body.spec.owners[0] ?? "alice"),
+        rempart: applied("tenant", ref, body),
         requests: [creation(ref, body)],
         terraform: terraform("tenant", ref, body),
       }}
@@ -131,31 +131,31 @@ function NewTenant() {
     >
       <Name label={t.name} value={name} onValue={setName} />
       <Text label={t.owners} required value={owners} onValue={setOwners} placeholder="alice, bob" hint={t.subjectHint} />
-      <Amounts amounts={amounts} onAmounts={setAmounts} />
+      <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
     </Asks>
   );
 }
 
 function Quota({ view }: { view: Tenant }) {
   const { name, ref } = view.metadata;
-  const [amounts, setAmounts] = useState<Record<string, string>>(() =>
-    Object.fromEntries(Object.entries(view.spec.quota ?? {}).map(([what, amount]) => [what, String(amount)])),
-  );
-  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, quota: quotaOf(amounts) } });
+  // Only what was typed is written: the rest may be another operator's, of a moment ago.
+  const [typed, setTyped] = useState<Record<string, string>>({});
+  const amounts = ({ spec }: Tenant) => ({
+    ...Object.fromEntries(Object.entries(spec.quota ?? {}).map(([what, amount]) => [what, String(amount)])),
+    ...typed,
+  });
+  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, quota: quotaOf(amounts(now)) } });
   return (
     <Asks
       label={t.quota}
       kind="quiet"
       title={`${t.quota}: ${name}`}
       confirm={t.save}
-      forms={{
-        rempart: command("rempart", "edit", "tenant", name),
-        requests: [{ method: "PUT", path: apiPath(ref), body: edit(view) }],
-        terraform: terraform("tenant", ref, edit(view)),
-      }}
+      onOpen={() => setTyped({})}
+      forms={written("tenant", ref, edit(view))}
       task={() => change<Tenant>(ref, edit)}
     >
-      <Amounts amounts={amounts} onAmounts={setAmounts} />
+      <Amounts amounts={amounts(view)} onAmount={(what, amount) => setTyped({ ...typed, [what]: amount })} />
     </Asks>
   );
 }
@@ -174,10 +174,7 @@ function Suspend({ view }: { view: Tenant }) {
       title={`${label}: ${name}`}
       confirm={label}
       why={suspended && !sure ? t.tickFirst : undefined}
-      forms={{
-        rempart: command("rempart", "edit", "tenant", name),
-        requests: [{ method: "PUT", path: apiPath(ref), body: edit(view) }],
-      }}
+      forms={written("tenant", ref, edit(view))}
       task={() => change<Tenant>(ref, edit)}
     >
       {suspended ? <Check label={t.suspendMeans} checked={sure} onValue={setSure} /> : <p>{t.resumeMeans}</p>}

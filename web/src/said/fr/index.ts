@@ -5,7 +5,8 @@ import networks from "./networks.json";
 import progress from "./progress.json";
 import refusals from "./refusals.json";
 import region from "./region.json";
+import signIn from "./sign-in.json";
 import storage from "./storage.json";
 import uploads from "./uploads.json";
 
-export const table = { ...refusals, ...networks, ...uploads, ...consoles, ...progress, ...region, ...storage };
+export const table = { ...refusals, ...networks, ...uploads, ...consoles, ...progress, ...region, ...signIn, ...storage };

@@ -1,0 +1,31 @@
+// What backups, their schedules and snapshots ask alike: whether the guest is frozen first, and where the copy is kept.
+
+import { useEffect, useState } from "preact/hooks";
+import { someIfAny } from "../api/call";
+import { collection, type Place } from "../api/path";
+import type { Resource } from "../api/resource";
+import { Check, Choice } from "../parts/field";
+import { t } from "../words";
+
+export function Quiesce(field: { checked: boolean; onValue: (checked: boolean) => void }) {
+  return <Check {...field} label={t.quiesce} hint={t.quiesceHint} />;
+}
+
+/** Asked only where the workspace has buckets of its own. No name: the operator's place. */
+export function Bucket({ place, ...field }: { place: Place; value: string; onValue: (name: string) => void }) {
+  const [names, setNames] = useState<string[]>([]);
+  useEffect(() => {
+    void someIfAny<Resource>(collection("backup-buckets", place)).then(
+      (all) => setNames(all.map((one) => one.metadata.name)),
+      () => {},
+    );
+  }, []);
+  if (!names.length) return null;
+  return <Choice {...field} label={t.keptIn} options={[["", t.operatorsPlace], ...names.map((one) => [one, one] as const)]} />;
+}
+
+/** Both, as members of a spec. */
+export const optionsOf = (quiesce: boolean, bucket = "") => ({
+  ...(quiesce && { quiesce }),
+  ...(bucket && { bucketRef: { resource: `backup-buckets/${bucket}` } }),
+});
