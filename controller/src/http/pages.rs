@@ -76,14 +76,29 @@ pub(super) async fn visit(settings: &Settings, headers: &HeaderMap) -> Response 
     (protection(), fresh, file).into_response()
 }
 
+/// The first page with the reason why somebody is not signed in, which it says in their language. The reason is in the page and not
+/// in an address, where anybody could write one.
+pub(super) async fn not_signed_in(settings: &Settings, why: &str) -> Response {
+    let page = tokio::fs::read_to_string(settings.web_dir.join("index.html")).await.unwrap_or_default();
+    let Some((head, rest)) = page.split_once("</head>") else {
+        return notice(StatusCode::BAD_REQUEST, "You are not signed in", why, ("/sign-in", "Sign in"));
+    };
+    let page = format!("{head}<meta name=\"not-signed-in\" content=\"{}\"></head>{rest}", escaped(why));
+    uncached(StatusCode::BAD_REQUEST, page)
+}
+
 /// A page of its own for a person, with what to do next: an address and its name.
-pub(super) fn notice(status: StatusCode, title: &str, text: &str, next: (&str, &str)) -> Response {
+fn notice(status: StatusCode, title: &str, text: &str, next: (&str, &str)) -> Response {
     let (title, text, (address, name)) = (escaped(title), escaped(text), next);
     let page = format!(
         "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\"><title>{title}</title>\
          <style>body{{font:16px/1.5 system-ui,sans-serif;max-width:45rem;margin:2rem auto;padding:0 1rem}}\
          :root{{color-scheme:light dark}}</style><main><h1>{title}</h1><p>{text}</p><p><a href=\"{address}\">{name}</a></p></main>"
     );
+    uncached(status, page)
+}
+
+fn uncached(status: StatusCode, page: String) -> Response {
     let headers = [(header::CONTENT_TYPE, "text/html; charset=utf-8"), (header::CACHE_CONTROL, "no-store")];
     (status, protection(), headers, page).into_response()
 }

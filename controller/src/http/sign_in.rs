@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::cluster::no_method;
 use super::credential::cookie_value;
 use super::middleware::with_context;
-use super::pages::notice;
+use super::pages::not_signed_in;
 use super::problem::StatusTable;
 use super::session::{SIGN_IN, begin};
 use super::{Settings, caller_of};
@@ -37,10 +37,6 @@ pub(super) fn back() -> MethodRouter<Arc<Settings>> {
 #[derive(Default, Deserialize)]
 struct Wanted {
     next: Option<String>,
-}
-
-fn failed(why: &str) -> Response {
-    notice(StatusCode::BAD_REQUEST, "You are not signed in", why, ("/sign-in", "Sign in"))
 }
 
 /// A view of our own pages, and nothing else: who signs in is not sent to another site.
@@ -72,9 +68,9 @@ async fn go(
         Ok(match begun {
             Ok(begun) => {
                 let kept = SIGN_IN.set(settings, &begun.attempt, ATTEMPT.as_secs());
-                redirect(&begun.url, [kept])
+                redirect(settings, &begun.url, [kept]).await
             }
-            Err(why) => failed(&why),
+            Err(why) => not_signed_in(settings, &why).await,
         })
     })
     .await
@@ -88,7 +84,7 @@ async fn come_back(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest
         let finished = settings.authenticator.finish_sign_in(attempt, returned, &redirect_uri(settings)).await;
         let person = match finished {
             Ok(person) => person,
-            Err(why) => return Ok(failed(&why)),
+            Err(why) => return Ok(not_signed_in(settings, &why).await),
         };
         asked.set_subject(&person.proven.subject);
         if let Some(quota) = settings.self_service.quota_for(&person.proven.subject) {
@@ -101,14 +97,18 @@ async fn come_back(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest
             }
         }
         let (session, _) = begin(settings, &asked, &person.proven)?;
-        Ok(redirect(&person.next, [session, SIGN_IN.set(settings, "", 0)]))
+        Ok(redirect(settings, &person.next, [session, SIGN_IN.set(settings, "", 0)]).await)
     })
     .await
 }
 
-fn redirect<const N: usize>(to: &str, cookies: [(header::HeaderName, String); N]) -> Response {
+async fn redirect<const N: usize>(
+    settings: &Settings,
+    to: &str,
+    cookies: [(header::HeaderName, String); N],
+) -> Response {
     let Ok(to) = HeaderValue::from_str(to) else {
-        return failed("Its address cannot be sent. Tell the operator of this cloud.");
+        return not_signed_in(settings, "Its address cannot be sent. Tell the operator of this cloud.").await;
     };
     let cookies = axum::response::AppendHeaders(cookies);
     (
