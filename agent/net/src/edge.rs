@@ -77,6 +77,7 @@ impl Outside {
 pub(crate) struct Edge {
     namespace: Namespace,
     host: PathBuf,
+    tunnel_address: IpAddr,
     outside: Outside,
     notes: Notes,
     /// One network at a time finds out whether there is an edge.
@@ -86,7 +87,14 @@ pub(crate) struct Edge {
 impl Edge {
     pub(crate) fn new(host: &Host, outside: Outside, notes: Notes) -> Edge {
         let namespace = Namespace::named(format!("{}-edge", host.name), host.mounts_of);
-        Edge { namespace, host: host.namespace.clone(), outside, notes, made: Arc::default() }
+        Edge {
+            namespace,
+            host: host.namespace.clone(),
+            tunnel_address: host.tunnel_address,
+            outside,
+            notes,
+            made: Arc::default(),
+        }
     }
 
     /// Joins a network, whose namespace is at `path`, to the outside, and lets the outside know its public addresses.
@@ -194,7 +202,10 @@ impl Edge {
         if !there {
             let namespace = File::open(&path).doing(doing)?;
             let give = |netlink: &mut Netlink, links: &BTreeMap<String, Link>| match links.get(provider) {
-                Some(link) => links::give(netlink, link.index, &namespace),
+                Some(link) => {
+                    self.check_spare(netlink, link)?;
+                    links::give(netlink, link.index, &namespace)
+                }
                 None => Err(io::Error::new(io::ErrorKind::NotFound, "the host has no such interface")),
             };
             inside(&self.host, || with_links(give).doing(doing))?;
@@ -206,6 +217,17 @@ impl Edge {
             with_links(|netlink, links| self.address(netlink, links)).doing(doing)
         })?;
         *made = true;
+        Ok(())
+    }
+
+    /// An interface loses its addresses when it is moved, and a host without its own could not be reached to undo that.
+    fn check_spare(&self, netlink: &mut Netlink, link: &Link) -> io::Result<()> {
+        let addresses = Tables::read(netlink)?.only(link.index).addresses;
+        if addresses.iter().any(|(_, own)| own.addr() == self.tunnel_address) {
+            return Err(io::Error::other(
+                "the host itself is reached by it; set provider-interface to another one, or to a VLAN or macvlan on it",
+            ));
+        }
         Ok(())
     }
 

@@ -1,11 +1,11 @@
-//! Whether a network lets a connection pass: the rules of its security groups as a function.
+//! Whether a network lets a connection pass: its security groups, routes and public addresses as a function.
 //!
 //! `firewall.rs` says the same to the kernel. This one judges connections that exist already when rules change.
 
 use std::net::IpAddr;
 
-use crate::edge::RESOLVER;
-use crate::network::{Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Rule};
+use crate::edge::{RESOLVERS, transit};
+use crate::network::{Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Rule};
 
 pub(crate) const ICMP: u8 = 1;
 pub(crate) const TCP: u8 = 6;
@@ -18,6 +18,10 @@ pub(crate) struct Connection {
     pub(crate) from: IpAddr,
     /// After the translation of public addresses.
     pub(crate) to: IpAddr,
+    /// What `from` is translated to, if the connection leaves the network.
+    pub(crate) leaves_as: Option<IpAddr>,
+    /// What was translated to `to`: a public address, or a resolver that the agent answers for.
+    pub(crate) dialled: Option<IpAddr>,
     pub(crate) protocol: u8,
     /// Of the side that did not open it.
     pub(crate) port: Option<u16>,
@@ -25,14 +29,44 @@ pub(crate) struct Connection {
 }
 
 impl Network {
-    /// Whether the groups of this host's NICs at its ends let a connection pass.
+    /// Whether the routes, and the groups of this host's NICs at its ends, let a connection pass.
     pub(crate) fn allows(&self, connection: &Connection) -> bool {
-        if connection.to == IpAddr::V4(RESOLVER) && connection.port == Some(53) {
+        if RESOLVERS.contains(&connection.dialled.unwrap_or(connection.to)) && connection.port == Some(53) {
             return true;
+        }
+        let leads_there = |route: &Route| route.destination.contains(&connection.to);
+        if connection.leaves_as.is_some() && !self.routes_of(connection.from).any(leads_there) {
+            return false;
+        }
+        if connection.dialled.is_some() && !self.is_open(connection.to) {
+            return false;
         }
         let nic_at = |address: IpAddr| self.nics.iter().find(|nic| nic.addresses.contains(&address));
         nic_at(connection.from).is_none_or(|nic| self.nic_allows(nic, Direction::Egress, connection))
             && nic_at(connection.to).is_none_or(|nic| self.nic_allows(nic, Direction::Ingress, connection))
+    }
+
+    /// Whether a connection is translated by a public address that its guest no longer has.
+    pub(crate) fn has_lost_address(&self, connection: &Connection) -> bool {
+        let lost = |public, private| {
+            let mut pairs = self.nics.iter().flat_map(|nic| &nic.public_addresses);
+            !pairs.any(|pair| (pair.public, pair.private) == (public, private))
+        };
+        let source = connection.leaves_as.filter(|address| !transit(self.vni).contains(address));
+        let destination = connection.dialled.filter(|address| !RESOLVERS.contains(address));
+        source.is_some_and(|public| lost(public, connection.from))
+            || destination.is_some_and(|public| lost(public, connection.to))
+    }
+
+    /// Whether connections from outside reach an address: not through a gateway that lets out only.
+    pub(crate) fn is_open(&self, private: IpAddr) -> bool {
+        self.routes_of(private).any(|route| !route.gateway.egress_only)
+    }
+
+    fn routes_of(&self, private: IpAddr) -> impl Iterator<Item = &Route> {
+        let subnets = self.subnets.iter();
+        let own = subnets.filter(move |subnet| subnet.blocks.iter().any(|block| block.contains(&private)));
+        own.flat_map(|subnet| &subnet.routes)
     }
 
     fn nic_allows(&self, nic: &LocalNic, direction: Direction, connection: &Connection) -> bool {

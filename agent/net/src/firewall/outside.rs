@@ -1,7 +1,5 @@
 //! The rules between a network and the outside, on both sides of the pair of devices that joins them.
 
-use std::net::IpAddr;
-
 use ipnet::IpNet;
 
 use crate::edge::{Outside, RESOLVERS, transit};
@@ -26,7 +24,7 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     let pairs = || network.nics.iter().flat_map(|nic| &nic.public_addresses);
     for (number, family, v4) in [(4, "ip", true), (6, "ip6", false)] {
         let of_version = || pairs().filter(|pair| pair.public.is_ipv4() == v4);
-        let into = of_version().filter(|pair| is_open(network, pair.private));
+        let into = of_version().filter(|pair| network.is_open(pair.private));
         let kind = if v4 { "type ipv4_addr : ipv4_addr;" } else { "type ipv6_addr : ipv6_addr;" };
         rules.map(
             &format!("in{number}"),
@@ -57,8 +55,12 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     may_leave.extend(network.subnets.iter().flat_map(ways_out));
     may_leave.push("reject with icmpx admin-prohibited".to_owned());
     rules.chain("may_leave", "", may_leave);
+    // Security groups know members by their addresses, so nobody outside may send from one of the network.
+    let own = |block: &IpNet| format!("{} saddr {} drop", family(block.addr()), block.trunc());
+    rules.chain("may_enter", "", network.blocks.iter().map(own));
     let world = [
         "ct state established,related accept",
+        "iifname \"wan\" jump may_enter",
         "iifname \"wan\" ct status dnat accept",
         "iifname \"wan\" drop",
         "oifname \"wan\" jump may_leave",
@@ -68,13 +70,6 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
 
 fn only(v4: bool) -> &'static str {
     if v4 { "meta nfproto ipv4" } else { "meta nfproto ipv6" }
-}
-
-/// Whether connections from outside reach an address: not through a gateway that lets out only.
-fn is_open(network: &Network, private: IpAddr) -> bool {
-    let mut subnets =
-        network.subnets.iter().filter(|subnet| subnet.blocks.iter().any(|block| block.contains(&private)));
-    subnets.any(|subnet| subnet.routes.iter().any(|route| !route.gateway.egress_only))
 }
 
 /// Each pair of a subnet's block and a destination that one of its routes is for.
@@ -104,6 +99,10 @@ pub(crate) fn edge(outside: &Outside) -> Ruleset {
     forward.extend(outside.resolvers.iter().map(|resolver| {
         let family = family(*resolver);
         format!("iifname != \"{provider}\" {family} daddr {resolver} ct status dnat meta l4proto {{ tcp, udp }} th dport 53 accept")
+    }));
+    // Only transit and public addresses have a route to a network. A pool may be private, or lie in a closed block.
+    forward.extend(["ip", "ip6"].into_iter().zip(TRANSIT).map(|(family, transit)| {
+        format!("iifname \"{provider}\" oifname != \"{provider}\" {family} daddr != {transit} accept")
     }));
     forward.extend(CLOSED.map(|(family, blocks)| format!("{family} daddr {{ {blocks} }} drop")));
     let own = |v4: bool| outside.closed.iter().filter(move |block| block.addr().is_ipv4() == v4).copied();

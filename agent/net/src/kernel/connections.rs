@@ -3,6 +3,9 @@
 //! The kernel lets packets of known connections pass without asking the rules again. An entry that is not allowed any more
 //! gets a mark, and packets with it are dropped (`firewall.rs`). Deleting the entry instead would let a TCP connection begin
 //! again from its other end. An entry that is allowed again loses the mark.
+//!
+//! An entry also keeps the translation of its first packet. It is deleted when that public address has left its guest: the next packet
+//! is translated as the addresses are now.
 
 use std::io;
 use std::net::IpAddr;
@@ -22,6 +25,7 @@ const ALL: u16 = 0x300;
 /// Messages about connections (`linux/netfilter/nfnetlink_conntrack.h`).
 const NEW: u16 = 0x100;
 const GET: u16 = 0x101;
+const DELETE: u16 = 0x102;
 
 /// Each begins with the family, a version, and a number that is not used.
 const HEADER: usize = 4;
@@ -34,6 +38,10 @@ const MARK: u16 = 8;
 /// Attributes of a direction.
 const ADDRESSES: u16 = 1;
 const PROTOCOL: u16 = 2;
+
+/// Attributes of its addresses, for IPv4 and IPv6.
+const SOURCE: [u16; 2] = [1, 3];
+const DESTINATION: [u16; 2] = [2, 4];
 
 /// Judges all connections of the calling thread's namespace by the rules of `network`.
 pub(crate) fn judge(netlink: &mut Netlink, network: &Network) -> io::Result<()> {
@@ -51,19 +59,27 @@ pub(crate) fn judge(netlink: &mut Netlink, network: &Network) -> io::Result<()> 
     Ok(())
 }
 
-/// The message that gives an entry the mark it should have, if it has another.
+/// The message that deletes an entry or gives it another mark, if it needs one.
 fn change(network: &Network, entry: &[u8]) -> Option<Message> {
     let (header, attributes) = entry.split_at_checked(HEADER)?;
-    let mark = if network.allows(&connection(attributes)?) { 0 } else { ENDED }.to_be_bytes();
+    let message = |kind, attributes: &[(u16, &[u8])]| {
+        let mut payload = header.to_vec();
+        for (attribute, value) in attributes {
+            push_header(&mut payload, *attribute, u16::try_from(value.len()).ok()?);
+            payload.extend(*value);
+        }
+        Some(Message { kind, payload })
+    };
+    let which = (ORIGINAL, find_attr(attributes, ORIGINAL)?);
+    let connection = connection(attributes)?;
+    if network.has_lost_address(&connection) {
+        return message(DELETE, &[which]);
+    }
+    let mark = if network.allows(&connection) { 0 } else { ENDED }.to_be_bytes();
     if find_attr(attributes, MARK).unwrap_or(&[0; 4]) == mark {
         return None;
     }
-    let mut payload = header.to_vec();
-    for (kind, value) in [(ORIGINAL, find_attr(attributes, ORIGINAL)?), (MARK, &mark)] {
-        push_header(&mut payload, kind, u16::try_from(value.len()).ok()?);
-        payload.extend(value);
-    }
-    Some(Message { kind: NEW, payload })
+    message(NEW, &[which, (MARK, &mark)])
 }
 
 fn connection(attributes: &[u8]) -> Option<Connection> {
@@ -73,22 +89,25 @@ fn connection(attributes: &[u8]) -> Option<Connection> {
     // Type and code of ICMP, for IPv4 and IPv6.
     let icmp = byte(5).or_else(|| byte(8)).zip(byte(6).or_else(|| byte(9)));
     let port = find_attr(protocol, 3).and_then(|port| port.try_into().ok()).map(u16::from_be_bytes);
+    let reply = find_attr(attributes, REPLY)?;
+    let (from, to) = (address(original, SOURCE)?, address(reply, SOURCE)?);
     Some(Connection {
-        from: source(original)?,
-        // Who answers: a public address is translated there.
-        to: source(find_attr(attributes, REPLY)?)?,
+        from,
+        to,
+        leaves_as: address(reply, DESTINATION).filter(|address| *address != from),
+        dialled: address(original, DESTINATION).filter(|address| *address != to),
         protocol: byte(1)?,
         port,
         icmp: icmp.map(|(kind, code)| IcmpType { kind, code }),
     })
 }
 
-/// Who sends in a direction.
-fn source(direction: &[u8]) -> Option<IpAddr> {
+/// One end of a direction.
+fn address(direction: &[u8], [of_v4, of_v6]: [u16; 2]) -> Option<IpAddr> {
     let addresses = find_attr(direction, ADDRESSES)?;
-    let v4 = find_attr(addresses, 1).and_then(|bytes| <[u8; 4]>::try_from(bytes).ok()).map(IpAddr::from);
+    let v4 = find_attr(addresses, of_v4).and_then(|bytes| <[u8; 4]>::try_from(bytes).ok()).map(IpAddr::from);
     v4.or_else(|| {
-        find_attr(addresses, 3).and_then(|bytes| <[u8; 16]>::try_from(bytes).ok()).map(IpAddr::from)
+        find_attr(addresses, of_v6).and_then(|bytes| <[u8; 16]>::try_from(bytes).ok()).map(IpAddr::from)
     })
 }
 

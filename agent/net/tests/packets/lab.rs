@@ -19,7 +19,7 @@ pub const SOON: Duration = Duration::from_secs(20);
 pub struct Lab {
     name: String,
     notes: tempfile::TempDir,
-    outside: Option<Outside>,
+    pub outside: Option<Outside>,
     /// Tunnel addresses of its hosts.
     pub tunnels: fn(u8) -> IpAddr,
 }

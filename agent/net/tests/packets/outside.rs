@@ -2,7 +2,7 @@
 
 use rempart_net::{Gateway, Peers, PublicAddress, Route};
 
-use crate::lab::{Lab, at, ip, next, next_from, udp};
+use crate::lab::{Lab, at, ip, next, next_from, nothing, udp};
 use crate::tenant::{Tenant, egress, ingress};
 
 /// A tenant with a way out, and a guest that the outside knows as 203.0.113.LAST and 2001:db8::LAST.
@@ -86,4 +86,101 @@ fn a_public_address_works_both_ways_and_no_private_one_is_reached() {
     tenants[1].apply(&hosts);
     world.send_to(b"moved", at("203.0.113.50".parse().unwrap(), 80)).unwrap();
     assert_eq!(next(&servers[1][0]), "moved");
+}
+
+#[test]
+fn a_public_address_that_moves_takes_its_flows_along() {
+    let lab = Lab::with_outside();
+    let hosts = [lab.data_plane(1), lab.data_plane(2)];
+    let mut tenant = tenant(301, 50);
+    tenant.nics[1].1.groups = tenant.nics[0].1.groups.clone();
+    let guests = tenant.start(&lab, &hosts);
+    let (servers, first) = ([guests[0].udp(80), guests[1].udp(80)], guests[0].udp(9));
+    let world = udp(&lab.world(), "::".parse().unwrap(), 53);
+    let flows = |owner: usize, first_is_seen_as: u8| {
+        for prefix in ["203.0.113.", "2001:db8::"] {
+            let address = |last: u8| format!("{prefix}{last}").parse().unwrap();
+            first.send_to(b"out", at(address(1), 53)).unwrap();
+            assert_eq!(next_from(&world).1.ip(), address(first_is_seen_as));
+            world.send_to(b"in", at(address(50), 80)).unwrap();
+            assert_eq!(next(&servers[owner]), "in");
+        }
+    };
+    flows(0, 50);
+    let mut moved = std::mem::take(&mut tenant.nics[0].1.public_addresses);
+    (moved[0].private, moved[1].private) = (guests[1].v4(), guests[1].v6());
+    tenant.nics[1].1.public_addresses = moved;
+    tenant.apply(&hosts);
+    flows(1, 11);
+}
+
+#[test]
+fn a_gateway_that_closes_ends_connections_from_outside_and_no_other() {
+    let lab = Lab::with_outside();
+    let hosts = [lab.data_plane(1), lab.data_plane(2)];
+    let mut tenant = tenant(301, 50);
+    let guests = tenant.start(&lab, &hosts);
+    let [server, client] = [80, 9].map(|port| guests[0].udp(port));
+    let world = udp(&lab.world(), "::".parse().unwrap(), 53);
+    let public = "203.0.113.50".parse().unwrap();
+    world.send_to(b"before", at(public, 80)).unwrap();
+    assert_eq!(next(&server), "before");
+    for socket in [&server, &client] {
+        socket.send_to(b"out", at("203.0.113.1".parse().unwrap(), 53)).unwrap();
+        assert_eq!(next(&world), "out");
+    }
+    for route in &mut tenant.subnet.routes {
+        route.gateway.egress_only = true;
+    }
+    tenant.apply(&hosts);
+    for port in [80, 9] {
+        world.send_to(b"after", at(public, port)).unwrap();
+    }
+    assert_eq!(next(&client), "after");
+    assert!(nothing(&server), "a connection from outside goes on");
+}
+
+#[test]
+fn an_address_of_a_private_or_closed_pool_is_reached_from_outside() {
+    let mut lab = Lab::with_outside();
+    lab.outside.as_mut().unwrap().closed = vec!["2001:db8::/64".parse().unwrap()];
+    let hosts = [lab.data_plane(1), lab.data_plane(2)];
+    let mut tenant = tenant(301, 50);
+    tenant.nics[0].1.public_addresses[0].public = "192.168.9.50".parse().unwrap();
+    ip(&format!("-n {} addr add 192.168.9.1/24 dev eth0", lab.world()));
+    let server = tenant.start(&lab, &hosts)[0].udp(80);
+    let world = udp(&lab.world(), "::".parse().unwrap(), 53);
+    for pair in &tenant.nics[0].1.public_addresses {
+        world.send_to(b"question", at(pair.public, 80)).unwrap();
+        let (_, from) = next_from(&server);
+        server.send_to(b"answer", at(from.ip(), from.port())).unwrap();
+        assert_eq!(next(&world), "answer");
+    }
+}
+
+#[test]
+fn who_has_a_members_address_outside_is_no_member() {
+    let lab = Lab::with_outside();
+    let hosts = [lab.data_plane(1), lab.data_plane(2)];
+    let mut tenant = tenant(301, 50);
+    let members = tenant.group(Vec::new());
+    tenant.nic(2, 7, &[members]);
+    tenant.groups[0].rules.push(ingress(&[81], Peers::Listed { blocks: Vec::new(), groups: vec![members] }));
+    let guests = tenant.start(&lab, &hosts);
+    let [for_all, for_members] = [80, 81].map(|port| guests[0].udp(port));
+    ip(&format!("-n {} addr add 10.0.0.7/32 dev lo", lab.world()));
+    for (from, port) in [("10.0.0.7", 81), ("203.0.113.1", 80)] {
+        udp(&lab.world(), from.parse().unwrap(), 9).send_to(b"hello", ("203.0.113.50", port)).unwrap();
+    }
+    assert_eq!(next(&for_all), "hello");
+    assert!(nothing(&for_members), "it was taken for a member");
+}
+
+#[test]
+fn the_host_keeps_the_interface_that_it_is_reached_by() {
+    let mut lab = Lab::with_outside();
+    lab.outside.as_mut().unwrap().interface = "under".to_owned();
+    let why = lab.data_plane(1).apply(&tenant(301, 50).on(1)).unwrap_err().to_string();
+    assert!(why.contains("provider-interface"), "{why}");
+    assert!(ip(&format!("-n {} addr show under", lab.host(1))).contains("192.168.70.1"));
 }
