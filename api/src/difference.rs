@@ -25,6 +25,14 @@ pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {
     changes
 }
 
+/// What a new resource with this spec would have, without its secrets.
+pub fn contents(spec: &Value) -> Vec<String> {
+    let field = |(name, value): (&String, &Value)| {
+        if SECRET.contains(&name.as_str()) { format!("{name} is given") } else { format!("{name}: {value}") }
+    };
+    spec.as_object().into_iter().flatten().map(field).collect()
+}
+
 /// Says each field that is not the same, with both values where they are short and no secret.
 fn compare(at: &str, now: &Value, wanted: &Value, changes: &mut Vec<String>) {
     if is_same(now, wanted) {

@@ -20,6 +20,23 @@ pub struct Connection {
     /// Port of the other side; for TCP and UDP.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub port: Option<u16>,
+    /// The other way round: the address `to`, outside of the cloud, connects to this port of the instance. `0.0.0.0` and `::` are anybody.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub inbound: bool,
+}
+
+impl Connection {
+    /// The instance to ask about a connection between two ends, and what to ask. An address as `from` is one outside of the cloud.
+    pub fn between<'a>(
+        from: &'a str,
+        to: &'a str,
+        protocol: Option<Protocol>,
+        port: Option<u16>,
+    ) -> (&'a str, Connection) {
+        let inbound = from.parse::<std::net::IpAddr>().is_ok();
+        let (instance, other) = if inbound { (to, from) } else { (from, to) };
+        (instance, Connection { to: other.to_owned(), protocol, port, inbound })
+    }
 }
 
 /// What comes of a connection.

@@ -17,6 +17,7 @@ pub(crate) enum Command {
 Examples: rempart net trace web-1 db-1 5432
           rempart net trace web-1 9.9.9.9 53 --protocol udp
           rempart net trace web-1 db-1 --protocol icmp
+          rempart net trace 0.0.0.0 web-1 443
 
 No packet is sent: the answer follows from networks, routes and security groups, as if both were running. It ends with exit code
 4 if something is in the way.")]
@@ -26,8 +27,8 @@ No packet is sent: the answer follows from networks, routes and security groups,
 /// `net trace`
 #[derive(Debug, clap::Args)]
 pub(crate) struct Trace {
-    /// The instance that connects
-    #[arg(value_parser = argument::target)]
+    /// The instance that connects, or an address outside of the cloud; 0.0.0.0 is anybody there
+    #[arg(value_parser = source)]
     from: String,
     /// An instance of the same workspace, or an address
     to: String,
@@ -37,6 +38,10 @@ pub(crate) struct Trace {
     /// Protocol
     #[arg(long, value_enum, default_value = "tcp")]
     protocol: Transport,
+}
+
+fn source(text: &str) -> std::result::Result<String, String> {
+    if text.parse::<std::net::IpAddr>().is_ok() { Ok(text.to_owned()) } else { argument::target(text) }
 }
 
 /// As rules of security groups know them.
@@ -49,13 +54,13 @@ enum Transport {
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
     let Command::Trace(trace) = command;
-    let from = session.urn(Kind::Instance, &trace.from)?;
     let protocol = match trace.protocol {
         Transport::Tcp => Protocol::Tcp,
         Transport::Udp => Protocol::Udp,
         Transport::Icmp => Protocol::Icmp,
     };
-    let connection = Connection { to: trace.to.clone(), protocol: Some(protocol), port: trace.port };
+    let (instance, connection) = Connection::between(&trace.from, &trace.to, Some(protocol), trace.port);
+    let from = session.urn(Kind::Instance, instance)?;
     let found = session.client.trace(&from, &connection).await;
     let found = found.map_err(|error| session.failure("trace a connection of", &from, &error))?;
     if format == Format::Table {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use rempart_api::difference::changes;
+use rempart_api::difference::{changes, contents};
 use rempart_api::{Kind, ResourceView, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -89,11 +89,12 @@ impl Plan {
         if wish.action == Action::Write {
             let spec = wish.spec.ok_or("write needs a spec; get shows the present one")?;
             let Some(view) = there else {
+                let words = format!(
+                    "{name} would be created{}.",
+                    contents(&spec).iter().map(|one| format!("; {one}")).collect::<String>()
+                );
                 let step = Step::Write(json!({ "spec": spec }));
-                return Ok((
-                    format!("{name} would be created."),
-                    Some(Plan { urn, version, created_at, step }),
-                ));
+                return Ok((words, Some(Plan { urn, version, created_at, step })));
             };
             // What the assistant did not speak of stays.
             let body = json!({
@@ -125,6 +126,14 @@ impl Plan {
             ),
         };
         Ok((words, Some(Plan { urn, version, created_at, step })))
+    }
+
+    /// The body of its PUT, for a dry run: nobody should be asked to consent to what the server refuses.
+    pub fn written(&self) -> Option<&Value> {
+        match &self.step {
+            Step::Write(body) => Some(body),
+            _ => None,
+        }
     }
 
     /// Whether it is still about the resource that is `there`.

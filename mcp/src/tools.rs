@@ -1,6 +1,7 @@
 //! The tools that an assistant is offered, and what each takes: few, and described in few words, for each takes room in its memory.
 
 use rempart_api::network::Protocol;
+use rempart_api::trace::Connection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -19,6 +20,12 @@ pub struct Listed {
     /// Only those with these labels.
     #[serde(default)]
     pub labels: Option<String>,
+    /// In this workspace, and not where the assistant looks.
+    #[serde(default)]
+    pub workspace: Option<String>,
+    /// Of subnets and route tables: in this network.
+    #[serde(default)]
+    pub network: Option<String>,
 }
 
 /// What `get` and `explain` take.
@@ -35,8 +42,9 @@ pub struct Named {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Traced {
-    /// The machine that connects.
-    pub from: String,
+    /// The machine that connects, or an address outside; anybody outside when not given.
+    #[serde(default)]
+    pub from: Option<String>,
     /// A machine of the same workspace, or an address.
     pub to: String,
     /// Of the other side.
@@ -45,6 +53,14 @@ pub struct Traced {
     /// `tcp` when not given.
     #[serde(default)]
     pub protocol: Option<Protocol>,
+}
+
+impl Traced {
+    /// The machine to ask, and what.
+    pub fn connection(&self) -> (&str, Connection) {
+        let from = self.from.as_deref().filter(|from| !from.is_empty()).unwrap_or("0.0.0.0");
+        Connection::between(from, &self.to, self.protocol, self.port)
+    }
 }
 
 /// What `logs` takes.
@@ -67,17 +83,24 @@ pub fn as_data(machine: &str, log: &str) -> String {
     )
 }
 
+const NAME: &str = "its name, or its path: workspaces/shop/instances/web-1, networks/default/subnets/a";
+
 const KIND: &str = "vm, volume, image, sku, network, subnet, nic, public-ip, security-group, workspace, ...";
 
 /// The tools as the protocol describes them: all, or those that only read.
 pub(crate) fn tools(changes: bool) -> Value {
     let text = |what: &str| json!({ "type": "string", "description": what });
-    let named = || json!({ "kind": text(KIND), "name": text("its name") });
+    let named = || json!({ "kind": text(KIND), "name": text(NAME) });
     let mut tools = vec![
         read(
             "list",
             "List the resources of a kind",
-            &json!({ "kind": text(KIND), "labels": text("only these: tier=web") }),
+            &json!({
+                "kind": text(KIND),
+                "labels": text("only these: tier=web"),
+                "workspace": text("another one than the person's"),
+                "network": text("for subnets and route tables"),
+            }),
             &["kind"],
         ),
         read("get", "Show one resource whole", &named(), &["kind", "name"]),
@@ -89,14 +112,14 @@ pub(crate) fn tools(changes: bool) -> Value {
         ),
         read(
             "trace",
-            "Say whether a machine can connect to another one or to an address, and what is in the way, as if both were running. No packet is sent",
+            "Say whether a connection to or from a machine passes, and what is in the way, as if the machines were running. No packet is sent",
             &json!({
-                "from": text("the machine that connects"),
+                "from": text("the machine that connects, or an address on the internet; without it, anybody on the internet"),
                 "to": text("a machine of the same workspace, or an address"),
                 "port": { "type": "integer", "minimum": 1, "maximum": 65535 },
                 "protocol": { "enum": ["tcp", "udp", "icmp"] },
             }),
-            &["from", "to"],
+            &["to"],
         ),
         read(
             "logs",
@@ -109,7 +132,7 @@ pub(crate) fn tools(changes: bool) -> Value {
         let plan = json!({
             "action": { "enum": ["start", "stop", "restart", "write", "delete"] },
             "kind": text(KIND),
-            "name": text("its name"),
+            "name": text(NAME),
             "spec": { "type": "object", "description": "for write: the whole new spec, as get shows it" },
         });
         let what = "Plan a change: says what changes and what goes, and gives an id. Nothing happens yet. Show it to the person";

@@ -1,7 +1,6 @@
 //! What an assistant can read. Answers are the texts that people see: short, and in words.
 
 use rempart_api::Kind;
-use rempart_api::trace::Connection;
 use rempart_mcp::{LOG_BYTES, Listed, Logged, MOST_LISTED, Named, Traced, as_data};
 
 use crate::failure::{Failure, Result};
@@ -19,7 +18,14 @@ pub(super) fn kind(word: &str) -> Result<Kind> {
 
 pub(super) async fn list(session: &Session<'_>, many: &Listed) -> Result<String> {
     let kind = kind(&many.kind)?;
+    let mut settings = session.settings.clone();
+    settings.workspace = many.workspace.clone().or(settings.workspace);
+    settings.network = many.network.clone().or(settings.network);
+    let session = &Session { client: session.client.clone(), settings, screen: session.screen };
     let mut views = session.list(kind, many.labels.as_deref()).await?;
+    if views.is_empty() {
+        return Ok("There are none".to_owned());
+    }
     addresses::add_for_table(session, output::Format::Table, kind, &mut views).await;
     let mut text = output::table(session.screen, kind, &views[..views.len().min(MOST_LISTED)], false);
     if views.len() > MOST_LISTED {
@@ -41,8 +47,8 @@ pub(super) async fn explain(session: &Session<'_>, one: &Named) -> Result<String
 }
 
 pub(super) async fn trace(session: &Session<'_>, way: &Traced) -> Result<String> {
-    let from = session.urn(Kind::Instance, &way.from)?;
-    let connection = Connection { to: way.to.clone(), protocol: way.protocol, port: way.port };
+    let (instance, connection) = way.connection();
+    let from = session.urn(Kind::Instance, instance)?;
     let found = session.client.trace(&from, &connection).await;
     let found = found.map_err(|error| session.failure("trace a connection of", &from, &error))?;
     let end = if found.passes {

@@ -7,6 +7,7 @@ use std::time::Instant;
 use rempart_mcp::plan::{Chosen, LIFE, Plan, Step, Wish};
 
 use super::answers::kind;
+use crate::apply;
 use crate::failure::{Failure, Result};
 use crate::session::{Session, full_name};
 
@@ -20,6 +21,11 @@ impl Plans {
         let name = full_name(&urn);
         let (words, plan) = Plan::of(wish, urn, &name, there.as_ref()).map_err(Failure::usage)?;
         let Some(plan) = plan else { return Ok(words) };
+        if let Some(body) = plan.written()
+            && let [Some(problem)] = &apply::judged(session, &[(plan.urn.clone(), body.clone())]).await?[..]
+        {
+            return Err(Failure::usage(format!("{name} would be refused: {}", problem.detail)));
+        }
         let id = uuid::Uuid::new_v4().simple().to_string();
         let mut plans = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         plans.retain(|_, (made, _)| made.elapsed() < LIFE);

@@ -13,6 +13,7 @@ use axum::http::{HeaderName, HeaderValue, Method, Request as HttpRequest, Status
 use axum::response::Response;
 use axum::routing::{MethodRouter, post};
 use rempart_api::assistant::USER_AGENT;
+use rempart_api::trace::Connection;
 use rempart_api::{Kind, Problem, Reference, Scope, Urn, console, fields, standing};
 use rempart_mcp::{LOG_BYTES, Listed, Logged, MOST_LISTED, Named, Traced, as_data, given};
 use serde_json::{Map, Value, json};
@@ -50,6 +51,7 @@ async fn serve(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Bod
 }
 
 /// This API, as whoever asks has it.
+#[derive(Clone)]
 struct Api {
     settings: Arc<Settings>,
     interface: Interface,
@@ -109,8 +111,16 @@ impl Api {
     }
 
     async fn list(&self, listed: Listed) -> Answer {
+        let mut there = self.clone();
+        for (place, said) in [(&mut there.workspace, listed.workspace), (&mut there.network, listed.network)]
+        {
+            if let Some(said) = said {
+                rempart_api::check_name(&said).map_err(|why| format!("{said:?}: a name {why}"))?;
+                *place = said;
+            }
+        }
         // The place is what counts: any name will do to find it.
-        let urn = self.urn(&listed.kind, "x")?.with_name("");
+        let urn = there.urn(&listed.kind, "x")?.with_name("");
         let mut path = format!("{}?limit={MOST_LISTED}", path_of(&urn));
         if let Some(labels) = &listed.labels {
             path.push_str(&format!("&labels={}", encoded(labels)));
@@ -145,8 +155,8 @@ impl Api {
         });
         if let Some((_, place, _)) = missing {
             return Err(format!(
-                "it is not known which {place} is meant. Name the resource with it, such as {place}s/NAME/{}/{name}; or let the \
-                 person add {place}=NAME to the address of this server",
+                "it is not known which {place} is meant. Name the resource with it, such as {place}s/NAME/{}/{name}; list takes \
+                 workspace and network. Or let the person add {place}=NAME to the address of this server",
                 kind.info().collection
             ));
         }
@@ -204,9 +214,11 @@ impl rempart_mcp::Assistant for Api {
                 self.read(&explanation_of(&urn)).await
             }
             "trace" => {
-                let Traced { from, to, port, protocol } = given(arguments)?;
+                let traced: Traced = given(arguments)?;
+                let (from, Connection { to, protocol, port, inbound }) = traced.connection();
                 let connection = [
                     Some(("to", to)),
+                    Some(("inbound", inbound.to_string())),
                     port.map(|port| ("port", port.to_string())),
                     protocol.map(|protocol| {
                         ("protocol", json!(protocol).as_str().unwrap_or_default().to_owned())
@@ -217,7 +229,7 @@ impl rempart_mcp::Assistant for Api {
                     .flatten()
                     .map(|(name, value)| format!("{name}={}", encoded(&value)));
                 let query = query.collect::<Vec<_>>().join("&");
-                self.read(&format!("{}?{query}", explanation_of(&self.urn("instance", &from)?))).await
+                self.read(&format!("{}?{query}", explanation_of(&self.urn("instance", from)?))).await
             }
             "logs" => {
                 let Logged { name } = given(arguments)?;

@@ -353,6 +353,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
                 { "name": "to", "in": "query", "schema": { "type": "string", "maxLength": 128 } },
                 { "name": "port", "in": "query", "schema": { "type": "integer", "minimum": 1, "maximum": 65535 } },
                 { "name": "protocol", "in": "query", "schema": { "enum": ["tcp", "udp", "icmp"] } },
+                { "name": "inbound", "in": "query", "schema": { "type": "boolean" }, "description": "The address `to` connects to the instance, from outside" },
             ],
             "operationId": format!("explain{scope:?}"),
             "tags": [standing::PROVIDER],

@@ -74,14 +74,15 @@ pub(super) fn reference(query: &str) -> Result<Option<Urn>, Failure> {
     }
 }
 
-/// The connection that is asked about by `to`, `port` and `protocol`, if there is one.
+/// The connection that is asked about by `to`, `port`, `protocol` and `inbound`, if there is one.
 pub(super) fn connection(query: &str) -> Result<Option<Connection>, Failure> {
-    let (mut to, mut port, mut protocol) = (None, None, None);
+    let (mut to, mut port, mut protocol, mut inbound) = (None, None, None, false);
     for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
         let refuse = |why: &str| Failure::Parameter(name.to_owned(), why.to_owned());
         let value = decode(value, true).ok_or_else(|| refuse("is not percent-encoded UTF-8"))?;
         match name {
             "to" if !value.is_empty() => to = Some(value.into_owned()),
+            "inbound" => inbound = value.parse().map_err(|_| refuse("must be true or false"))?,
             "port" => {
                 let number = value.parse::<u16>().ok().filter(|port| *port > 0);
                 port = Some(number.ok_or_else(|| refuse("must be an integer from 1 to 65535"))?);
@@ -94,7 +95,7 @@ pub(super) fn connection(query: &str) -> Result<Option<Connection>, Failure> {
             _ => {}
         }
     }
-    Ok(to.map(|to| Connection { to, protocol, port }))
+    Ok(to.map(|to| Connection { to, protocol, port, inbound }))
 }
 
 /// Percent-decoding; in a query, `+` is a space. None for what is not UTF-8, or not percent-encoding.

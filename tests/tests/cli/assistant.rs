@@ -197,3 +197,42 @@ async fn an_assistant_without_a_program_reads_with_the_rights_of_its_token() {
     };
     assert!(noted("alice", 200) && noted("mallory", 403), "{journal}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_assistant_looks_around_and_its_plans_say_what_and_where() {
+    let stage = Stage::open().await;
+    let alice = stage.person("alice");
+    alice.good("create workspace demo");
+    alice.good("create workspace shop");
+    alice.good("create security-group till -w shop");
+    let machine = "\
+metadata: { kind: block-storage, name: web-1 }
+spec: { sizeGB: 1, skuRef: skus/le500 }
+---
+metadata: { kind: instance, name: web-1 }
+spec: { skuRef: skus/d2xs, zone: a, bootVolume: { deviceRef: web-1 } }
+";
+    std::fs::write(alice.home.join("web.yaml"), machine).expect("written");
+    alice.good("apply -f web.yaml");
+    let url = format!("{}{PATH}?tenant=acme&workspace=demo&changes=allowed", stage.cluster.layout.url(1));
+    let mut local = Assistant::of(&alice, &["--allow-changes"]);
+    let volume = |sku: &str| {
+        let spec = json!({ "sizeGB": 7, "skuRef": sku });
+        json!({ "action": "write", "kind": "volume", "name": "workspaces/shop/block-storages/new", "spec": spec })
+    };
+    for (tool, arguments, works, words) in [
+        ("list", json!({ "kind": "sg", "workspace": "shop" }), true, "till"),
+        ("list", json!({ "kind": "sg" }), true, "There are none"),
+        ("list", json!({ "kind": "sg", "workspace": "../shop" }), false, "name"),
+        ("trace", json!({ "to": "web-1", "port": 443 }), true, "web-1 has no public IPv4 address"),
+        ("plan", volume("skus/le500"), true, "in acme/shop would be created; sizeGB: 7"),
+        ("plan", volume("skus/none"), false, "would be refused"),
+    ] {
+        for (worked, text) in
+            [local.calls(tool, &arguments), tool_at(&stage, &url, "alice", tool, arguments).await]
+        {
+            assert!(worked == works && text.contains(words), "{words}: {text}");
+        }
+    }
+    local.leaves();
+}

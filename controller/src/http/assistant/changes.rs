@@ -4,9 +4,11 @@
 //! meanwhile; and it is carried out once, whichever controller is asked.
 
 use axum::http::{HeaderValue, Method, StatusCode, header};
+use rempart_api::dry_run::{self, DryRun, DryRunAnswer, Write};
 use rempart_api::{ResourceView, Urn};
 use rempart_mcp::plan::{Chosen, Plan, Step, Wish};
 use rempart_model::TokenUse;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::super::session::{region, timestamp};
@@ -17,13 +19,25 @@ use crate::service::{Call, Request, ServiceError};
 /// The longest id that an assistant can be asked to repeat.
 const LONGEST_ID: usize = 4096;
 
+/// With its place: an assistant can name a resource in another one than the person thinks of.
+fn full_name(urn: &Urn) -> String {
+    let name = format!("{} {:?}", urn.kind().words().0, urn.name());
+    match [urn.tenant(), urn.workspace(), urn.network()].join("/").trim_end_matches('/') {
+        "" => name,
+        place => format!("{name} in {place}"),
+    }
+}
+
 impl Api {
     pub(super) async fn plan(&self, wish: Wish) -> Answer {
         let urn = self.urn(&wish.kind, &wish.name)?;
-        let name = format!("{} {:?}", urn.kind().words().0, urn.name());
+        let name = full_name(&urn);
         let there = self.find(&urn).await?;
         let (words, plan) = Plan::of(wish, urn, &name, there.as_ref())?;
         let Some(plan) = plan else { return Ok(words) };
+        if let Some(body) = plan.written() {
+            self.try_write(&plan.urn, body).await.map_err(|why| format!("{name} would be refused: {why}"))?;
+        }
         let id = self.settings.authenticator.plan_id(&self.caller.subject, plan)?;
         if id.len() > LONGEST_ID {
             return Err(format!(
@@ -49,7 +63,17 @@ impl Api {
             None => (header::IF_NONE_MATCH, HeaderValue::from_static("*")),
         };
         self.ask(Asked { condition: Some(condition), ..asked }).await.map_err(|(_, why)| why)?;
-        Ok(plan.done(&format!("{} {:?}", plan.urn.kind().words().0, plan.urn.name())))
+        Ok(plan.done(&full_name(&plan.urn)))
+    }
+
+    async fn try_write(&self, urn: &Urn, body: &Value) -> Answer<()> {
+        let body = Some(json!(DryRun { writes: vec![Write { path: path_of(urn), body: body.clone() }] }));
+        let text = self
+            .ask(Asked { body, ..Asked::new(Method::POST, dry_run::PATH) })
+            .await
+            .map_err(|(_, why)| why)?;
+        let DryRunAnswer { answers } = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+        answers.into_iter().find_map(|verdict| verdict.problem).map_or(Ok(()), |problem| Err(problem.detail))
     }
 
     async fn find(&self, urn: &Urn) -> Answer<Option<ResourceView>> {

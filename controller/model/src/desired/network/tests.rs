@@ -122,7 +122,7 @@ fn a_change_is_told_to_the_hosts_that_it_concerns_and_to_no_other() {
 fn a_connection_is_traced_through_groups_and_routes_to_what_decides() {
     let mut world = world();
     let ask = |world: &World, from: &str, to: &str, port: u16| {
-        let connection = Connection { to: to.into(), protocol: None, port: Some(port) };
+        let (from, connection) = Connection::between(from, to, None, Some(port));
         let trace = trace(&world.state, world.get(&instance(from)), &connection).unwrap();
         let last = trace.steps.last().unwrap().clone();
         assert_eq!(trace.passes, last.passes);
@@ -166,6 +166,15 @@ fn a_connection_is_traced_through_groups_and_routes_to_what_decides() {
     assert!(ask(&world, "two", &around, 80).0);
     ends(ask(&world, "two", &around, 81), "lets it in to one");
 
+    // From outside.
+    assert!(ask(&world, "0.0.0.0", "one", 80).0);
+    ends(ask(&world, "192.0.2.7", "one", 81), "lets it in to one");
+    ends(ask(&world, "192.0.2.7", "two", 80), "two has no public IPv4 address");
+    world.updated(&here(Kind::InternetGateway, "gate"), json!({"egressOnly": true}));
+    ends(ask(&world, "0.0.0.0", "one", 80), "gateway that lets connections in");
+    ends(ask(&world, "two", &around, 80), "gateway that lets connections in");
+    world.updated(&here(Kind::InternetGateway, "gate"), json!({}));
+
     // In another network, where the same addresses are others'.
     world.created(&network("apart"), network_spec("10.0.0.0/16"));
     let inside = |kind, name| Urn::in_network(kind, "t1", "w1", "apart", name);
@@ -176,7 +185,7 @@ fn a_connection_is_traced_through_groups_and_routes_to_what_decides() {
     world.created(&instance("far"), instance_with("far", json!({"primaryNicRef": "far"})));
     ends(ask(&world, "one", "far", 80), "far is in no network of one, and has no public address");
 
-    let portless = Connection { to: around.clone(), protocol: None, port: None };
+    let portless = Connection { to: around.clone(), protocol: None, port: None, inbound: false };
     let portless = trace(&world.state, world.get(&instance("two")), &portless).unwrap().steps;
     assert!(portless.last().unwrap().message.contains("on some ports only: 80; name one"), "{portless:?}");
 
@@ -187,7 +196,7 @@ fn a_connection_is_traced_through_groups_and_routes_to_what_decides() {
     ends(ask(&world, "two", &address, 80), "no tunnel joins the machines");
     assert_eq!(on(&world, "h2").mtu, 1430);
 
-    let nobody = Connection { to: "nobody".into(), protocol: None, port: None };
+    let nobody = Connection { to: "nobody".into(), protocol: None, port: None, inbound: false };
     let refusal = trace(&world.state, world.get(&instance("one")), &nobody).unwrap_err();
     assert!(refusal.detail.contains("neither an address nor an instance"), "{refusal:?}");
 }

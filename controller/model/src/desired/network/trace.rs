@@ -42,11 +42,25 @@ struct Asked {
     port: Option<u16>,
 }
 
+impl Asked {
+    fn of(connection: &Connection, direction: Direction, other: IpAddr) -> Asked {
+        let protocol = match connection.protocol {
+            None | Some(Protocol::Tcp | Protocol::TcpAndUdp) => 6,
+            Some(Protocol::Udp) => 17,
+            Some(Protocol::Icmp) => 1,
+        };
+        Asked { direction, other, protocol, port: connection.port }
+    }
+}
+
 /// What a connection of `instance` meets on its way.
 ///
 /// # Errors
 /// `to` is neither an address nor an instance of the workspace.
 pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Result<Trace, Refusal> {
+    if connection.inbound {
+        return from_outside(state, instance, connection);
+    }
     let mut steps = Steps::default();
     let from = &instance.urn;
     let networks = state.networks_of_instance(instance);
@@ -73,12 +87,7 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
     };
     steps.pass(Some(&own.nic.urn), format!("{} sends from {source} to {to}", from.name()));
 
-    let protocol = match connection.protocol {
-        None | Some(Protocol::Tcp | Protocol::TcpAndUdp) => 6,
-        Some(Protocol::Udp) => 17,
-        Some(Protocol::Icmp) => 1,
-    };
-    let asked = |direction, other| Asked { direction, other, protocol, port: connection.port };
+    let asked = |direction, other| Asked::of(connection, direction, other);
     let blocks = state.get(network).map(|network| network.blocks()).unwrap_or_default();
     if let Some(refused) = state.judge(&mut steps, own, &members, &blocks, &asked(Direction::Egress, to)) {
         return Ok(steps.end(refused.0.as_ref(), refused.1));
@@ -102,6 +111,24 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     });
     Ok(state.enter(steps, from, to, &asked(Direction::Ingress, seen_as)))
+}
+
+/// What a connection from outside meets: at a public address of `instance` that lets it in, or else at the first.
+fn from_outside(state: &State, instance: &Object, connection: &Connection) -> Result<Trace, Refusal> {
+    let source = parse_address(&connection.to)
+        .map_err(|why| Refusal::invalid(vec![FieldError::new("/to", why.to_string())]))?;
+    let asked = Asked::of(connection, Direction::Ingress, source);
+    let nics = state.targets(instance, Kind::Nic).filter_map(|nic| state.get(&nic));
+    let ways = nics.filter_map(|nic| {
+        let public = state.public_address(nic, source)?;
+        let mut steps = Steps::default();
+        steps.pass(Some(&nic.urn), format!("{} has the public address {public}", instance.urn.name()));
+        Some(state.enter(steps, &instance.urn, public, &asked))
+    });
+    Ok(ways.min_by_key(|way| !way.passes).unwrap_or_else(|| {
+        let why = format!("{} has no public {} address", instance.urn.name(), number_of(source).0);
+        Steps::default().end(Some(&instance.urn), why)
+    }))
 }
 
 /// The address that is meant: of an instance, the one in a network of the asking one, or else its public one. Its others may be
@@ -198,6 +225,15 @@ impl State {
         let Some(member) = members.iter().find(|member| member.nic.urn == nic.urn) else {
             return steps.end(Some(&nic.urn), format!("no instance with a host has the address {to}"));
         };
+        let routes = self.get(&member.detail.subnet).map(|subnet| self.subnet(subnet).routes);
+        if routes.unwrap_or_default().iter().all(|(_, egress_only)| *egress_only) {
+            let why =
+                format!("no route of its subnet has an internet gateway that lets connections in to {to}");
+            return steps.end(Some(&member.detail.subnet), why);
+        }
+        if !self.carrier(member.host).is_some_and(|host| host.outside) {
+            return steps.end(None, "the machine that it is on has no way to the outside".to_owned());
+        }
         let blocks = self.get(&network).map(|network| network.blocks()).unwrap_or_default();
         self.arrive(steps, member, &members, &blocks, asked)
     }
