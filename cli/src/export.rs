@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   DIR/manifest.json, SHA256SUMS, README.md
+//!       images/NAME.qcow2, NAME.raw   the tenant's own
 //!       WORKSPACE/definitions.yaml    for rempart apply and import
 //!                 disks/VOLUME.qcow2  each by itself, of one moment for all disks of a machine
 //!                 machines/NAME.xml   for virsh define
@@ -13,6 +14,7 @@
 
 mod definitions;
 mod disk;
+mod images;
 mod libvirt;
 mod machine;
 pub(crate) mod manifest;
@@ -83,6 +85,8 @@ struct Work<'a> {
     refused: usize,
     /// Volumes of this workspace that have no data yet.
     unused: Vec<Urn>,
+    /// What such volumes will be made of.
+    needed_images: Vec<Urn>,
     /// The snapshot that is there for it.
     snapshot: &'a Mutex<Option<Urn>>,
     /// The one before, which takes room and quota until it is gone.
@@ -172,11 +176,21 @@ async fn all(
     if let Some(before) = before.as_ref().filter(|before| !before.id.is_empty()) {
         manifest.id.clone_from(&before.id);
     }
-    let mut work =
-        Work { session, directory, before, manifest, refused: 0, unused: Vec::new(), snapshot, going: None };
+    let mut work = Work {
+        session,
+        directory,
+        before,
+        manifest,
+        refused: 0,
+        unused: Vec::new(),
+        needed_images: Vec::new(),
+        snapshot,
+        going: None,
+    };
     // From now on it is an export, also for the next command.
     work.keep()?;
-    if export.instances.is_empty() && any.name().is_empty() {
+    let is_whole = export.instances.is_empty() && any.name().is_empty();
+    if is_whole {
         let found = definitions::of_tenant(session, any.tenant(), &mut work.manifest).await?;
         let documents: Vec<_> = found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
         work.write("tenant.yaml", &definitions::yaml(&documents)?)?;
@@ -184,6 +198,7 @@ async fn all(
     for workspace in &workspaces {
         work.workspace(workspace, &export.instances).await?;
     }
+    work.images(is_whole).await?;
     work.finish()
 }
 
@@ -259,6 +274,7 @@ impl Work<'_> {
         for volume in std::mem::take(&mut self.unused) {
             let view = found.iter().find(|(urn, _)| *urn == volume).map(|(_, view)| view);
             let whole = view.map(|view| definitions::with_image(&volume, view)).unwrap_or_default();
+            self.needed_images.extend(referred(&whole["spec"]["sourceImageRef"], Kind::Image, &volume));
             let same = documents.iter_mut().filter(|one| one["metadata"] == whole["metadata"]);
             same.for_each(|one| one.clone_from(&whole));
         }
@@ -300,7 +316,7 @@ impl Work<'_> {
             }
             let file = format!("{}/disks/{}.qcow2", volume.workspace(), volume.name());
             let to = self.directory.join(&file);
-            let fetched = disk::fetch(self.session, &snapshot, volume.name(), &to).await?;
+            let fetched = disk::fetch(self.session, &snapshot, volume, &to).await?;
             self.session.screen.note(&format!("{file}: {}.", bytes(fetched.size_bytes)));
             let boot = self.boot(volume, found).await?;
             self.manifest.disks.push(Disk {
@@ -432,7 +448,8 @@ impl Work<'_> {
         self.write("README.md", &text)?;
         self.manifest.write(&self.directory)?;
         let disks = self.manifest.disks.iter().map(|disk| (&disk.file, &disk.sha256));
-        let all = self.manifest.files.iter().chain(disks);
+        let images = self.manifest.images.iter().map(|image| (&image.file, &image.sha256));
+        let all = self.manifest.files.iter().chain(disks).chain(images);
         let sums: String = all.map(|(file, sha256)| format!("{sha256}  {file}\n")).collect();
         let path = self.directory.join("SHA256SUMS");
         fs::write(&path, sums).map_err(|error| Failure::file("write", &path, &error))?;

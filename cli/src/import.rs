@@ -6,6 +6,7 @@
 mod directory;
 mod domain;
 mod fitting;
+mod images;
 mod xml;
 
 use std::path::{Path, PathBuf};
@@ -132,13 +133,31 @@ async fn make_volume(
     forget(session, &image).await
 }
 
-/// Deletes the image that a volume was made of: the volume has what it needs of it.
-async fn forget(session: &Session<'_>, image: &Urn) -> Result<()> {
-    if session.find(image).await?.is_some() {
-        ask_to_go(session, image).await?;
-        wait::until(session, image, Goal::Gone, Patience { no_wait: false, timeout: None }).await?;
+/// Deletes an image or volume that data has passed through: what was made of it has what it needs.
+async fn forget(session: &Session<'_>, urn: &Urn) -> Result<()> {
+    if session.find(urn).await?.is_some() {
+        ask_to_go(session, urn).await?;
+        wait::until(session, urn, Goal::Gone, Patience { no_wait: false, timeout: None }).await?;
     }
     Ok(())
+}
+
+/// Whether a file of an export is there, and what it was.
+async fn check_file(
+    session: &Session<'_>,
+    import: &Import,
+    (file, size_bytes, sha256): (&str, u64, &str),
+    if_changed: &str,
+) -> Result<()> {
+    let path = import.from.join(file);
+    let digest = image::sha256(session.screen, &format!("checking {file}"), &path, size_bytes).await;
+    let digest = digest
+        .map_err(|failure| failure.next("The export is not complete; copy it anew, with all its files"))?;
+    if digest == sha256 {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} is not what was exported: its digest is another one", path.display()))
+        .next(if_changed))
 }
 
 fn mark_as_made(body: &mut Value, mark: &str) {

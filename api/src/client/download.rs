@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Client, ClientError};
-use crate::Urn;
+use crate::{Kind, Urn};
 
 /// How long a server may take to begin. A host may have much to look at before.
 const BEGINS_WITHIN: Duration = Duration::from_secs(150);
@@ -39,7 +39,8 @@ impl Client {
         query: &[(&str, &str)],
         (offset, length): (u64, u64),
     ) -> Result<Download, ClientError> {
-        let url = format!("{}/{path}", self.url(urn));
+        // SECA has no downloads: those of its images, too, are below our own provider.
+        let url = format!("{}/{path}", self.url_under(Kind::Snapshot.info().provider, urn));
         let range = format!("bytes={offset}-{}", offset.saturating_add(length.max(1)) - 1);
         let request = self.request(reqwest::Method::GET, &url).query(query).header("range", range);
         // For all of it; silence ends it earlier.

@@ -28,8 +28,9 @@ const KINDS: [Kind; 11] = [
     Kind::Instance,
     Kind::BackupSchedule,
 ];
-/// The same of a tenant, beside its workspaces.
-const OF_TENANT: [Kind; 4] = [Kind::Role, Kind::RoleAssignment, Kind::ServiceAccount, Kind::WorkspaceQuota];
+/// The same of a tenant, beside what is in its workspaces.
+const OF_TENANT: [Kind; 5] =
+    [Kind::Workspace, Kind::Role, Kind::RoleAssignment, Kind::ServiceAccount, Kind::WorkspaceQuota];
 
 /// Extensions that say where a volume's data came from: it is in the export.
 const ORIGINS: [&str; 2] = [rempart_api::snapshot::COPIED_FROM, rempart_api::backup::RESTORED_FROM];
@@ -57,7 +58,7 @@ pub(super) async fn of_workspace(
     Ok(found)
 }
 
-/// What a tenant has beside its workspaces.
+/// What a tenant has beside what is in its workspaces.
 pub(super) async fn of_tenant(
     session: &Session<'_>,
     tenant: &str,
@@ -76,7 +77,7 @@ pub(super) async fn of_tenant(
 }
 
 /// What is there and stays; none where the caller may not see it.
-async fn readable(
+pub(super) async fn readable(
     session: &Session<'_>,
     collection: &Urn,
     manifest: &mut Manifest,
@@ -124,10 +125,7 @@ pub(super) fn unused(urn: &Urn, found: &[(Urn, ResourceView)]) -> Option<String>
         return None;
     }
     match referred(&view.spec["sourceImageRef"], Kind::Image, urn) {
-        Some(image) => Some(format!(
-            "nothing has used it yet: it is made anew of {}, which is not in the export",
-            full_name(&image)
-        )),
+        Some(image) => Some(format!("nothing has used it yet: it is made anew of {}", full_name(&image))),
         // An upload would have counted as a change.
         None if view.metadata.resource_version == Some(1) => {
             Some("nothing has used it yet: it is made anew, empty".to_owned())

@@ -1,4 +1,4 @@
-//! A disk of a snapshot becomes a file, piece by piece, each checked by its digest.
+//! A disk of a snapshot, or an image, becomes a file, piece by piece, each checked by its digest.
 //!
 //! ```text
 //!   FILE.TAG.part ── grows by whole pieces ── has the size that the server said ──> FILE
@@ -43,15 +43,15 @@ struct Part {
     hash: Sha256,
 }
 
-/// Brings the disk of `volume` in `snapshot` to `to`.
-pub(super) async fn fetch(session: &Session<'_>, snapshot: &Urn, volume: &str, to: &Path) -> Result<Fetched> {
+/// Brings the disk of `of` to `to`: of a volume from its snapshot, of an image from itself.
+pub(super) async fn fetch(session: &Session<'_>, from: &Urn, of: &Urn, to: &Path) -> Result<Fetched> {
     let fail = |error: io::Error| Failure::file("write", to, &error);
     let mut part = Part::left(to).map_err(fail)?;
     let mut bar: Option<ProgressBar> = None;
     let mut heard = Instant::now();
     let mut pause = Duration::from_secs(1);
     loop {
-        match piece(session, snapshot, volume, to, &mut part, &mut bar).await {
+        match piece(session, from, of, to, &mut part, &mut bar).await {
             Ok(Some((size_bytes, serial))) => {
                 session.screen.clear();
                 let part = part.ok_or_else(|| Failure::failed("a disk of no size"))?;
@@ -65,7 +65,7 @@ pub(super) async fn fetch(session: &Session<'_>, snapshot: &Urn, volume: &str, t
                 pause = (pause * 2).min(Duration::from_secs(20));
             }
             Err(Trouble::There(error)) => {
-                let failure = session.failure("get the disk of", snapshot, &error);
+                let failure = session.failure("get the disk of", from, &error);
                 return Err(match failure.exit {
                     Exit::Unreachable => failure.next("The same command goes on from here"),
                     _ => failure,
@@ -96,14 +96,15 @@ impl From<ClientError> for Trouble {
 /// Takes the next piece; the size of the whole, and the serial of the disk, once all are there.
 async fn piece(
     session: &Session<'_>,
-    snapshot: &Urn,
-    volume: &str,
+    from: &Urn,
+    of: &Urn,
     to: &Path,
     part: &mut Option<Part>,
     bar: &mut Option<ProgressBar>,
 ) -> std::result::Result<Option<(u64, String)>, Trouble> {
     let offset = part.as_ref().map_or(0, |part| part.length);
-    let asked = session.client.download(snapshot, "content", &[("volume", volume)], (offset, PIECE)).await;
+    let volume = (of != from).then_some(("volume", of.name()));
+    let asked = session.client.download(from, "content", volume.as_slice(), (offset, PIECE)).await;
     let mut coming = match asked {
         // What is here is of another file.
         Err(error) if offset > 0 && error.status() == Some(416) => {
@@ -123,10 +124,7 @@ async fn piece(
         }
     };
     let bar = bar.get_or_insert_with(|| {
-        session.screen.bytes(
-            &format!("getting {}", full_name(&snapshot.sibling(rempart_api::Kind::BlockStorage, volume))),
-            coming.size_bytes,
-        )
+        session.screen.bytes(&format!("getting {}", full_name(of)), coming.size_bytes)
     });
     bar.set_position(offset);
     let (mut own, mut whole) = (Sha256::new(), part.hash.clone());
@@ -142,7 +140,7 @@ async fn piece(
     }
     if coming.digest != format!("sha-256=:{}:", STANDARD.encode(own.finalize())) {
         let why = "its digest is another one than that of the disk".to_owned();
-        return Err(ClientError::Cut { url: session.client.url(snapshot), why }.into());
+        return Err(ClientError::Cut { url: session.client.url(from), why }.into());
     }
     (part.length, part.hash) = (length, whole);
     Ok((length >= coming.size_bytes).then_some((coming.size_bytes, coming.serial)))

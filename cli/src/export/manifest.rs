@@ -28,6 +28,8 @@ pub(crate) struct Manifest {
     pub(crate) workspaces: Vec<String>,
     pub(crate) machines: Vec<Machine>,
     pub(crate) disks: Vec<Disk>,
+    #[serde(default)]
+    pub(crate) images: Vec<Image>,
     /// SHA-256 of every other file.
     pub(crate) files: BTreeMap<String, String>,
     /// What is not in the export.
@@ -70,6 +72,19 @@ pub(crate) struct Disk {
     pub(crate) serial: String,
 }
 
+/// An image of the tenant's own.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Image {
+    pub(crate) name: String,
+    /// Its place in the directory; it ends in its format.
+    pub(crate) file: String,
+    pub(crate) sha256: String,
+    pub(crate) size_bytes: u64,
+    /// Labels, firmware and the like. Not in `tenant.yaml`: `apply` could not make it.
+    pub(crate) definition: serde_json::Value,
+}
+
 /// Something that is not in the export.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Missing {
@@ -87,6 +102,7 @@ impl Manifest {
             workspaces: Vec::new(),
             machines: Vec::new(),
             disks: Vec::new(),
+            images: Vec::new(),
             files: BTreeMap::new(),
             missing: Vec::new(),
         }
@@ -143,6 +159,11 @@ impl Manifest {
         for disk in &before.disks {
             if self.disk(&disk.workspace, &disk.volume).is_none() {
                 self.disks.push(disk.clone());
+            }
+        }
+        for image in &before.images {
+            if self.images.iter().all(|new| new.name != image.name) {
+                self.images.push(image.clone());
             }
         }
         for (file, sha256) in &before.files {

@@ -7,12 +7,14 @@ use crate::quantity::bytes;
 
 /// For the screen.
 pub(super) fn summary(manifest: &Manifest, directory: &Path) -> String {
-    let size = manifest.disks.iter().map(|disk| disk.size_bytes).sum();
+    let images = manifest.images.iter().map(|image| image.size_bytes);
+    let size = manifest.disks.iter().map(|disk| disk.size_bytes).chain(images).sum();
     let mut text = format!(
-        "{}: {} machines, {} disks ({}). Its README.md says how to start them without Rempart.\n",
+        "{}: {} machines, {} disks, {} images ({}). Its README.md says how to start them without Rempart.\n",
         directory.display(),
         manifest.machines.len(),
         manifest.disks.len(),
+        manifest.images.len(),
         bytes(size)
     );
     if !manifest.missing.is_empty() {
@@ -44,6 +46,7 @@ pub(super) fn text(manifest: &Manifest, directory: &Path) -> String {
 | `WORKSPACE/machines/*.xml` | the machines, for libvirt |
 | `WORKSPACE/seeds/*/` | their SSH keys and user data, for cloud-init |
 | `WORKSPACE/definitions.yaml`, `tenant.yaml` | everything as `rempart apply` takes it: networks, security groups, roles, ... |
+| `images/` | the tenant's own images, qcow2 or raw |
 | `manifest.json` | what is in here, from when each disk is, and what is missing and why |
 
 Disks are as a power cut would have left them: file systems and databases recover from that by themselves.

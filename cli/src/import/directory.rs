@@ -1,19 +1,20 @@
-//! An export becomes what it was: first networks and the like, then volumes with their data, then machines.
+//! An export becomes what it was: first images, networks and the like, then volumes with their data, then machines.
 
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use super::fitting::Offer;
-use super::{DiskFile, Import, check_ours, make_volume, mark_as_made, say};
+use super::{DiskFile, Import, check_file, check_ours, images, make_volume, mark_as_made, say};
 use crate::apply;
-use crate::export::manifest::{Disk, Manifest};
+use crate::export::manifest::Manifest;
 use crate::failure::{Exit, Failure, Result};
-use crate::image::sha256;
 use crate::launch;
 use crate::output::Format;
 use crate::quantity::bytes;
 use crate::screen::harmless;
-use crate::session::{Session, Settings, full_name};
+use crate::session::{Session, Settings, full_name, referred};
+
+const IF_CHANGED: &str = "Was a machine started on it? To take it as it is, import the machine's domain (machines/NAME.xml); or else copy the file anew";
 
 /// A resource that is to be there.
 struct Wanted {
@@ -37,23 +38,29 @@ pub(super) async fn run(
             Failure::usage(what).next(format!("Leave -w {name} away: each comes back under its own name"))
         );
     }
+    let mut planned = images::plan(session, format, import, manifest).await?;
     let mut all = Vec::new();
     for from in &manifest.workspaces {
-        let settings =
-            Settings { workspace: Some(workspace.unwrap_or(from).to_owned()), ..session.settings.clone() };
-        let there = Session { client: session.client.clone(), settings, screen: session.screen };
+        let there = within(session, workspace.unwrap_or(from));
         let wanted = plan(&there, format, import, manifest, from).await?;
         all.push((there, from, wanted));
     }
-    let planned =
-        all.iter().flat_map(|(_, _, wanted)| wanted.iter().map(|one| (one.urn.clone(), one.is_new)));
-    let planned: Vec<_> = planned.collect();
-    let new = all.iter().flat_map(|(_, _, wanted)| wanted.iter().filter(|one| one.is_new));
-    refusals(session, new.map(|one| (one.urn.clone(), one.body.clone())).collect()).await?;
+    let wanted = all.iter().flat_map(|(_, _, wanted)| wanted);
+    let new = wanted.clone().filter(|one| one.is_new);
+    refusals(session, new.map(|one| (one.urn.clone(), one.body.clone())).collect(), &planned).await?;
+    planned.extend(wanted.map(|one| (one.urn.clone(), one.is_new)));
     if import.dry_run {
         return Ok(planned);
     }
+    if !manifest.images.is_empty() {
+        let passage = workspace.or(manifest.workspaces.first().map(String::as_str)).unwrap_or("images");
+        make_workspace(session, passage).await?;
+        for image in &manifest.images {
+            images::make(&within(session, passage), import, image).await?;
+        }
+    }
     for (there, from, wanted) in all {
+        make_workspace(session, workspace.unwrap_or(from)).await?;
         make(&there, import, manifest, from, wanted).await?;
     }
     if manifest.files.contains_key("tenant.yaml") {
@@ -66,6 +73,20 @@ pub(super) async fn run(
     Ok(planned)
 }
 
+fn within<'a>(session: &Session<'a>, workspace: &str) -> Session<'a> {
+    let settings = Settings { workspace: Some(workspace.to_owned()), ..session.settings.clone() };
+    Session { client: session.client.clone(), settings, screen: session.screen }
+}
+
+/// Who has rights inside a workspace alone may not write it.
+async fn make_workspace(session: &Session<'_>, name: &str) -> Result<()> {
+    let workspace = session.urn(Kind::Workspace, name)?;
+    if session.find(&workspace).await?.is_none() {
+        session.create_or_find(&workspace, &json!({ "spec": {} })).await?;
+    }
+    Ok(())
+}
+
 /// Finds out what is there, and says what will be made. What is in the way ends it.
 async fn plan(
     session: &Session<'_>,
@@ -75,6 +96,10 @@ async fn plan(
     from: &str,
 ) -> Result<Vec<Wanted>> {
     let file = import.from.join(from).join("definitions.yaml");
+    if file.metadata().is_ok_and(|file| file.len() == 0) {
+        say(session, format, &format!("workspace {from:?} has nothing in it"))?;
+        return Ok(Vec::new());
+    }
     let offer = Offer::of(session).await?;
     let mut found = Vec::new();
     for (urn, mut body) in apply::wanted(session, file).await? {
@@ -109,7 +134,7 @@ async fn plan(
         say(session, format, &format!("{} {how}", full_name(&urn)))?;
         if there.is_none() {
             if let Some(disk) = manifest.disk(from, urn.name()).filter(|_| urn.kind() == Kind::BlockStorage) {
-                check_disk(session, import, disk).await?;
+                check_file(session, import, (&disk.file, disk.size_bytes, &disk.sha256), IF_CHANGED).await?;
             }
             let machine = manifest.machine(from, urn.name());
             let size = machine.map(|machine| (machine.vcpus, machine.memory_gb));
@@ -125,22 +150,8 @@ async fn plan(
     Ok(found)
 }
 
-/// Whether a disk is there, and what it was.
-async fn check_disk(session: &Session<'_>, import: &Import, disk: &Disk) -> Result<()> {
-    let path = import.from.join(&disk.file);
-    let what = format!("checking {}", disk.file);
-    let digest = sha256(session.screen, &what, &path, disk.size_bytes).await;
-    let digest = digest
-        .map_err(|failure| failure.next("The export is not complete; copy it anew, with all its files"))?;
-    if digest == disk.sha256 {
-        return Ok(());
-    }
-    Err(Failure::usage(format!("{} is not what was exported: its digest is another one", path.display()))
-        .next("Was a machine started on it? To take it as it is, import the machine's domain (machines/NAME.xml); or else copy the file anew"))
-}
-
 /// Asks the server what it would refuse, as far as it knows before there are images. Nothing is made.
-async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>) -> Result<()> {
+async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>, images: &[(Urn, bool)]) -> Result<()> {
     let mut writes = Vec::new();
     for (urn, mut body) in new {
         let workspace = Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace());
@@ -150,6 +161,12 @@ async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>) -> Result<()> {
         // It gets another one where this one is not to be had.
         if let (Kind::PublicIp, Some(spec)) = (urn.kind(), body["spec"].as_object_mut()) {
             spec.remove("address");
+        }
+        let image = referred(&body["spec"]["sourceImageRef"], Kind::Image, &urn);
+        if image.is_some_and(|image| images.contains(&(image, true)))
+            && let Some(spec) = body["spec"].as_object_mut()
+        {
+            spec.remove("sourceImageRef");
         }
         writes.push((urn, body));
     }
@@ -192,9 +209,6 @@ async fn make(
     from: &str,
     wanted: Vec<Wanted>,
 ) -> Result<()> {
-    let Some(first) = wanted.first() else { return Ok(()) };
-    let workspace = Urn::in_tenant(Kind::Workspace, first.urn.tenant(), first.urn.workspace());
-    session.create_or_find(&workspace, &json!({ "spec": {} })).await?;
     let (mut others, mut schedules) = (Vec::new(), Vec::new());
     let (mut volumes, mut machines) = (Vec::new(), Vec::new());
     for one in wanted.into_iter().filter(|one| one.is_new) {

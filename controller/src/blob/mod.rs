@@ -15,6 +15,7 @@ mod copy;
 mod incoming;
 mod name;
 mod orphans;
+mod outgoing;
 mod reconciler;
 mod server;
 mod spread;
@@ -32,6 +33,7 @@ use tokio::time::Instant;
 
 pub use incoming::{Expected, Incoming};
 pub use name::BlobName;
+pub use outgoing::{NoFile, Outgoing};
 
 use crate::pki::Peers;
 use crate::raft::Node;

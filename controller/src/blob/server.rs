@@ -155,7 +155,7 @@ impl BlobsRpc for Blobs {
     }
 }
 
-fn piece(file: &std::fs::File, offset: u64, size_bytes: u64) -> io::Result<Bytes> {
+pub(super) fn piece(file: &std::fs::File, offset: u64, size_bytes: u64) -> io::Result<Bytes> {
     let count = usize::try_from(PIECE_BYTES.min(size_bytes - offset)).map_err(io::Error::other)?;
     let mut bytes = vec![0; count];
     file.read_exact_at(&mut bytes, offset)?;

@@ -1,16 +1,18 @@
 //! `GET .../snapshots/NAME/content`: what a volume had in a snapshot, as a qcow2 file of its own.
+//! `GET .../images/NAME/content`: the file of an image, as it was uploaded.
 //!
 //! A range is answered with that part, so whoever was interrupted goes on. The entity tag stays the same while the file does. Parts up to
 //! 64 MiB come with their digest (RFC 9530).
 //!
 //! Absent on purpose: several ranges at once, and those that count from the end: the whole file is sent then, as HTTP has it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State as Shared};
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
-use axum::response::{IntoResponse as _, Response};
+use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header, response};
+use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,11 +24,19 @@ use super::middleware::with_context;
 use super::problem::{Failure, StatusTable};
 use super::query::decode;
 use super::{Settings, caller};
-use crate::console::DiskPart;
+use crate::blob::NoFile;
+use crate::console::{DiskPart, Refused};
+use crate::service::{self, Call};
 
 /// Of a disk in a snapshot.
 pub(super) const DISK: &str =
     "/providers/rempart.storage/v1/tenants/{tenant}/workspaces/{workspace}/snapshots/{name}/content";
+
+/// Of the file of an image.
+pub(super) const IMAGE: &str = "/providers/rempart.storage/v1/tenants/{tenant}/images/{name}/content";
+
+/// The longest part that comes with its digest, in bytes: it is read twice.
+const MOST_DIGESTED: u64 = 64 << 20;
 
 /// The path of a disk.
 pub(super) fn disk() -> MethodRouter<Arc<Settings>> {
@@ -42,44 +52,98 @@ async fn read(
     with_context(settings, StatusTable::Spec, None, request, |asked, request| async move {
         let Path((tenant, workspace, name)) =
             names.map_err(|_| Failure::NoRoute("no such path".to_owned()))?;
-        for name in [&tenant, &workspace, &name] {
-            let checked = rempart_api::check_name(name);
-            checked.map_err(|error| Failure::NoRoute(format!("{name:?}: {error}")))?;
-        }
+        check_names(&[&tenant, &workspace, &name])?;
         let snapshot = Urn::in_workspace(Kind::Snapshot, canonical_tenant(&tenant), &workspace, &name);
         let caller = caller(settings, &asked, request.headers()).await?;
         let range = range(request.headers());
         let (offset, length) = range.unwrap_or_default();
         let part = DiskPart { volume: volume(request.uri().query().unwrap_or_default())?, offset, length };
         let file = settings.consoles.disk(caller, &snapshot, part).await?;
-        let size = file.head.size_bytes;
-        if offset >= size {
-            let words = format!("the file has {size} bytes, and the range begins behind them");
-            return Err(Failure::Said(StatusCode::RANGE_NOT_SATISFIABLE, ProblemType::InvalidRequest, words));
-        }
-        let length = if length == 0 { size - offset } else { length.min(size - offset) };
+        let part = within(range, file.head.size_bytes)?;
         let tag: String = file.head.tag.iter().map(|byte| format!("{byte:02x}")).collect();
-        let mut answer = Response::builder()
-            .header(header::CONTENT_TYPE, "application/octet-stream")
-            .header(header::CONTENT_LENGTH, length)
-            .header(header::ACCEPT_RANGES, "bytes")
-            .header(header::ETAG, format!("\"{tag}\""))
-            .header("rempart-disk-serial", &file.serial)
-            .header(header::CACHE_CONTROL, "no-store");
-        if range.is_some() {
-            let last = offset + length - 1;
-            answer = answer
-                .status(StatusCode::PARTIAL_CONTENT)
-                .header(header::CONTENT_RANGE, format!("bytes {offset}-{last}/{size}"));
-        }
-        if !file.head.sha256.is_empty() {
-            answer =
-                answer.header("content-digest", format!("sha-256=:{}:", STANDARD.encode(&file.head.sha256)));
-        }
-        let answer = answer.body(Body::from_stream(file.bytes()));
-        Ok(answer.map_err(|_| Failure::internal())?.into_response())
+        let answer = head(range.map(|_| &part), file.head.size_bytes, &tag, &file.head.sha256);
+        let answer = answer.header("rempart-disk-serial", &file.serial).body(Body::from_stream(file.bytes()));
+        answer.map_err(|_| Failure::internal())
     })
     .await
+}
+
+/// The path of an image's file.
+pub(super) fn image() -> MethodRouter<Arc<Settings>> {
+    get(read_image).fallback(|request| no_method(request, "GET"))
+}
+
+async fn read_image(
+    Shared(settings): Shared<Arc<Settings>>,
+    names: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
+    request: HttpRequest<Body>,
+) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |asked, request| async move {
+        let Path((tenant, name)) = names.map_err(|_| Failure::NoRoute("no such path".to_owned()))?;
+        check_names(&[&tenant, &name])?;
+        let image = Urn::in_tenant(Kind::Image, canonical_tenant(&tenant), &name);
+        let caller = caller(settings, &asked, request.headers()).await?;
+        // To see that there is an image is not to have its data.
+        let body = Box::new(service::Body::nothing());
+        let write = Call::Put { urn: image.clone(), if_unmodified_since: None, body };
+        for call in [write, Call::Get { urn: image.clone() }] {
+            settings.service.check_right(asked.id, caller.clone(), call).await.map_err(Failure::Service)?;
+        }
+        let file = settings.blobs.of_image(&image).map_err(|why| {
+            let words = format!("{image} {why}");
+            match why {
+                NoFile::Unknown => Refused::NotFound(words),
+                NoFile::Incomplete | NoFile::Blank => Refused::Conflict(words),
+                NoFile::Elsewhere => Refused::Unavailable(words),
+            }
+        })?;
+        let range = range(request.headers());
+        let part = within(range, file.blob.size_bytes)?;
+        let mut sha256 = Vec::new();
+        if part.end - part.start <= MOST_DIGESTED {
+            sha256 = file.sha256(part.clone()).await.map_err(|error| Refused::Internal(error.to_string()))?;
+        }
+        tracing::info!(target: "audit", from = part.start, to = part.end, "an image is downloaded");
+        let answer = head(range.map(|_| &part), file.blob.size_bytes, &file.blob.sha256, &sha256);
+        answer.body(Body::from_stream(file.bytes(part))).map_err(|_| Failure::internal())
+    })
+    .await
+}
+
+fn check_names(names: &[&str]) -> Result<(), Failure> {
+    names.iter().try_for_each(|name| {
+        rempart_api::check_name(name).map_err(|error| Failure::NoRoute(format!("{name:?}: {error}")))
+    })
+}
+
+/// The bytes that a [`range`] means in a file of this size.
+fn within(range: Option<(u64, u64)>, size: u64) -> Result<Range<u64>, Failure> {
+    let (offset, length) = range.unwrap_or_default();
+    if offset >= size {
+        let words = format!("the file has {size} bytes, and the range begins behind them");
+        return Err(Failure::Said(StatusCode::RANGE_NOT_SATISFIABLE, ProblemType::InvalidRequest, words));
+    }
+    Ok(offset..if length == 0 { size } else { offset.saturating_add(length).min(size) })
+}
+
+/// Status and headers for a file, or for a part of it. `sha256` is of what is sent, or empty.
+fn head(part: Option<&Range<u64>>, size: u64, tag: &str, sha256: &[u8]) -> response::Builder {
+    let mut answer = Response::builder()
+        .header(header::CONTENT_TYPE, "application/octet-stream")
+        .header(header::CONTENT_LENGTH, part.map_or(size, |part| part.end - part.start))
+        .header(header::ACCEPT_RANGES, "bytes")
+        .header(header::ETAG, format!("\"{tag}\""))
+        .header(header::CACHE_CONTROL, "no-store");
+    if let Some(part) = part {
+        answer = answer
+            .status(StatusCode::PARTIAL_CONTENT)
+            .header(header::CONTENT_RANGE, format!("bytes {}-{}/{size}", part.start, part.end - 1));
+    }
+    if !sha256.is_empty() {
+        answer = answer.header("content-digest", format!("sha-256=:{}:", STANDARD.encode(sha256)));
+    }
+    answer
 }
 
 /// From where on, and how many bytes; 0: all that follow.

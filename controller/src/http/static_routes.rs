@@ -36,7 +36,7 @@ pub(super) enum Access {
     ConsoleToken,
     /// Who may turn the instance in the path off and on.
     Power,
-    /// Who may take the snapshot in the path.
+    /// Who may make the snapshot or image in the path.
     Copy,
     /// Whoever may read what the query names.
     Readers,
@@ -113,6 +113,7 @@ pub(super) const TABLE: &[StaticRoute] = &[
     },
     StaticRoute { path: console::LOG, methods: &[("get", Access::Power)], handler: console::log },
     StaticRoute { path: download::DISK, methods: &[("get", Access::Copy)], handler: download::disk },
+    StaticRoute { path: download::IMAGE, methods: &[("get", Access::Copy)], handler: download::image },
     StaticRoute {
         path: rempart_api::events::PATH,
         methods: &[("get", Access::Readers)],

@@ -119,6 +119,7 @@ fn class(operation: &Operation) -> Option<Class> {
         ("rempart.identity", false, "service-accounts", "") => Class::Administration,
         ("seca.authorization", false, "roles" | "role-assignments", "") => Class::Administration,
         ("seca.storage", false, "images", "") => Class::Administration,
+        ("rempart.storage", false, "images", "/content") => Class::Administration,
         ("seca.compute" | "seca.storage" | "seca.network", false, "skus", "") => Class::Catalogue,
         ("seca.workspace", false, "workspaces", "") => Class::Workspace,
         ("seca.compute", true, "instances", "/start" | "/stop" | "/restart") => Class::Power,

@@ -177,3 +177,37 @@ async fn on_plain_libvirt(lab: &Lab, domain: &Path, data: &str) {
     Shell::open(lab, "plain").check(data, "kept").await;
     plain.virsh(&["destroy", "web"]).expect("it ends");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn images_and_empty_workspaces_come_to_another_tenant() {
+    let lab = Lab::open(1).await;
+    let home = tempfile::tempdir().expect("a home");
+    let home = home.path();
+    let disk: Vec<u8> = (0..=250).cycle().take(1 << 20).collect();
+    std::fs::write(home.join("gold.raw"), &disk).expect("written");
+    good(&lab, home, "image upload gold.raw --name gold --boot bios -w w");
+    good(&lab, home, "label image gold os=ours");
+    good(&lab, home, "create workspace empty");
+    let spare = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500", "sourceImageRef": "images/gold" } });
+    lab.alice.put(&volume("spare"), &spare).await.expect("a volume that nothing uses");
+    assert!(good(&lab, home, "export out").contains("1 images"));
+    assert!(good(&lab, home, "export one -w w").contains("1 images"), "its volume needs it");
+    assert!(good(&lab, home, "export none -w empty").contains("0 images"));
+    let shared = Urn::in_tenant(Kind::Image, "public", "tiny");
+    let refused = lab.alice.download(&shared, "content", &[], (0, 4)).await.expect_err("the operator's");
+    assert_eq!(refused.status(), Some(403));
+
+    let owned = json!({ "spec": { "owners": ["alice"] } });
+    lab.operator.put(&Urn::global(Kind::Tenant, "next"), &owned).await.expect("a tenant");
+    std::fs::write(home.join("out/images/gold.raw"), vec![1; disk.len()]).expect("damaged");
+    fails(&lab, home, "import out -t next", "its digest is another one");
+    good(&lab, home, "export out");
+    good(&lab, home, "import out -t next");
+    good(&lab, home, "import out -t next");
+    let image = lab.alice.get(&Urn::in_tenant(Kind::Image, "next", "gold")).await.expect("it is there");
+    assert_eq!((&image.spec["boot"], json!(image.labels)), (&json!("BIOS"), json!({ "os": "ours" })));
+    good(&lab, home, "get volume spare -t next -w w");
+    assert_eq!(good(&lab, home, "list volumes -t next -w empty"), "", "nothing is left on the way");
+    assert!(good(&lab, home, "export again -t next").contains("1 images"));
+    assert!(std::fs::read(home.join("again/images/gold.raw")).expect("its file") == disk);
+}

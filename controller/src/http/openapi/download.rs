@@ -2,10 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use super::super::download::DISK;
+use super::super::download::{DISK, IMAGE};
 use super::text;
 
-/// Adds their path.
+/// Adds their paths.
 pub(super) fn add(paths: &mut Map<String, Value>) {
     let volume = json!({
         "name": "volume", "in": "query", "schema": { "type": "string", "maxLength": 128 },
@@ -16,7 +16,7 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
         "description": "One range of bytes, to go on after an interruption",
     });
     let bytes = json!({ "application/octet-stream": {} });
-    let get = json!({
+    let mut get = json!({
         "operationId": "downloadSnapshot",
         "tags": ["rempart.storage"],
         "summary": "What a volume had in a snapshot, as a qcow2 file that needs no other",
@@ -29,4 +29,9 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
     });
     let parameters = [text("tenant", 64), text("workspace", 64), text("name", 128)];
     paths.insert(DISK.to_owned(), json!({ "parameters": parameters, "get": get }));
+    get["operationId"] = json!("downloadImage");
+    get["summary"] = json!("The file of an image, qcow2 or raw; its entity tag is its SHA-256");
+    get["parameters"] = json!([range]);
+    let parameters = [text("tenant", 64), text("name", 128)];
+    paths.insert(IMAGE.to_owned(), json!({ "parameters": parameters, "get": get }));
 }
