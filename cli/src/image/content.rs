@@ -66,7 +66,7 @@ const PAGE: Content = Content::Other(
 const ARCHIVE: Content = Content::Other("an archive", "Unpack it, and give the disk that is in it");
 
 /// Offset, bytes, and what begins so.
-const BEGINNINGS: [(usize, &[u8], Content); 22] = [
+const BEGINNINGS: [(usize, &[u8], Content); 23] = [
     (0, b"KDMV", VMDK),
     (0, b"COWD", PIECES),
     (0, b"# Disk DescriptorFile", PIECES),
@@ -79,6 +79,7 @@ const BEGINNINGS: [(usize, &[u8], Content); 22] = [
     (0, b"\x1f\x8b\x08", Content::Packed(Packing::Gzip)),
     (0, b"\xfd7zXZ\0", Content::Packed(Packing::Xz)),
     (0, b"\x28\xb5\x2f\xfd", Content::Packed(Packing::Zstd)),
+    (0, b"\x50\x2a\x4d\x18", Content::Packed(Packing::Zstd)),
     (0, b"BZh", Content::Other("packed by bzip2", "Unpack it: bunzip2 FILE")),
     (0, b"\x04\x22\x4d\x18", Content::Other("packed by lz4", "Unpack it: unlz4 FILE")),
     (0, b"PK\x03\x04", ARCHIVE),

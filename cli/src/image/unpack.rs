@@ -86,16 +86,41 @@ impl<R: Read> Read for Frames<R> {
                 if length > 0 || into.is_empty() {
                     return Ok(length);
                 }
+                // The library computes the checksum, and leaves comparing it to us.
+                let stated = frame.decoder.get_checksum_from_data();
+                if stated.is_some() && stated != frame.decoder.get_calculated_checksum() {
+                    return Err(Error::other("its checksum does not match"));
+                }
                 self.packed = self.frame.take().map(StreamingDecoder::into_inner);
             }
             let Some(mut packed) = self.packed.take() else { return Ok(0) };
-            if packed.fill_buf()?.is_empty() {
-                return Ok(0);
+            match packed.fill_buf()?.first() {
+                None => return Ok(0),
+                Some(0x50..=0x5f) => {
+                    skip_frame(&mut packed)?;
+                    self.packed = Some(packed);
+                }
+                Some(_) => {
+                    let frame = StreamingDecoder::new_with_max_window_size(packed, ZSTD_WINDOW);
+                    self.frame = Some(frame.map_err(Error::other)?);
+                }
             }
-            let frame = StreamingDecoder::new_with_max_window_size(packed, ZSTD_WINDOW);
-            self.frame = Some(frame.map_err(Error::other)?);
         }
     }
+}
+
+/// Passes over a frame without content (RFC 8878, 3.1.2): `pzstd` writes one before each of the others.
+fn skip_frame(packed: &mut impl Read) -> Result<()> {
+    let mut header = [0; 8];
+    packed.read_exact(&mut header)?;
+    let [_, 0x2a, 0x4d, 0x18, length @ ..] = header else {
+        return Err(Error::other("something else than zstd follows"));
+    };
+    let length = u32::from_le_bytes(length).into();
+    if std::io::copy(&mut packed.take(length), &mut std::io::sink())? < length {
+        return Err(std::io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -103,6 +128,7 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
+    use crate::image::content::Content;
 
     /// As the programs that distributions use pack it.
     #[test]
@@ -112,7 +138,9 @@ mod tests {
         let mut disk = vec![0; 4 << 20];
         disk[1 << 20..(1 << 20) + 5].copy_from_slice(b"hello");
         disk.push(7);
-        for (program, packing) in [("gzip", Packing::Gzip), ("xz", Packing::Xz), ("zstd", Packing::Zstd)] {
+        for (program, packing) in
+            [("gzip", Packing::Gzip), ("xz", Packing::Xz), ("zstd", Packing::Zstd), ("pzstd", Packing::Zstd)]
+        {
             let path = dir.path().join(program);
             let pack = |bytes: &[u8]| {
                 std::fs::write(dir.path().join("x"), bytes).unwrap();
@@ -138,6 +166,13 @@ mod tests {
             // Cut short, it is no disk.
             let packed = std::fs::read(&path).unwrap();
             std::fs::write(&path, &packed[..packed.len() - 9]).unwrap();
+            assert!(unpack(&path, packing, &mut tempfile::tempfile().unwrap(), |_| {}).is_err(), "{program}");
+            assert_eq!(Content::of(&packed), Content::Packed(packing), "{program}");
+            // Nor with a changed byte. So few are stored as they are, and only the checksum tells.
+            let mut damaged = pack(b"0123456789");
+            let middle = damaged.len() * 2 / 3;
+            damaged[middle] ^= 0xff;
+            std::fs::write(&path, damaged).unwrap();
             assert!(unpack(&path, packing, &mut tempfile::tempfile().unwrap(), |_| {}).is_err(), "{program}");
         }
     }
