@@ -5,9 +5,10 @@
 //!   join:  check ── keys by a token ───┴─ settings ── service runs, and takes part ── guests here, too ── what is next
 //! ```
 //!
-//! Nothing is written before all checks have passed. `setup` may be repeated: what is there stays, and the rest follows.
+//! Nothing is written before all checks have passed. Both may be repeated: what is there stays, and the rest follows.
 
 mod next;
+mod options;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -43,7 +44,11 @@ const TAKES_PART_WITHIN: Duration = Duration::from_secs(300);
 /// `setup`.
 pub(super) fn setup(arguments: &Setup) -> anyhow::Result<()> {
     rempart_api::check_short_name(&arguments.tenant).context("--tenant")?;
-    if installed()?.is_none() {
+    if let Some(installed) = installed()? {
+        let mut found = Obstacles::default();
+        options::check_again(&mut found, arguments, &installed, PROGRAM.default_file);
+        found.none()?;
+    } else {
         found(arguments)?;
     }
     let installed = installed()?.context("the settings are gone")?;
@@ -56,7 +61,13 @@ pub(super) fn setup(arguments: &Setup) -> anyhow::Result<()> {
 /// `join` without `--dir`.
 pub(super) fn join(arguments: &Join) -> anyhow::Result<()> {
     if let Some(installed) = installed()? {
-        bail!("this machine is controller {} already ({})", installed.replica_id, PROGRAM.default_file);
+        let already = format!("is controller {} already ({})", installed.replica_id, PROGRAM.default_file);
+        if !next::lacks_guests(&arguments.machine) {
+            bail!("this machine {already}");
+        }
+        super::say(&format!("This machine {already}, and runs no guests yet."))?;
+        start(&installed)?;
+        return next::run_guests(&installed, &arguments.machine);
     }
     let machine = &arguments.machine;
     let mut found = obstacles();
@@ -136,10 +147,7 @@ fn installed() -> anyhow::Result<Option<Run>> {
 fn found(arguments: &Setup) -> anyhow::Result<()> {
     let Setup { public_name, region, zones, machine, .. } = arguments;
     let mut found = obstacles();
-    found.tried(rempart_api::check_short_name(region).map_err(|why| format!("--region: {why}")));
-    for zone in zones {
-        found.tried(rempart_api::check_zone(zone).map_err(|why| format!("--zones: {why}")));
-    }
+    options::check(&mut found, arguments, next::lacks_guests(machine));
     found.tried(tls_files(machine));
     let address = machine.address.map_or_else(machine::only_address, Ok);
     let address = found.tried(address);
@@ -171,7 +179,12 @@ fn check_ports(address: IpAddr) -> Obstacles {
     let mut found = Obstacles::default();
     for (address, port) in [(address, INTERNAL_PORT), (any(address), HTTP_PORT)] {
         let bound = TcpListener::bind((address, port));
-        found.tried(bound.map_err(|error| format!("port {port} of {address}: {error}; free it")));
+        found.tried(bound.map_err(|error| match error.kind() {
+            std::io::ErrorKind::AddrNotAvailable => {
+                format!("--address: this machine does not have {address}; `hostname -I` lists its own")
+            }
+            _ => format!("port {port} of {address}: {error}; free it"),
+        }));
     }
     found
 }

@@ -17,6 +17,8 @@ use crate::say;
 const AGENT: &str = "/usr/bin/rempart-agent";
 const AGENT_SETTINGS: &str = "/etc/rempart/agent.toml";
 const CLI: &str = "/usr/bin/rempart";
+/// Its exit code for a server that does not answer or cannot be trusted.
+const UNREACHABLE: i32 = 5;
 
 /// Of the first tenant.
 const WORKSPACE: &str = "default";
@@ -26,9 +28,14 @@ const OPERATOR_FOR: Duration = Duration::from_secs(90 * 24 * 3600);
 /// A majority of three goes on when one is lost.
 const CONTROLLERS: u32 = 3;
 
+/// Whether this machine is to be a hypervisor, and is none yet.
+pub(super) fn lacks_guests(machine: &Machine) -> bool {
+    !machine.no_guests && Path::new(AGENT).exists() && !Path::new(AGENT_SETTINGS).exists()
+}
+
 /// Makes this machine a hypervisor, too, if the agent is installed.
 pub(super) fn run_guests(installed: &Run, machine: &Machine) -> anyhow::Result<()> {
-    if machine.no_guests || !Path::new(AGENT).exists() || Path::new(AGENT_SETTINGS).exists() {
+    if !lacks_guests(machine) {
         return Ok(());
     }
     let dir = ClusterDir::new(&installed.cluster_dir);
@@ -41,7 +48,7 @@ pub(super) fn run_guests(installed: &Run, machine: &Machine) -> anyhow::Result<(
     join.args(["join", "--token-file", "-"]);
     join.args(machine.zone.iter().flat_map(|zone| ["--zone", zone]));
     feed(&mut join, &token.to_text())
-        .context("making this machine a hypervisor; to try again: rempart-agent join")
+        .context("making this machine a hypervisor; to try again, repeat this command")
 }
 
 /// Gives root a context of the command line, and the first tenant, which the operator owns.
@@ -54,17 +61,7 @@ pub(super) fn let_operator_in(installed: &Run, tenant: &str) -> anyhow::Result<(
     }
     let dir = ClusterDir::new(&installed.cluster_dir);
     let token = dir.issuer()?.issue(Audience::Api, operator, OPERATOR_FOR)?;
-    let mut context = Command::new(CLI);
-    // It is tried with what follows: the tenant is not there yet.
-    context.args(["context", "add", "operator", "--replace", "--no-check", "--server", url]);
-    context.args(["--tenant", tenant, "--workspace", WORKSPACE, "--token-file", "-"]);
-    if !installed.certificates.http_tls_names.is_empty() {
-        context.args(["--ca-file", PUBLIC_CA]);
-    }
-    feed(context.stdout(Stdio::null()).stderr(Stdio::null()), &token)?;
-    let mut known = Command::new(CLI);
-    known.args(["--context", "operator", "get", "tenant", tenant]);
-    if !known.stdout(Stdio::null()).stderr(Stdio::null()).status()?.success() {
+    if !add_context(installed, url, tenant, &token)? {
         let tenant_of_operator = serde_json::json!({
             "metadata": { "kind": "tenant", "name": tenant },
             "spec": { "owners": [operator] },
@@ -83,6 +80,41 @@ pub(super) fn let_operator_in(installed: &Run, tenant: &str) -> anyhow::Result<(
     say(&format!(
         "Rempart serves {url}. You are its operator, and own the tenant {tenant}: rempart hosts\nIn a browser: rempart web"
     ))
+}
+
+/// Writes the operator's context with the first way to the API that works, and says whether the tenant is there.
+///
+/// The public name may lead nowhere yet, and this machine may not know who signed the operator's certificate.
+fn add_context(installed: &Run, url: &str, tenant: &str, token: &str) -> anyhow::Result<bool> {
+    let by_address = super::url(&installed.internal_listen.ip().to_string());
+    let authorities = match &installed.certificates.http_tls_cert {
+        Some(certificate) => vec![None, Some(certificate.as_path())],
+        None if installed.certificates.http_tls_names.is_empty() => vec![None],
+        None => vec![Some(Path::new(PUBLIC_CA))],
+    };
+    let write = |server: &str, authority: Option<&Path>| {
+        let mut context = Command::new(CLI);
+        context.args(["context", "add", "operator", "--replace", "--no-check", "--server", server]);
+        context.args(["--tenant", tenant, "--workspace", WORKSPACE, "--token-file", "-"]);
+        context.args(authority.iter().flat_map(|file| [Path::new("--ca-file"), file]));
+        feed(context.stdout(Stdio::null()).stderr(Stdio::null()), token)
+    };
+    for server in [url, &by_address] {
+        for authority in &authorities {
+            write(server, *authority)?;
+            let known =
+                Command::new(CLI).args(["--context", "operator", "get", "tenant", tenant]).output()?;
+            if known.status.code() == Some(UNREACHABLE) {
+                continue;
+            }
+            if server != url {
+                say(&format!("{url} does not answer from here yet; your command line uses {server}."))?;
+            }
+            return Ok(known.status.success());
+        }
+    }
+    // The next command says what is wrong with the way that should work.
+    write(url, authorities[0]).map(|()| false)
 }
 
 /// Prints tokens for other machines.

@@ -82,3 +82,35 @@ async fn three_blank_servers_become_a_cloud_with_a_guest() {
     let again = first.run("rempart-controller setup", "");
     assert!(again.contains("rempart-join-1.") && !again.contains(&token), "{again}");
 }
+
+#[tokio::test]
+#[ignore = "takes minutes, and needs systemd-nspawn: cargo test -p rempart-tests --test install -- --ignored --nocapture"]
+async fn other_layouts_work_and_mistakes_can_be_corrected() {
+    let site = Site::new(3).await;
+    let packages = packages(&site.dir().join("packages"));
+    for server in &site.servers {
+        for package in &packages {
+            server.receive(package, package.file_name().expect("a name"));
+        }
+        server.run("apt install ./rempart*.deb", "");
+    }
+    let [first, second, alone] = &site.servers[..] else { panic!("there are three") };
+    let why = first.run("! rempart-controller setup --address 10.77.0.9 2>&1", "");
+    assert!(why.contains("does not have 10.77.0.9"), "{why}");
+
+    // A name that leads nowhere yet, and a forgotten zone.
+    let said = first.run("rempart-controller setup --public-name cloud.invalid --zones a,b --zone a", "");
+    let token = said.lines().find(|line| line.starts_with("rempart-join-1.")).expect("it prints a token");
+    second.run("! rempart-controller join", token);
+    second.run("rempart-controller join --zone b", "");
+    assert!(first.run("rempart hosts", "").contains("server-2"));
+
+    // A certificate that no authority has signed.
+    let names = "-subj /CN=api -addext subjectAltName=IP:10.77.0.3";
+    alone.run(
+        &format!("openssl req -x509 -newkey rsa:2048 -nodes {names} -keyout key -out crt 2>/dev/null"),
+        "",
+    );
+    alone.run("rempart-controller setup --certificate crt --key key && rempart get workspace default", "");
+    alone.run("apt purge -y 'rempart*' && test ! -e /etc/rempart && test ! -e /var/lib/rempart", "");
+}

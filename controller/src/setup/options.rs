@@ -1,0 +1,113 @@
+//! What is wrong with the options of `setup`, found before it writes anything: the region and the certificate's names are hard to
+//! change afterwards.
+
+use std::fs;
+use std::net::IpAddr;
+
+use rempart_controller::config::{Run, Setup};
+use rempart_daemon::machine::Obstacles;
+
+use super::host_of;
+
+/// Of the first `setup` of a machine, which may be about to run guests.
+pub(super) fn check(found: &mut Obstacles, arguments: &Setup, runs_guests: bool) {
+    let Setup { public_name, region, zones, machine, .. } = arguments;
+    found.tried(rempart_api::check_short_name(region).map_err(|why| format!("--region: {why}")));
+    for (position, zone) in zones.iter().enumerate() {
+        found.tried(rempart_api::check_zone(zone).map_err(|why| format!("--zones: {why}")));
+        found.unless(!zones[..position].contains(zone), format!("--zones: {zone} stands there twice"));
+    }
+    let all = zones.join(", ");
+    match &machine.zone {
+        Some(zone) => {
+            found.unless(zones.contains(zone), format!("--zone: {zone} is none of --zones ({all})"))
+        }
+        None => found.unless(
+            !runs_guests || zones.len() == 1,
+            format!("say with --zone in which zone this machine runs guests ({all}), or add --no-guests"),
+        ),
+    }
+    if let Some(name) = public_name {
+        let why = format!(
+            "--public-name: {name:?} is no name or address of a host; write it without https:// and port"
+        );
+        found.unless(is_host(name), why);
+    }
+}
+
+fn is_host(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len()) && label.chars().all(|one| one.is_ascii_alphanumeric() || one == '-')
+    };
+    name.parse::<IpAddr>().is_ok() || name.split('.').all(is_label)
+}
+
+/// Of a repeated `setup`, which keeps the settings in `file`: options that ask for others.
+pub(super) fn check_again(found: &mut Obstacles, arguments: &Setup, installed: &Run, file: &str) {
+    let mut same = |is_same: bool, option: &str, instead: String| {
+        found.unless(is_same, format!("this machine was set up with another {option}; {instead}"));
+    };
+    let edit = |settings: &str| format!("set {settings} in {file}, and restart rempart-controller");
+    if let Some(name) = &arguments.public_name {
+        let is_same = installed.public_url.as_deref().and_then(host_of) == Some(name);
+        same(is_same, "--public-name", edit("public-url and http-tls-names"));
+    }
+    if let Some(certificate) = &arguments.machine.certificate {
+        let served = installed.certificates.http_tls_cert.as_ref().and_then(|path| fs::read(path).ok());
+        let is_same = served.is_some() && served == fs::read(certificate).ok();
+        same(is_same, "--certificate", edit("http-tls-cert and http-tls-key, without http-tls-names,"));
+    }
+    if let Some(address) = arguments.machine.address {
+        let own = installed.internal_listen.ip();
+        same(address == own, "--address", format!("the other machines know it as {own}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use rempart_controller::config::{Cli, Command};
+
+    use super::*;
+
+    fn command(line: &str) -> Command {
+        Cli::try_parse_from(format!("rempart-controller {line}").split_whitespace()).expect(line).command
+    }
+
+    fn said(options: &str, check: impl Fn(&mut Obstacles, &Setup)) -> String {
+        let Command::Setup(arguments) = command(&format!("setup {options}")) else { panic!("{options}") };
+        let mut found = Obstacles::default();
+        check(&mut found, &arguments);
+        found.none().err().map(|why| why.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn what_would_fail_after_the_founding_is_refused_before() {
+        let first = |options| said(options, |found, arguments| check(found, arguments, true));
+        for good in ["", "--public-name cloud.example", "--public-name fd00::1", "--zones a,b --zone b"] {
+            assert_eq!(first(good), "");
+        }
+        for (bad, words) in [
+            ("--public-name https://cloud.example", "without https://"),
+            ("--public-name cloud.example:443", "and port"),
+            ("--zone b", "none of --zones (a)"),
+            ("--zones a,b", "say with --zone"),
+            ("--zones a,a --zone a", "twice"),
+        ] {
+            assert!(first(bad).contains(words), "{bad}: {}", first(bad));
+        }
+    }
+
+    #[test]
+    fn a_repeated_setup_does_not_pass_over_other_options() {
+        let run = "run --cluster-dir c --data-dir d --replica-id 1 --peers 1=10.0.0.1:7080 \
+                   --internal-listen 10.0.0.1:7080 --public-url https://cloud.example:8443";
+        let Command::Run(installed) = command(run) else { panic!("{run}") };
+        let again =
+            |options| said(options, |found, arguments| check_again(found, arguments, &installed, "f"));
+        assert_eq!(again("--public-name cloud.example --address 10.0.0.1"), "");
+        assert!(again("--public-name other.example").contains("public-url"));
+        assert!(again("--certificate c --key k").contains("http-tls-cert"));
+        assert!(again("--address 10.0.0.2").contains("10.0.0.1"));
+    }
+}
