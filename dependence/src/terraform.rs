@@ -1,7 +1,8 @@
 //! What a Terraform state says is there, and the same for Rempart's provider where it has an equivalent: machines, volumes,
 //! networks and security groups.
 //!
-//! A state has secrets. Only what the equivalent needs is taken out of it.
+//! A state has secrets. Only what the equivalent needs is taken out of it. A rule of a firewall never lets more in than it did: what
+//! cannot be said here is left out, with a comment.
 
 mod aws;
 mod azure;
@@ -65,9 +66,47 @@ struct Rule {
     /// `tcp`, `udp` or `icmp`; none for all.
     protocol: Option<&'static str>,
     ports: Option<(u64, u64)>,
-    /// Anybody when there are none.
+    /// Peers, with `groups`. Nobody when there are none.
     blocks: Vec<String>,
     groups: Vec<String>,
+    /// Why it has no equivalent.
+    left_out: Option<&'static str>,
+}
+
+const ANYBODY: &str = "0.0.0.0/0";
+const DENIED: &str = "a rule that denies may come before it";
+
+impl Rule {
+    /// For a protocol as any of the clouds writes it, and for nobody yet.
+    fn of(incoming: bool, protocol: &str) -> Rule {
+        let (protocol, left_out) = match protocol.to_lowercase().as_str() {
+            "tcp" | "6" => (Some("tcp"), None),
+            "udp" | "17" => (Some("udp"), None),
+            "icmp" | "icmpv6" | "1" | "58" => (Some("icmp"), None),
+            "-1" | "*" | "all" => (None, None),
+            _ => (None, Some("its protocol is not TCP, UDP or ICMP")),
+        };
+        Rule { incoming, protocol, left_out, ..Rule::default() }
+    }
+
+    /// What Azure and Google allow unless a rule denies it.
+    fn all_out(is_denied: bool) -> Rule {
+        Rule { blocks: vec![ANYBODY.to_owned()], left_out: is_denied.then_some(DENIED), ..Rule::default() }
+    }
+
+    /// One for each of `22`, `8000-8080` and `*`; for all ports where there are none.
+    fn on_ports(self, ranges: &[String]) -> Vec<Rule> {
+        if ranges.is_empty() || ranges.iter().any(|range| range == "*") || self.protocol == Some("icmp") {
+            return vec![self];
+        }
+        let one = |range: &String| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            let ports = first.trim().parse().ok().zip(last.trim().parse().ok());
+            let left_out = self.left_out.or(ports.is_none().then_some("its ports cannot be read"));
+            Rule { ports, left_out, ..self.clone() }
+        };
+        ranges.iter().map(one).collect()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -116,6 +155,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("azurerm_public_ip", "rempart_public_ip"),
     ("azurerm_network_security_group", "rempart_security_group"),
     ("azurerm_network_interface_security_group_association", "rempart_nic"),
+    ("azurerm_network_security_rule", "rempart_security_group"),
+    ("google_compute_firewall", "rempart_security_group"),
     ("google_compute_instance", "rempart_instance"),
     ("google_compute_disk", "rempart_block_storage"),
     ("google_compute_network", "rempart_network"),

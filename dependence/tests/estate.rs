@@ -74,3 +74,70 @@ fn machines_disks_networks_and_groups_are_translated_and_the_rest_is_named() {
         "{variables}"
     );
 }
+
+fn translated(resources: &[Value]) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("prod.tfstate");
+    std::fs::write(&path, json!({ "version": 4, "resources": resources }).to_string()).unwrap();
+    configuration(&[path]).unwrap().remove(0).1
+}
+
+#[test]
+fn no_rule_lets_more_in_than_it_did() {
+    let azure = |priority: u32, access: &str, source: &str, ports: &[&str]| {
+        json!({
+            "direction": "Inbound", "protocol": "Tcp", "priority": priority, "access": access,
+            "source_address_prefix": source, "destination_address_prefix": "*", "destination_port_ranges": ports,
+        })
+    };
+    let azure = [
+        azure(100, "Allow", "VirtualNetwork", &["5432"]),
+        azure(110, "Allow", "Internet", &["80", "443"]),
+        azure(120, "Deny", "*", &["22"]),
+        azure(130, "Allow", "*", &["1-1024"]),
+    ];
+    let aws = json!([
+        { "protocol": "50", "cidr_blocks": ["0.0.0.0/0"] },
+        { "protocol": "tcp", "from_port": 22, "to_port": 22, "prefix_list_ids": ["pl-1"] },
+        { "protocol": "tcp", "from_port": 0, "to_port": 9, "ipv6_cidr_blocks": ["::/0"] },
+    ]);
+    let google = json!({
+        "self_link": "f", "target_tags": ["mail"], "source_ranges": ["192.0.2.0/24"],
+        "allow": [{ "protocol": "tcp", "ports": ["25"] }],
+    });
+    let main = translated(&[
+        resource("aws_security_group", "a", &json!({ "id": "a", "ingress": aws })),
+        resource("azurerm_network_security_group", "b", &json!({ "id": "b", "security_rule": azure })),
+        resource("google_compute_firewall", "c", &google),
+        resource("google_compute_instance", "mail", &json!({ "self_link": "m", "tags": ["mail"] })),
+        resource("google_compute_instance", "other", &json!({ "self_link": "o" })),
+    ]);
+    let rules = main.lines().filter_map(|line| line.strip_prefix("    { direction = \"ingress\""));
+    let expected = [
+        r#", protocol = "tcp", ports = { from = 1, to = 9 }, source_ref = ["::/0"] },"#,
+        r#", protocol = "tcp", ports = { from = 80, to = 80 } },"#,
+        r#", protocol = "tcp", ports = { from = 443, to = 443 } },"#,
+        r#", protocol = "tcp", ports = { from = 25, to = 25 }, source_ref = ["192.0.2.0/24"] },"#,
+    ];
+    assert_eq!(rules.collect::<Vec<_>>(), expected, "{main}");
+    assert_eq!(main.matches("# Left out").count(), 4, "{main}");
+    assert_eq!(main.matches("rempart_security_group.c.id").count(), 1, "{main}");
+}
+
+#[test]
+fn a_machine_keeps_its_own_disks_and_has_a_subnet_without_its_network() {
+    let disks = json!([{ "volume_id": "vol-1", "volume_size": 500 }]);
+    let main = translated(&[
+        resource(
+            "aws_subnet",
+            "s",
+            &json!({ "id": "s", "vpc_id": "elsewhere", "cidr_block": "10.1.2.0/24" }),
+        ),
+        resource("aws_instance", "db", &json!({ "id": "i", "subnet_id": "s", "ebs_block_device": disks })),
+    ]);
+    for part in
+        ["= 500", "device_ref = rempart_block_storage.db-data.id", "subnet_ref = rempart_subnet.default.id"]
+    {
+        assert!(main.contains(part), "{part}\n{main}");
+    }
+}

@@ -28,7 +28,10 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                 let rules = [rules("ingress", true), rules("egress", false)].concat();
                 estate.groups.push(Group { id, name, rules });
             }
-            "aws_instance" => estate.machines.push(machine(resource, id, name)),
+            "aws_instance" => {
+                estate.volumes.extend(own_disks(resource, resources));
+                estate.machines.push(machine(resource, id, name));
+            }
             _ => {}
         }
     }
@@ -56,6 +59,16 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
             _ => {}
         }
     }
+}
+
+/// Further disks that are defined in the instance, and are no resources.
+fn own_disks(instance: &Resource, resources: &[Resource]) -> Vec<Volume> {
+    let disks = instance.get("ebs_block_device").as_array().into_iter().flatten().map(|disk| Volume {
+        id: text(&disk["volume_id"]),
+        name: format!("{}-data", instance.title()),
+        gigabytes: number(&disk["volume_size"]).unwrap_or(1),
+    });
+    disks.filter(|disk| resources.iter().all(|other| *other.get("id") != disk.id)).collect()
 }
 
 fn machine(resource: &Resource, id: String, name: String) -> Machine {
@@ -95,22 +108,16 @@ fn add_rule(estate: &mut Estate, resource: &Resource, incoming: bool) {
 
 fn rule(value: &Value, incoming: bool, own: &str) -> Rule {
     let protocol = [&value["protocol"], &value["ip_protocol"]].into_iter().find_map(Value::as_str);
-    let protocol = match protocol.unwrap_or("-1") {
-        "tcp" | "6" => Some("tcp"),
-        "udp" | "17" => Some("udp"),
-        "icmp" | "icmpv6" | "1" | "58" => Some("icmp"),
-        _ => None,
-    };
+    let plain = Rule::of(incoming, protocol.unwrap_or_default());
     let ports = number(&value["from_port"]).zip(number(&value["to_port"]));
     let mut groups = texts(&value["security_groups"]);
     if value["self"] == true {
         groups.push(own.to_owned());
     }
     Rule {
-        incoming,
-        protocol,
-        ports: ports.filter(|(_, last)| matches!(protocol, Some("tcp" | "udp")) && *last > 0),
+        ports: ports.filter(|_| matches!(plain.protocol, Some("tcp" | "udp"))),
         blocks: [texts(&value["cidr_blocks"]), texts(&value["ipv6_cidr_blocks"])].concat(),
         groups,
+        ..plain
     }
 }

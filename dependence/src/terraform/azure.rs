@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::state::{Resource, number, text, texts};
-use super::{Estate, Group, Machine, Network, Rule, Subnet, Volume};
+use super::{ANYBODY, DENIED, Estate, Group, Machine, Network, Rule, Subnet, Volume};
 
 pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     let id = |resource: &Resource, path: &str| resource.text(path).to_lowercase();
@@ -25,8 +25,12 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                 estate.volumes.push(Volume { id: own, name, gigabytes });
             }
             "azurerm_network_security_group" => {
-                let rules =
-                    resource.get("security_rule").as_array().into_iter().flatten().filter_map(rule).collect();
+                let apart = of("azurerm_network_security_rule").filter(|rule| {
+                    id(rule, "network_security_group_name") == id(resource, "name")
+                        && id(rule, "resource_group_name") == id(resource, "resource_group_name")
+                });
+                let inside = resource.get("security_rule").as_array().into_iter().flatten();
+                let rules = rules(&inside.chain(apart.map(Resource::all)).collect::<Vec<_>>());
                 estate.groups.push(Group { id: own, name, rules });
             }
             "azurerm_linux_virtual_machine" | "azurerm_windows_virtual_machine" => {
@@ -59,24 +63,45 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     }
 }
 
-/// A rule that allows something. Those that deny have no equivalent: what is not allowed is denied.
-fn rule(value: &Value) -> Option<Rule> {
+/// The rules of a group that allow something. Those that deny have no equivalent: what is not allowed is denied.
+fn rules(all: &[&Value]) -> Vec<Rule> {
+    let denies = |direction: &Value, before: u64| {
+        let mut denying = all.iter().filter(|one| one["access"] == "Deny" && one["direction"] == *direction);
+        denying.any(|one| number(&one["priority"]).unwrap_or(0) < before)
+    };
+    let mut rules = vec![Rule::all_out(denies(&"Outbound".into(), u64::MAX))];
+    for value in all.iter().filter(|one| one["access"] == "Allow") {
+        let is_denied = denies(&value["direction"], number(&value["priority"]).unwrap_or(u64::MAX));
+        for rule in allowed(value, is_denied) {
+            if !rules.contains(&rule) {
+                rules.push(rule);
+            }
+        }
+    }
+    rules
+}
+
+fn allowed(value: &Value, is_denied: bool) -> Vec<Rule> {
+    let said = |one: &str, several: &str| {
+        let all = texts(&value[several]).into_iter().chain([text(&value[one])]);
+        all.filter(|text| !text.is_empty()).collect::<Vec<_>>()
+    };
+    let addresses = |side: &str| said(&format!("{side}_address_prefix"), &format!("{side}_address_prefixes"));
     let incoming = value["direction"] == "Inbound";
-    let side = if incoming { "source" } else { "destination" };
-    let one = text(&value[format!("{side}_address_prefix")]);
-    let blocks = [texts(&value[format!("{side}_address_prefixes")]), vec![one]].concat();
-    let ports = text(&value["destination_port_range"]);
-    let (first, last) = ports.split_once('-').unwrap_or((&ports, &ports));
-    (value["access"] == "Allow").then(|| Rule {
-        incoming,
-        protocol: match text(&value["protocol"]).to_lowercase().as_str() {
-            "tcp" => Some("tcp"),
-            "udp" => Some("udp"),
-            "icmp" => Some("icmp"),
-            _ => None,
-        },
-        ports: first.parse().ok().zip(last.parse().ok()),
-        blocks: blocks.into_iter().filter(|block| block.contains(['.', ':'])).collect(),
-        groups: Vec::new(),
-    })
+    let (peer, own) = if incoming { ("source", "destination") } else { ("destination", "source") };
+    let mut rule = Rule::of(incoming, &text(&value["protocol"]));
+    // Others are names of Azure's: VirtualNetwork, Storage.WestEurope.
+    let block = |text: String| match text.as_str() {
+        "*" | "Internet" => Some(ANYBODY.to_owned()),
+        _ => text.split('/').next()?.parse::<std::net::IpAddr>().is_ok().then_some(text),
+    };
+    rule.blocks = addresses(peer).into_iter().filter_map(block).collect();
+    let is_for_all =
+        addresses(own).iter().any(|own| ["*", "VirtualNetwork", ANYBODY].contains(&own.as_str()));
+    if is_denied {
+        rule.left_out = Some(DENIED);
+    } else if !is_for_all || said("source_port_range", "source_port_ranges").iter().any(|port| port != "*") {
+        rule.left_out = Some("it holds for some machines or source ports only");
+    }
+    rule.on_ports(&said("destination_port_range", "destination_port_ranges"))
 }

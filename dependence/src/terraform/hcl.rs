@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::{Estate, Group, Machine, Network, Rule, Subnet, TypeLine};
+use super::{ANYBODY, Estate, Group, Machine, Network, Rule, Subnet, TypeLine};
 
 const HEAD: &str = r#"# Made by `rempart dependence` from a Terraform state. Read it before you apply it. The data on disks is not moved by this:
 # convert and upload disks as images (rempart image upload DISK --name NAME), and name them in terraform.tfvars.
@@ -158,9 +158,13 @@ impl Configuration {
     }
 
     fn networks(&mut self, estate: &Estate) {
-        let is_here = |machine: &&Machine| estate.subnets.iter().any(|subnet| subnet.id == machine.subnet);
+        let has_network =
+            |subnet: &&Subnet| estate.networks.iter().any(|network| network.id == subnet.network);
+        let is_here = |machine: &&Machine| {
+            estate.subnets.iter().filter(has_network).any(|subnet| subnet.id == machine.subnet)
+        };
         let lost = estate.machines.len() > estate.machines.iter().filter(is_here).count();
-        // Machines whose subnet another state has.
+        // Machines whose subnet or network another state has.
         let spare =
             Network { id: String::new(), name: "default".to_owned(), blocks: vec!["10.0.0.0/16".to_owned()] };
         let networks = estate.networks.iter().chain(lost.then_some(&spare));
@@ -230,10 +234,15 @@ impl Configuration {
     fn rule(&self, rule: &Rule, group: &Group, label: &str) -> String {
         let mut parts = vec![format!("direction = \"{}\"", if rule.incoming { "ingress" } else { "egress" })];
         parts.extend(rule.protocol.map(|protocol| format!("protocol = \"{protocol}\"")));
-        parts.extend(rule.ports.map(|(first, last)| format!("ports = {{ from = {first}, to = {last} }}")));
-        let anybody = rule.blocks.iter().any(|block| block == "0.0.0.0/0" || block == "::/0");
-        let names_peers = !rule.blocks.is_empty() || !rule.groups.is_empty();
-        if names_peers && !anybody {
+        parts.extend(
+            rule.ports.map(|(first, last)| format!("ports = {{ from = {}, to = {last} }}", first.max(1))),
+        );
+        let left_out = |why: &str| format!("    # Left out, because {why}: {}\n", parts.join(", "));
+        if let Some(why) = rule.left_out.or(rule.ports.filter(|(_, last)| *last == 0).map(|_| "0 is no port"))
+        {
+            return left_out(why);
+        }
+        if !rule.blocks.iter().any(|block| block == ANYBODY) {
             let own = |id: &String| {
                 // It cannot name its own id, which is not there yet.
                 if *id == group.id { Some(quoted(&format!("security-groups/{label}"))) } else { self.id(id) }
@@ -245,7 +254,7 @@ impl Configuration {
                 .chain(rule.groups.iter().filter_map(own))
                 .collect();
             if peers.is_empty() {
-                return "    # A rule for a security group that is not here, or that names this one: add it by hand.\n".to_owned();
+                return left_out("its peers have to be named by hand");
             }
             parts.push(format!("source_ref = [{}]", peers.join(", ")));
         }
