@@ -40,7 +40,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ $.Values.internal.type }}
+  {{- if ne $.Values.internal.type "ClusterIP" }}
   externalTrafficPolicy: Local
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     {{- include "rempart.selector" $ | nindent 4 }}

@@ -69,9 +69,7 @@ spec:
             {{- if .Values.tlsSecret }}
             - { name: TLS, value: /tls }
             {{- end }}
-            {{- range $key, $value := .Values.settings }}
-            - { name: REMPART_{{ $key | upper | replace "-" "_" }}, value: {{ $value | toString | quote }} }
-            {{- end }}
+            - { name: REMPART_CONTROLLER_CONFIG, value: /chart/controller.toml }
           volumeMounts: &mounts
             - { name: data, mountPath: /var/lib/rempart }
             - { name: chart, mountPath: /chart, readOnly: true }

@@ -48,6 +48,9 @@ fn the_chart_is_what_kubernetes_takes() {
     let addresses = "addresses={c1.example:7080,c2.example:7080,c3.example:7080}";
     let rendered = render(&["--set", addresses, "--set", "tlsSecret=tls"]).expect("it renders");
     assert_eq!(documents(&rendered).iter().filter(|one| one["kind"] == "Service").count(), 5);
+    // Kubernetes refuses it for a service that is not reached from outside.
+    let inside = render(&["--set", addresses, "--set", "internal.type=ClusterIP"]).expect("it renders");
+    assert!(!inside.contains("externalTrafficPolicy"), "{inside}");
     for (wrong, words) in [
         ("addresses={c1:7080}", "addresses"),
         ("addresses={a b:7080,c:1,d:1}", "addresses"),
@@ -185,13 +188,18 @@ async fn pods_found_a_cluster_are_updated_in_turn_and_one_that_lost_its_volume_i
     let layout = Layout::new(&dir, 3).expect("ports");
     let addresses: Vec<String> = (1..=3).map(|id| layout.internal_address(id)).collect();
     let set = format!("addresses={{{}}}", addresses.join(","));
-    let Some(rendered) = helm(&["template", "rempart", CHART, "--set", &set]) else { return };
+    // As in a file of values, where Helm takes every number for a float.
+    let settings = r#"settings={"blob-grace-seconds": 2592000, "operators": ["olga", "operator"]}"#;
+    let Some(rendered) = helm(&["template", "rempart", CHART, "--set", &set, "--set-json", settings]) else {
+        return;
+    };
     let rendered = documents(&rendered.expect("it renders"));
     let by_kind: BTreeMap<&str, &Value> =
         rendered.iter().map(|one| (one["kind"].as_str().unwrap_or_default(), one)).collect();
     fs::create_dir_all(dir.join("chart")).expect("a directory");
-    let script = by_kind["ConfigMap"]["data"]["controller.sh"].as_str().expect("a script");
-    fs::write(dir.join("chart/controller.sh"), script).expect("written");
+    for (name, content) in by_kind["ConfigMap"]["data"].as_object().expect("files") {
+        fs::write(dir.join("chart").join(name), content.as_str().expect("text")).expect("written");
+    }
     let programs = binary("rempart-controller").expect("built");
     let programs = programs.parent().expect("a directory").display().to_string();
     let pods = Pods {
