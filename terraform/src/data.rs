@@ -11,8 +11,8 @@ use crate::protocol::Diagnostic;
 use crate::session::Session;
 use crate::value::{Object, Value};
 
-/// Has the images that everybody may use.
-const SHARED_TENANT: &str = "public";
+/// Has the images and SKUs that everybody may use.
+pub const SHARED_TENANT: &str = "public";
 
 /// The resource that `config` asks for.
 ///

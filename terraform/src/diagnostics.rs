@@ -72,7 +72,7 @@ pub fn of_call(resource: &Resource, verb: &str, urn: &Urn, failure: &ClientError
 fn path_of(resource: &Resource, pointer: &str) -> Option<AttributePath> {
     let mut segments = pointer.strip_prefix('/')?.split('/');
     match segments.next()? {
-        part @ ("labels" | "annotations") => {
+        part @ ("labels" | "annotations" | "extensions") => {
             let mut path = path(&[part]);
             let key = segments.next().map(|key| key.replace("~1", "/").replace("~0", "~"));
             path.steps.extend(key.map(|key| Step { selector: Some(Selector::ElementKeyString(key)) }));

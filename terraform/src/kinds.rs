@@ -148,7 +148,12 @@ impl Resource {
 
     /// Whether configurations make it; otherwise they only read it.
     pub fn is_managed(&self) -> bool {
-        self.kind.info().verbs == Verbs::All
+        self.kind.info().verbs == Verbs::All || self.is_sku()
+    }
+
+    /// Whether operators write it in the shared tenant, and tenants only read it.
+    pub fn is_sku(&self) -> bool {
+        matches!(self.kind, Kind::InstanceSku | Kind::StorageSku | Kind::NetworkSku)
     }
 
     /// All attributes.
@@ -161,6 +166,10 @@ impl Resource {
         all.extend(self.place.iter().cloned());
         all.push(notes("labels", "Labels."));
         all.push(notes("annotations", "Annotations."));
+        all.push(notes(
+            "extensions",
+            "Settings beyond SECA, such as the snapshot that a volume is a copy of.",
+        ));
         all.extend(self.spec.iter().cloned());
         all.extend(self.outputs.iter().cloned());
         // A host that is away is none that is still being made.

@@ -3,6 +3,7 @@
 //! ```text
 //!   serving ──> provider ──┬─> plan       what will change, by kinds, schema and meaning
 //!                          ├─> rehearsal  what the server would refuse of it
+//!                          ├─> replacement  what has to be replaced with it
 //!                          ├─> lifecycle  makes, changes, reads, deletes; waits
 //!                          └─> data, functions
 //! ```
@@ -23,6 +24,7 @@ pub mod provided;
 pub mod provider;
 pub mod reference;
 pub mod rehearsal;
+pub mod replacement;
 pub mod schema;
 pub mod serving;
 pub mod session;

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use crate::diagnostics::{error, full_name, hex, of_call, warning};
+use crate::diagnostics::{at, error, full_name, hex, of_call, warning};
 use crate::first_boot;
 use crate::hosts;
 use crate::kinds::Resource;
@@ -21,6 +21,7 @@ use crate::meaning::{from_api, is_same, kept, to_api, value};
 use crate::plan::urn_of;
 use crate::protocol::Diagnostic;
 use crate::provided::{add_untraced, secrets};
+use crate::replacement::{Claim, Replacements};
 use crate::schema::{Attribute, Type};
 use crate::upload::{self, DIGEST, exists};
 use crate::value::{Object, Value};
@@ -30,6 +31,9 @@ const TIMEOUT: Duration = Duration::from_secs(20 * 60);
 
 /// The annotation of what was made and may not be in any state yet.
 pub const MADE_BY: &str = "rempart.terraform/made-by";
+
+const IN_USE: &str = "\n\nTerraform deletes before it changes. If this apply was to remove the reference, too, take two steps: \
+                      apply without the reference, then without the resource.";
 
 /// What came of it: the resource, unless there is none, and what there is to say.
 pub type Outcome = (Option<Object>, Vec<Diagnostic>);
@@ -112,6 +116,7 @@ impl Lifecycle<'_> {
         };
         found.insert("labels".to_owned(), notes(&view.labels));
         found.insert("annotations".to_owned(), notes(&view.annotations));
+        found.insert("extensions".to_owned(), notes(&view.extensions));
         let digest = view.annotations.as_ref().and_then(|notes| notes.get(DIGEST));
         found.insert("source_sha256".to_owned(), digest.map_or(Value::Null, |digest| digest.as_str().into()));
         found.insert("state".to_owned(), value(&Type::Text, &status["state"]));
@@ -129,11 +134,18 @@ impl Lifecycle<'_> {
     }
 
     /// Makes it.
-    pub async fn create(&self, planned: &Object, config: &Object) -> Outcome {
+    pub async fn create(&self, planned: &Object, config: &Object, run: &Replacements) -> Outcome {
         let urn = match self.urn(planned) {
             Ok(urn) => urn,
             Err(faults) => return (None, faults),
         };
+        let mut claim = run.claim(urn.clone()).await;
+        if *claim != Claim::Free {
+            let detail =
+                "Give each its own name; with count or for_each, put count.index or each.key into it.";
+            let summary = format!("The configuration has {} twice", full_name(&urn));
+            return (None, vec![at("name", error(summary, detail))]);
+        }
         let mut body = body(self.resource, planned);
         let mark = mark(&urn, &body);
         body["annotations"][MADE_BY] = json!(mark);
@@ -158,7 +170,10 @@ impl Lifecycle<'_> {
             _ => self.make(&urn, &body, &mark).await,
         };
         let made = match made {
-            Ok(view) => view,
+            Ok((view, how)) => {
+                *claim = how;
+                view
+            }
             Err(faults) => return (None, faults),
         };
         let waited = self.settle(&urn, planned, "create").await;
@@ -181,20 +196,28 @@ impl Lifecycle<'_> {
     }
 
     /// Creates it, or finds what an apply has made that was cut off: it says so, as this one would.
-    async fn make(&self, urn: &Urn, body: &Json, mark: &str) -> Result<ResourceView, Vec<Diagnostic>> {
+    async fn make(
+        &self,
+        urn: &Urn,
+        body: &Json,
+        mark: &str,
+    ) -> Result<(ResourceView, Claim), Vec<Diagnostic>> {
         let mut created = self.client.create(urn, body).await;
         if created.as_ref().is_err_and(exists) && !self.is_there(urn).await {
             // One that was about to go was in the way.
             created = self.client.create(urn, body).await;
         }
-        let Err(failure) = created else { return created.map_err(|_| Vec::new()) };
+        let failure = match created {
+            Ok(view) => return Ok((view, Claim::Created)),
+            Err(failure) => failure,
+        };
         let refused = || of_call(self.resource, "create", urn, &failure);
         if !exists(&failure) {
             return Err(refused());
         }
         let Ok(view) = self.client.get(urn).await else { return Err(refused()) };
         if view.annotations.as_ref().and_then(|notes| notes.get(MADE_BY)).is_some_and(|by| by == mark) {
-            return Ok(view);
+            return Ok((view, Claim::Adopted));
         }
         let detail = format!(
             "Nothing was changed. To manage what exists with this configuration, import it:\n\n  import {{\n    to = {}.NAME\n    id = \
@@ -220,8 +243,7 @@ impl Lifecycle<'_> {
             !is_same(kind, before, after, &urn)
         };
         let is_sent = |one: &&Attribute| !one.member.is_empty() || one.name.ends_with("_wo_version");
-        let is_changed = differs("labels", &Type::Map)
-            || differs("annotations", &Type::Map)
+        let is_changed = ["labels", "annotations", "extensions"].iter().any(|name| differs(name, &Type::Map))
             || self.resource.spec.iter().filter(is_sent).any(|one| differs(&one.name, &one.kind));
         if is_changed && let Err(failure) = self.put(&urn, prior, planned, config).await {
             return (Some(prior.clone()), of_call(self.resource, "change", &urn, &failure));
@@ -254,18 +276,31 @@ impl Lifecycle<'_> {
     }
 
     /// Deletes it, and returns once it is gone.
-    pub async fn delete(&self, prior: &Object) -> Outcome {
+    pub async fn delete(&self, prior: &Object, run: &Replacements) -> Outcome {
         let kept = || Some(prior.clone());
         let urn = match self.urn(prior) {
             Ok(urn) => urn,
             Err(faults) => return (kept(), faults),
         };
+        let mut claim = run.claim(urn.clone()).await;
+        if *claim == Claim::Adopted {
+            let detail = "What was to be created has the same name and definition, so it is this one. To replace it with \
+                          create_before_destroy, give it another name. To rename a resource block, use a moved block.";
+            return (None, vec![warning(format!("{} stays as it is", full_name(&urn)), detail)]);
+        }
+        *claim = Claim::Free;
         if urn.kind() == Kind::Host && hosts::has_joined(self.client, &urn).await {
             return (None, Vec::new());
         }
         match self.client.delete(&urn).await {
             Err(failure) if failure.status() == Some(404) => return (None, Vec::new()),
-            Err(failure) => return (kept(), of_call(self.resource, "delete", &urn, &failure)),
+            Err(failure) => {
+                let mut faults = of_call(self.resource, "delete", &urn, &failure);
+                for fault in faults.iter_mut().filter(|fault| fault.detail.contains(" is used by ")) {
+                    fault.detail.push_str(IN_USE);
+                }
+                return (kept(), faults);
+            }
             Ok(()) => {}
         }
         match self.wait(&urn, Goal::Gone, timeout(prior, "delete")).await {
@@ -376,6 +411,7 @@ pub fn body(resource: &Resource, planned: &Object) -> Json {
     };
     let spec = to_api(&resource.spec, planned);
     let mut body = json!({ "labels": notes("labels"), "annotations": notes("annotations"), "spec": spec });
+    body["extensions"] = notes("extensions");
     if let Some(digest) = planned.get("source_sha256").and_then(Value::text) {
         body["annotations"][DIGEST] = json!(digest);
     }
@@ -390,16 +426,13 @@ fn timeout(attributes: &Object, what: &str) -> Duration {
     said.and_then(duration).unwrap_or(TIMEOUT)
 }
 
-/// `30s`, `10m` or `1h`.
+/// `30s`, `10m` or `1h30m`.
 pub fn duration(text: &str) -> Option<Duration> {
-    let (number, unit) = text.trim().split_at_checked(text.trim().len().checked_sub(1)?)?;
-    let seconds = match unit {
-        "s" => 1,
-        "m" => 60,
-        "h" => 3600,
-        _ => return None,
-    };
-    Some(Duration::from_secs(number.parse::<u64>().ok()?.checked_mul(seconds)?))
+    let parts = text.trim().split_inclusive(['h', 'm', 's']).map(|part| {
+        let mut units = [('s', 1), ('m', 60), ('h', 3600)].into_iter();
+        units.find_map(|(unit, seconds)| part.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(seconds))
+    });
+    parts.reduce(|sum, part| sum?.checked_add(part?))?.map(Duration::from_secs)
 }
 
 /// By what an apply knows again what an earlier one in the same directory of the same machine made and could not note: the state had
@@ -416,5 +449,6 @@ fn mark(urn: &Urn, body: &Json) -> String {
 fn durations_have_a_unit() {
     let seconds = |text| duration(text).map(|duration| duration.as_secs());
     assert_eq!([seconds("30s"), seconds("10m"), seconds(" 2h ")], [Some(30), Some(600), Some(7200)]);
-    assert!(["", "10", "m", "1d", "-1s", "é"].iter().all(|text| seconds(text).is_none()));
+    assert_eq!(seconds("1h30m"), Some(5400));
+    assert!(["", "10", "1h30", "5ms", "m", "1d", "-1s", "é"].iter().all(|text| seconds(text).is_none()));
 }

@@ -5,6 +5,7 @@
 
 use rempart_api::Urn;
 
+use crate::data::SHARED_TENANT;
 use crate::diagnostics::{at, error, path};
 use crate::first_boot;
 use crate::kinds::Resource;
@@ -103,6 +104,7 @@ fn place(
     let name = attribute.name.as_str();
     let own = session.place(resource.kind);
     let default = match name {
+        "tenant" if resource.is_sku() => SHARED_TENANT,
         "tenant" => own.tenant(),
         "workspace" => own.workspace(),
         _ => "",

@@ -16,6 +16,7 @@ use crate::protocol::metadata_response::Named;
 use crate::protocol::provider_server::Provider as Protocol;
 use crate::protocol::*;
 use crate::rehearsal::Rehearsal;
+use crate::replacement::Replacements;
 use crate::schema::{Attribute, Type};
 use crate::session::{self, Session};
 use crate::value::{Object, Value, json};
@@ -26,6 +27,7 @@ use crate::{data, diagnostics, first_boot, functions, provided, upload};
 pub struct Provider {
     session: OnceLock<Session>,
     rehearsal: Rehearsal,
+    replacements: Replacements,
     stopping: Arc<watch::Sender<bool>>,
 }
 
@@ -34,6 +36,7 @@ impl Default for Provider {
         Provider {
             session: OnceLock::new(),
             rehearsal: Rehearsal::default(),
+            replacements: Replacements::default(),
             stopping: Arc::new(watch::Sender::new(false)),
         }
     }
@@ -81,7 +84,8 @@ impl Provider {
         if resource.kind == Kind::Image {
             upload::look(session, prior, &mut config).await.map_err(|fault| vec![fault])?;
         }
-        let plan = plan(resource, session, prior, &config)?;
+        let mut plan = plan(resource, session, prior, &config)?;
+        let follows = self.replacements.follow(resource, prior, &mut plan);
         let mut warnings = match &session.client {
             Some(client) => self.rehearsal.warnings(resource, client, (prior, &config), &plan).await,
             None => Vec::new(),
@@ -89,6 +93,7 @@ impl Provider {
         if let Some(prior) = prior.filter(|_| plan.replacing.is_empty()) {
             warnings.extend(first_boot::notice(prior, &plan.state, &config));
         }
+        warnings.extend(follows);
         Ok((plan, warnings))
     }
 
@@ -104,9 +109,9 @@ impl Provider {
             Err(faults) => return (prior, faults),
         };
         match (prior, planned) {
-            (None, Some(planned)) => lifecycle.create(&planned, &config).await,
+            (None, Some(planned)) => lifecycle.create(&planned, &config, &self.replacements).await,
             (Some(prior), Some(planned)) => lifecycle.update(&prior, &planned, &config).await,
-            (Some(prior), None) => lifecycle.delete(&prior).await,
+            (Some(prior), None) => lifecycle.delete(&prior, &self.replacements).await,
             (None, None) => (None, Vec::new()),
         }
     }
@@ -162,7 +167,7 @@ impl Protocol for Provider {
         let wrong = |(name, value): (&String, &Value)| {
             let text = value.text().filter(|text| duration(text).is_none())?;
             let fault =
-                error(format!("{text:?} is no duration"), "Write a number and its unit: 30s, 10m or 1h.");
+                error(format!("{text:?} is no duration"), "Write a number and its unit: 30s, 10m or 1h30m.");
             Some(Diagnostic { attribute: Some(diagnostics::path(&["timeouts", name])), ..fault })
         };
         let mut diagnostics: Vec<_> = timeouts.iter().filter_map(wrong).collect();
@@ -261,6 +266,7 @@ impl Protocol for Provider {
         let resource = Resource::named(&type_name).map_err(broken)?;
         let place = self.session().map(|session| session.place(resource.kind));
         let urn = place.and_then(|place| {
+            let place = if resource.is_sku() { place.with_tenant(data::SHARED_TENANT) } else { place };
             rempart_api::Reference::new(id.trim()).resolve(resource.kind, &place, "").map_err(|why| {
                 let detail = "Use what `rempart get KIND NAME -o json` shows as metadata.ref.";
                 error(format!("{id:?} names no resource to import: {why}"), detail)

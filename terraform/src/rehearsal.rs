@@ -103,7 +103,7 @@ impl Rehearsal {
         add_untraced(resource, config, None, &Json::Null, &mut body["spec"]);
         let text = body.to_string();
         let said = resource.spec.iter().filter(|one| one.given != Given::Computed);
-        let mut said = said.map(|one| one.name.as_str()).chain(["labels", "annotations"]);
+        let mut said = said.map(|one| one.name.as_str()).chain(["labels", "annotations", "extensions"]);
         let is_known = said.all(|name| state.get(name).is_none_or(Value::is_known));
         let is_uploaded = state.get("source_file").is_some_and(|file| *file != Value::Null);
         if !is_known || is_uploaded || planned.vague.iter().any(|vague| text.contains(vague)) {

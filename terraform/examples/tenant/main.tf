@@ -39,6 +39,15 @@ resource "rempart_address_pool" "public" {
   blocks   = ["198.51.100.0/28"]
 }
 
+resource "rempart_storage_sku" "limited" {
+  provider        = rempart.operator
+  name            = "limited"
+  type            = "local-ephemeral"
+  iops            = 2000
+  min_volume_size = 1
+  extensions      = { "rempart.storage/limits" = "on" }
+}
+
 resource "rempart_workspace" "production" {
   tenant = rempart_tenant.globex.name
   name   = "production"

@@ -1,4 +1,4 @@
-# A web server with a disk of its own, on a network of its own, reachable from everywhere.
+# A web server that everybody reaches and a database that only it reaches, on a network of their own.
 #
 # Where and as whom: REMPART_SERVER, REMPART_TOKEN and REMPART_TENANT, or the current context of `rempart`.
 
@@ -21,6 +21,10 @@ variable "ssh_keys" {
 
 data "rempart_image" "system" {
   name = var.image
+}
+
+locals {
+  system_gb = ceil(data.rempart_image.system.size_mb / 1024)
 }
 
 resource "rempart_workspace" "shop" {
@@ -83,14 +87,14 @@ resource "rempart_nic" "web" {
 resource "rempart_block_storage" "system" {
   workspace        = rempart_workspace.shop.name
   name             = "web-system"
-  size_gb          = 1
+  size_gb          = local.system_gb
   sku_ref          = "skus/le500"
   source_image_ref = data.rempart_image.system.id
 }
 
 resource "rempart_block_storage" "data" {
   workspace = rempart_workspace.shop.name
-  name      = "web-data"
+  name      = "db-data"
   size_gb   = 1
   sku_ref   = "skus/le500"
 }
@@ -101,8 +105,42 @@ resource "rempart_instance" "web" {
   sku_ref         = "skus/d2xs"
   zone            = "a"
   boot_volume     = { device_ref = rempart_block_storage.system.id }
-  data_volumes    = [{ device_ref = rempart_block_storage.data.id }]
   primary_nic_ref = rempart_nic.web.id
+  ssh_keys        = var.ssh_keys
+}
+
+resource "rempart_security_group" "db" {
+  workspace = rempart_workspace.shop.name
+  name      = "db"
+  rules = [
+    { direction = "ingress", protocol = "tcp", ports = { list = [5432] }, source_ref = [rempart_security_group.web.id] },
+    { direction = "egress" },
+  ]
+}
+
+resource "rempart_nic" "db" {
+  workspace           = rempart_workspace.shop.name
+  name                = "db"
+  subnet_ref          = rempart_subnet.web.id
+  security_group_refs = [rempart_security_group.db.id]
+}
+
+resource "rempart_block_storage" "db_system" {
+  workspace        = rempart_workspace.shop.name
+  name             = "db-system"
+  size_gb          = local.system_gb
+  sku_ref          = "skus/le500"
+  source_image_ref = data.rempart_image.system.id
+}
+
+resource "rempart_instance" "db" {
+  workspace       = rempart_workspace.shop.name
+  name            = "db"
+  sku_ref         = "skus/d2xs"
+  zone            = "a"
+  boot_volume     = { device_ref = rempart_block_storage.db_system.id }
+  data_volumes    = [{ device_ref = rempart_block_storage.data.id }]
+  primary_nic_ref = rempart_nic.db.id
   ssh_keys        = var.ssh_keys
 }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use rempart_api::trace::Connection;
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Cluster, Lab, lab_host};
 use serde_json::json;
@@ -64,6 +65,19 @@ async fn a_web_server_is_made_changed_replaced_imported_and_destroyed() {
     assert!(replaced.contains("1 added, 0 changed, 1 destroyed"), "{replaced}");
     assert_eq!(status().await["powerState"], "on");
 
+    // What holds a replaced resource is replaced with it; other volumes never are.
+    let replaced = alice.good("apply -auto-approve -replace=rempart_block_storage.system");
+    assert!(replaced.contains("2 added, 0 changed, 2 destroyed"), "{replaced}");
+    alice.edits("10.0.0.0/16", "10.0.0.0/17");
+    let replaced = alice.good("apply -auto-approve");
+    assert!(replaced.contains("7 added, 0 changed, 7 destroyed"), "{replaced}");
+    alice.has_nothing_to_do();
+    for (port, passes) in [(5432, true), (22, false)] {
+        let (_, connection) = Connection::between("web", "db", None, Some(port));
+        let trace = lab.alice.trace(&web, &connection).await.expect("an answer");
+        assert_eq!(trace.passes, passes, "{trace:?}");
+    }
+
     // A host stays as it is when its configuration goes: its cordon may be somebody else's by then.
     let token = lab.cluster.layout.token("operator").expect("a token");
     let mut provider = Provider::start(dir.path(), json!({ "server": server, "token": token })).await;
@@ -81,7 +95,7 @@ async fn a_web_server_is_made_changed_replaced_imported_and_destroyed() {
     alice.has_nothing_to_do();
 
     let gone = alice.good("destroy -auto-approve");
-    assert!(gone.contains("11 destroyed"), "{gone}");
+    assert!(gone.contains("15 destroyed"), "{gone}");
     assert!(lab.alice.get(&Urn::in_tenant(Kind::Workspace, "acme", "shop")).await.is_err());
 }
 

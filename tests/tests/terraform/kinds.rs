@@ -37,7 +37,19 @@ fn samples() -> Vec<Sample> {
         let endpoint = format!("https://{region}.example");
         json!({ "place": "s3://b/p", "endpoint": endpoint, "region": region, "accessKeyId": key, "secretAccessKey": secret })
     };
+    let sku = |kind| Urn::in_tenant(kind, "public", "item");
     vec![
+        sample(sku(Kind::InstanceSku), json!({ "vCPU": 1, "ram": 1 }), json!({ "vCPU": 2, "ram": 2 })),
+        sample(
+            sku(Kind::NetworkSku),
+            json!({ "bandwidth": 1, "packets": 1 }),
+            json!({ "bandwidth": 2, "packets": 2 }),
+        ),
+        sample(
+            sku(Kind::StorageSku),
+            json!({ "iops": 1, "minVolumeSize": 1, "type": "local-ephemeral" }),
+            json!({ "iops": 2, "minVolumeSize": 2, "type": "local-durable" }),
+        ),
         sample(
             Urn::global(Kind::Host, "item"),
             json!({ "zone": "a" }),
@@ -185,8 +197,12 @@ fn samples() -> Vec<Sample> {
 
 const SSH_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea a@b";
 
+fn is_operators(urn: &Urn) -> bool {
+    ["", "public"].contains(&urn.tenant())
+}
+
 async fn put(stage: &Stage, urn: &Urn, spec: &Json, labels: &Json) {
-    let client = if urn.tenant().is_empty() { &stage.operator } else { &stage.alice };
+    let client = if is_operators(urn) { &stage.operator } else { &stage.alice };
     let body = json!({ "labels": labels, "annotations": labels, "spec": spec });
     client.put(urn, &body).await.unwrap_or_else(|error| panic!("{urn}: {error}"));
 }
@@ -212,7 +228,7 @@ async fn every_kind_is_imported_and_every_drift_is_seen() {
     let mut known = Vec::new();
     for Sample { urn, .. } in &samples {
         let resource = RESOURCES.iter().find(|one| one.kind == urn.kind()).expect("each has one");
-        let provider = if urn.tenant().is_empty() { &mut operators } else { &mut tenants };
+        let provider = if is_operators(urn) { &mut operators } else { &mut tenants };
         let mut state = provider.import(&resource.type_name, &urn.to_string()).await;
         // Without a host, some are not active yet, which an apply would wait for.
         state.entry("state".to_owned()).and_modify(|state| *state = "active".into());
@@ -236,7 +252,7 @@ async fn every_kind_is_imported_and_every_drift_is_seen() {
     for (Sample { urn, before, after }, (resource, state, config)) in samples.iter().zip(known) {
         missing.remove(&urn.kind());
         put(&stage, urn, after, &json!({ "a": "b" })).await;
-        let provider = if urn.tenant().is_empty() { &mut operators } else { &mut tenants };
+        let provider = if is_operators(urn) { &mut operators } else { &mut tenants };
         let found = provider.read(&resource.type_name, &state).await.expect("it is there");
         let differs = |name: &str| found[name] != state[name];
         assert!(differs("labels") && differs("annotations"), "{urn}");
@@ -292,7 +308,7 @@ provider "rempart" {
     .to_owned();
     for (number, Sample { urn, .. }) in samples.iter().enumerate() {
         let resource = RESOURCES.iter().find(|one| one.kind == urn.kind()).expect("each has one");
-        let provider = if urn.tenant().is_empty() { "provider = rempart.operator" } else { "" };
+        let provider = if is_operators(urn) { "provider = rempart.operator" } else { "" };
         let to = format!("{}.n{number}", resource.type_name);
         text.push_str(&format!("import {{\n  to = {to}\n  id = \"{urn}\"\n  {provider}\n}}\n"));
     }

@@ -68,7 +68,14 @@ async fn a_resource_is_made_changed_read_and_deleted_and_nothing_is_overwritten(
     let mut cut = config;
     cut.insert("name".to_owned(), "cut".into());
     let lost = provider.make(VOLUME, &cut).await;
+    let mut provider = stage.provider().await;
     assert_eq!(provider.make(VOLUME, &cut).await, lost);
+    // With create_before_destroy, the old one is to go now: it is the new one.
+    let (_, said) = provider.apply(VOLUME, Some(&lost), None).await;
+    assert!(provider.read(VOLUME, &lost).await.is_some() && said[0].summary.contains("stays"), "{said:?}");
+    let (planned, _) = provider.plan(VOLUME, None, &cut).await.expect("a plan");
+    let (second, said) = provider.apply(VOLUME, None, Some(planned)).await;
+    assert!(second.is_none() && said[0].summary.contains("twice"), "{said:?}");
 
     let (gone, said) = provider.apply(VOLUME, changed.as_ref(), None).await;
     assert_eq!((gone, &said[..]), (None, &[][..]));
@@ -112,7 +119,7 @@ async fn an_image_is_of_the_file_that_was_planned() {
     let made = provider.make(image, &config).await;
     assert_eq!(made["state"], "active".into());
     // Cut off before the state was written, it is found again, and nothing is sent twice.
-    assert_eq!(provider.make(image, &config).await, made);
+    assert_eq!(stage.provider().await.make(image, &config).await, made);
     let volumes = Urn::in_workspace(Kind::BlockStorage, "acme", "w", "");
     let left = stage.alice.list_all(&volumes, None).await.expect("a list");
     assert!(left.iter().all(|volume| volume.metadata.deleted_at.is_some()), "what was on the way is gone");
