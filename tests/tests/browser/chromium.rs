@@ -190,6 +190,16 @@ impl Browser {
         }
     }
 
+    /// Lets requests for these addresses fail, and no others.
+    pub(crate) async fn blocks(&self, patterns: &[&str]) {
+        for (command, parameters) in
+            [("Network.enable", json!({})), ("Network.setBlockedURLs", json!({ "urls": patterns }))]
+        {
+            let body = json!({ "cmd": command, "params": parameters });
+            self.ask("/goog/cdp/execute", &body).await.expect("the browser blocks them");
+        }
+    }
+
     /// Runs a script before any of the pages that are opened while `story` lasts.
     pub(crate) async fn with_script(&self, script: &str, story: impl Future<Output = ()>) {
         let command = |name: &str, parameters: Value| {

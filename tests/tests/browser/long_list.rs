@@ -9,9 +9,14 @@ const MADE_UP: &str = "
     const [collection, count] = ['seca.compute/v1/tenants/acme/workspaces/large/instances', 100_000];
     const machine = (name) => ({
         metadata: { name, kind: 'instance', ref: `${collection}/${name}`, tenant: 'acme', workspace: 'large', resourceVersion: 1 },
-        spec: { zone: 'a', skuRef: { resource: 'skus/s' }, bootVolume: { deviceRef: { resource: `block-storages/${name}` } } },
+        spec: { zone: 'a', skuRef: { resource: 'skus/s' }, primaryNicRef: { resource: `nics/${name}` } },
         status: { state: 'active', powerState: 'on', conditions: [] },
     });
+    const made = (ref, [kind, name] = ref.split('/').slice(-2)) => ({
+        instances: machine(name),
+        nics: { metadata: { ref }, spec: { publicIpRefs: [{ resource: `public-ips/${name}` }] } },
+        'public-ips': { metadata: { ref }, status: { ipAddress: `address-of-${name}` } },
+    })[kind];
     const names = Array.from({ length: count }, (_, at) => `vm-${String(at).padStart(5, '0')}`);
     const ask = window.fetch;
     window.asked = [];
@@ -32,8 +37,7 @@ const MADE_UP: &str = "
             super();
             const say = (name, data) => this.dispatchEvent(new MessageEvent(name, { data: JSON.stringify(data) }));
             setTimeout(() => {
-                for (const ref of new URL(path, location.href).searchParams.getAll('of'))
-                    if (ref.startsWith(`${collection}/`)) say('changed', machine(ref.slice(collection.length + 1)));
+                for (const ref of new URL(path, location.href).searchParams.getAll('of').slice(0, 64)) say('changed', made(ref));
                 say('current', {});
             });
         }
@@ -61,7 +65,8 @@ pub(super) async fn typing_stays_quick(stage: &Stage) {
     let browser = &stage.browser;
     let story = async {
         stage.go("/t/acme/w/large/machines").await;
-        browser.sees("vm-00029").await;
+        // With cards and addresses, these are more than one connection watches.
+        browser.sees("address-of-vm-00029").await;
         let wait = browser.run(TYPE, json!([])).await.expect("figures");
         browser.sees("vm-09999").await;
         let seen = "return { rows: document.querySelectorAll('tbody tr').length, asked: window.asked }";

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
@@ -13,6 +13,8 @@ use rempart_tests::{Lab, PATIENCE, instance, until_some, volume};
 use serde_json::{Value, json};
 
 mod chromium;
+mod connection;
+mod forms;
 mod long_list;
 mod vocabulary;
 
@@ -58,6 +60,17 @@ impl Stage {
         self.browser.go(&self.url(path)).await;
     }
 
+    async fn gone(&self, urn: &Urn) {
+        let alice = self.client("alice");
+        until_some(&format!("{urn} to be gone"), PATIENCE, || async {
+            match alice.get(urn).await {
+                Err(error) if error.status() == Some(404) => Ok(()),
+                other => Err(format!("{:?}", other.map(|view| view.status))),
+            }
+        })
+        .await;
+    }
+
     async fn status(&self, urn: &Urn, what: &str, good: impl Fn(&Value) -> bool) {
         let client = self.client("alice");
         until_some(&format!("{urn} {what}"), PATIENCE, || async {
@@ -85,7 +98,7 @@ async fn a_person_lives_in_the_pages() {
     story("open");
     a_link_signs_in_once(&stage).await;
     story("signed in");
-    the_first_page_is_small(&stage).await;
+    let bytes = the_first_page_is_small(&stage).await;
     a_refusal_is_in_the_language_of_the_page(&stage).await;
     long_list::typing_stays_quick(&stage).await;
     story("a long list");
@@ -102,11 +115,25 @@ async fn a_person_lives_in_the_pages() {
     story("signed in again");
     what_somebody_else_changed_is_shown(&stage).await;
     story("two people");
-    every_page_is_accessible(&stage, &axe).await;
+    stage.browser.go(&stage.link("operator").await).await;
+    stage.browser.sees("Status").await;
+    forms::an_operator_states_prices_and_a_quota(&stage).await;
+    are_accessible(&stage, &axe, OF_OPERATORS).await;
+    stage.browser.go(&stage.link("alice").await).await;
+    stage.browser.sees("Workspaces").await;
+    are_accessible(&stage, &axe, OF_TENANTS).await;
     story("accessible");
     a_machine_goes_with_all_that_is_its_own(&stage).await;
     story("deleted");
-    a_slow_connection_is_enough(&stage).await;
+    forms::a_refused_machine_leaves_nothing(&stage).await;
+    // Her first token was called back.
+    stage.lab.alice = stage.client("alice");
+    forms::a_machine_counts_once_when_it_is_resized(&stage).await;
+    forms::people_with_like_names_keep_their_roles(&stage).await;
+    forms::an_upload_takes_no_volume_that_is_there(&stage).await;
+    story("forms");
+    connection::what_fails_is_said(&stage).await;
+    connection::a_slow_one_is_enough(&stage, bytes).await;
     story("slow");
 }
 
@@ -114,6 +141,9 @@ async fn a_link_signs_in_once(stage: &Stage) {
     let (browser, link) = (&stage.browser, stage.link("alice").await);
     stage.go("/t/acme").await;
     browser.sees("Se connecter").await;
+    // Back from an identity provider, too late.
+    stage.go("/session/callback?code=a&state=b").await;
+    browser.sees("Plus de 15 minutes").await;
     browser.go(&link).await;
     // The overview of the one tenant, in the browser's language.
     browser.sees("Espaces de travail").await;
@@ -121,10 +151,14 @@ async fn a_link_signs_in_once(stage: &Stage) {
     assert_eq!(address, stage.url("/t/acme"), "nothing of the link is left");
     let cookie = browser.run("return document.cookie", json!([])).await.expect("cookies");
     assert_eq!(cookie, "", "no script can read the session");
+    browser.go(&link).await;
+    browser.sees("il a déjà servi").await;
+    browser.click("Continuer en tant que alice").await;
+    browser.sees("Espaces de travail").await;
 }
 
 /// What a browser fetches until a page can be used; people wait for it on slow connections.
-async fn the_first_page_is_small(stage: &Stage) {
+async fn the_first_page_is_small(stage: &Stage) -> usize {
     stage.go("/t/acme/w/w/machines").await;
     stage.browser.sees("Nouvelle machine").await;
     let measure = "
@@ -138,6 +172,7 @@ async fn the_first_page_is_small(stage: &Stage) {
     eprintln!("         the first page: {measured}");
     assert!(measured["bytes"].as_u64().is_some_and(|bytes| (10_000..50_000).contains(&bytes)), "{measured}");
     assert_eq!(measured["late"], json!([]), "the HTML names all that the page needs");
+    serde_json::from_value(measured["bytes"].clone()).expect("a number")
 }
 
 async fn a_refusal_is_in_the_language_of_the_page(stage: &Stage) {
@@ -227,6 +262,7 @@ async fn what_somebody_else_changed_is_shown(stage: &Stage) {
     let browser = &stage.browser;
     stage.go("/document?ref=seca.compute/v1/tenants/acme/workspaces/w/instances/web-1").await;
     browser.until("the document", "return Boolean(document.querySelector('textarea')?.value)").await;
+    browser.fill("Document", "").await;
     browser.fill("Document", "labels: {}\nspec:\n  zone: 7\n").await;
     browser.click("Save").await;
     browser.sees("Line 3").await;
@@ -280,16 +316,7 @@ const OF_OPERATORS: &[&str] = &[
     "/region/resources",
 ];
 
-async fn every_page_is_accessible(stage: &Stage, axe: &str) {
-    check_all(stage, axe, OF_TENANTS).await;
-    stage.browser.go(&stage.link("operator").await).await;
-    stage.browser.sees("Status").await;
-    check_all(stage, axe, OF_OPERATORS).await;
-    stage.browser.go(&stage.link("alice").await).await;
-    stage.browser.sees("Workspaces").await;
-}
-
-async fn check_all(stage: &Stage, axe: &str, paths: &[&str]) {
+async fn are_accessible(stage: &Stage, axe: &str, paths: &[&str]) {
     let browser = &stage.browser;
     for path in paths {
         stage.go(path).await;
@@ -311,25 +338,7 @@ async fn a_machine_goes_with_all_that_is_its_own(stage: &Stage) {
     browser.fill("This cannot be undone", "web-1").await;
     browser.click("Delete").await;
     browser.sees("There are no machines yet.").await;
-    let alice = stage.client("alice");
     for urn in [instance("web-1"), volume("web-1-boot"), volume("data")] {
-        until_some(&format!("{urn} to be gone"), PATIENCE, || async {
-            match alice.get(&urn).await {
-                Err(error) if error.status() == Some(404) => Ok(()),
-                other => Err(format!("{:?}", other.map(|view| view.status))),
-            }
-        })
-        .await;
+        stage.gone(&urn).await;
     }
-}
-
-/// That of a train: 400 ms until an answer, 20 KB a second, and nothing kept from before.
-async fn a_slow_connection_is_enough(stage: &Stage) {
-    stage.browser.slows_down(Duration::from_millis(400), 20_000).await;
-    stage.go("/t/acme").await;
-    stage.browser.click("New workspace").await;
-    stage.browser.fill("Name", "slow").await;
-    stage.browser.click("Create").await;
-    stage.browser.until("the new workspace", "return location.pathname === '/t/acme/w/slow/machines'").await;
-    stage.browser.sees("There are no machines yet.").await;
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rempart_tests::Cluster;
 
-const PAGE: &str = "<!doctype html><title>Pages</title>";
+const PAGE: &str = "<!doctype html><head><title>Pages</title></head>";
 
 fn write(dir: &Path) {
     std::fs::create_dir_all(dir.join("assets")).expect("a directory");
@@ -38,6 +38,8 @@ async fn every_view_has_an_address_files_are_kept_and_programs_hear_what_they_di
 
     let (status, _, text) = get("/", &visit).await;
     assert!(status == 404 && text.contains("web-dir") && text.contains("scripts/web"), "{status} {text}");
+    let (status, _, text) = get("/session/callback", &visit).await;
+    assert!(status == 400 && text.contains("Sign in again.</p>"), "{status} {text}");
     // Nobody restarts a controller for them.
     write(&web);
     for path in ["/", "/sign-in", "/tenants/acme/machines/web-1"] {
@@ -51,6 +53,12 @@ async fn every_view_has_an_address_files_are_kept_and_programs_hear_what_they_di
         let (status, _, text) = get(path, &[visit[0], ("if-none-match", &header("etag"))]).await;
         assert_eq!((status, text.as_str()), (304, ""));
     }
+    // The pages are given why a sign-in failed, as text.
+    let (status, _, text) = get("/session/sign-in/%3Cb%3E", &visit).await;
+    assert!(
+        status == 400 && text.contains("not-signed-in") && text.contains("&quot;&lt;b&gt;&quot;"),
+        "{text}"
+    );
     let (status, header, text) = get("/assets/app-1A2B.js", &[]).await;
     assert_eq!((status, text.as_str()), (200, "1"));
     assert!(

@@ -1,0 +1,74 @@
+//! Connections that are slow, and those that fail.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+
+use super::Stage;
+
+/// What the list of an empty workspace says, once the API has answered.
+const USABLE: &str = "There are no machines yet.";
+
+pub(super) async fn what_fails_is_said(stage: &Stage) {
+    let browser = &stage.browser;
+    browser.blocks(&["*/rempart.events/*", "*/assets/tenant-*"]).await;
+    stage.go("/t/acme/w/w/machines").await;
+    browser.sees("may be out of date").await;
+    browser.click("Volumes").await;
+    browser.sees("This page could not be loaded.").await;
+    browser.blocks(&[]).await;
+    browser.click("Load it again").await;
+    browser.sees("New volume").await;
+}
+
+/// That of a train: 400 ms until an answer, 20 KB a second, and nothing kept from before.
+pub(super) async fn a_slow_one_is_enough(stage: &Stage, first_page_bytes: usize) {
+    let (browser, plain) = (&stage.browser, static_page(first_page_bytes).await);
+    for (wait, rate) in [(50, 1_250_000), (400, 20_000)] {
+        browser.slows_down(Duration::from_millis(wait), rate).await;
+        browser.run("sessionStorage.clear()", json!([])).await.expect("as in a new tab");
+        let theirs = until_usable(stage, &plain).await;
+        let ours = until_usable(stage, &stage.url("/t/acme/w/w/machines")).await;
+        eprintln!("         at {wait} ms and {rate} bytes a second: {ours} ms, a static page {theirs} ms");
+    }
+    browser.click("Overview").await;
+    browser.click("New workspace").await;
+    browser.fill("Name", "slow").await;
+    browser.click("Create").await;
+    browser.until("the new workspace", "return location.pathname === '/t/acme/w/slow/machines'").await;
+    browser.sees(USABLE).await;
+}
+
+/// Milliseconds, by the browser's clock.
+async fn until_usable(stage: &Stage, url: &str) -> u64 {
+    let note = format!(
+        "new MutationObserver(() => document.body?.textContent.includes('{USABLE}') && (window.usable ??= performance.now()))
+            .observe(document, {{ childList: true, characterData: true, subtree: true }})"
+    );
+    stage.browser.with_script(&note, stage.browser.go(url)).await;
+    stage.browser.sees(USABLE).await;
+    let at = stage.browser.run("return Math.round(window.usable)", json!([])).await;
+    at.expect("figures").as_u64().expect("a moment")
+}
+
+/// The address of one file of so many bytes, which ends with the same words.
+async fn static_page(bytes: usize) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    let page =
+        format!("<!doctype html><link rel=icon href=data:,><!--{}--><p>{USABLE}</p>", "x".repeat(bytes));
+    let answer = format!("HTTP/1.0 200 OK\r\ncontent-type: text/html\r\n\r\n{page}");
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let answer = answer.clone();
+            tokio::spawn(async move {
+                let mut head = BufReader::new(&mut stream).lines();
+                while head.next_line().await?.is_some_and(|line| !line.is_empty()) {}
+                stream.write_all(answer.as_bytes()).await
+            });
+        }
+    });
+    url
+}

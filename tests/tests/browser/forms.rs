@@ -1,0 +1,124 @@
+//! Forms say what something costs, write what they show, and harm nothing that is somebody else's.
+
+use rempart_api::{Kind, Urn};
+use rempart_tests::volume;
+use serde_json::json;
+
+use super::Stage;
+
+const CLOSED: &str = "return !document.querySelector('dialog[open]')";
+
+impl Stage {
+    /// Clicks a button in the row of a table that has this name.
+    async fn click_in_row(&self, name: &str, button: &str) {
+        let script = format!(
+            "const row = [...document.querySelectorAll('tr')].find((row) => row.cells[0].textContent === '{name}');
+            [...row.querySelectorAll('button')].find((one) => one.textContent === '{button}').click(); return true"
+        );
+        self.browser.until(&format!("{button} of {name}"), &script).await;
+    }
+}
+
+/// The stories below rely on both.
+pub(super) async fn an_operator_states_prices_and_a_quota(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/region/catalogue").await;
+    for (sku, amount, shown) in
+        [("seca.d2xs", "4,5", "€4.50 a month"), ("seca.le500", "0.045", "€0.045 a month for each GB")]
+    {
+        stage.click_in_row(sku, "Set price").await;
+        browser.fill("Amount", amount).await;
+        browser.click("Save").await;
+        browser.sees(shown).await;
+        browser.until("the form to close", CLOSED).await;
+    }
+    stage.go("/region/tenants").await;
+    stage.click_in_row("acme", "Quota").await;
+    browser.fill("Memory", "2").await;
+    let (operator, acme) = (stage.client("operator"), Urn::global(Kind::Tenant, "acme"));
+    let theirs = json!({ "spec": { "owners": ["alice"], "quota": { "volumes": 50 } } });
+    operator.put(&acme, &theirs).await.expect("another operator's quota");
+    browser.click("Save").await;
+    browser.until("the form to close", CLOSED).await;
+    let view = operator.get(&acme).await.expect("it is there");
+    assert_eq!(view.spec["quota"], json!({ "ramGB": 2, "volumes": 50 }));
+}
+
+pub(super) async fn a_refused_machine_leaves_nothing(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/t/acme/w/w/new-machine").await;
+    browser.fill("Name", "refused").await;
+    browser.fill("Network", "none").await;
+    browser.click("More").await;
+    browser.fill("Size of the disk", "20").await;
+    browser.sees("€5.40 a month").await;
+    // This class has no price, so the whole has none.
+    browser.fill("Storage class", "seca.le5k").await;
+    browser.until("no sum", "return !document.querySelector('form [role=status]')").await;
+
+    browser.fill("User data", "echo ${HOME}").await;
+    browser.click("As command, request and code").await;
+    browser.sees("--volume-sku=seca.le5k --no-network --user-data").await;
+    browser.click("Terraform").await;
+    browser.sees("echo $${HOME}").await;
+    browser.sees("depends_on = [rempart_block_storage.refused-boot]").await;
+
+    browser.fill("SSH keys", &"secret".repeat(1000)).await;
+    browser.click("Create").await;
+    browser.until("a refusal", "return Boolean(document.querySelector('form [role=alert]'))").await;
+    stage.gone(&volume("refused-boot")).await;
+    browser.until("no key to be kept", "return !localStorage.getItem('ssh-keys')").await;
+}
+
+pub(super) async fn a_machine_counts_once_when_it_is_resized(stage: &Stage) {
+    let browser = &stage.browser;
+    let off = stage.lab.create("off", json!({})).await;
+    stage.lab.active(&off).await;
+    stage.go("/t/acme/w/w/machines/off").await;
+    browser.click("Resize").await;
+    browser.sees("Your quota has 2 GB left.").await;
+
+    // The report of a deletion outlasts the rows.
+    stage.go("/t/acme/w/w/machines").await;
+    browser.until("all to be chosen", "document.querySelector('th input').click(); return true").await;
+    browser.click("Delete").await;
+    browser.sees("All data on them is lost.").await;
+    browser.click("Delete").await;
+    browser.sees("There are no machines yet.").await;
+    browser.click("Close").await;
+}
+
+pub(super) async fn people_with_like_names_keep_their_roles(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/t/acme/members").await;
+    browser.sees("Nobody but the owners").await;
+    for subject in ["jean.luc", "jean-luc"] {
+        browser.click("Give a role").await;
+        browser.fill("Name", subject).await;
+        browser.click("Give a role").await;
+        browser.until("the form to close", CLOSED).await;
+        browser.sees(subject).await;
+    }
+    browser.sees("jean.luc").await;
+}
+
+pub(super) async fn an_upload_takes_no_volume_that_is_there(stage: &Stage) {
+    let (browser, alice) = (&stage.browser, stage.client("alice"));
+    // In the first workspace, which uploads pass through.
+    let own = Urn::in_workspace(Kind::BlockStorage, "acme", "late", "disk-upload");
+    alice
+        .put(&own, &json!({ "spec": { "sizeGB": 1, "skuRef": "skus/seca.le500" } }))
+        .await
+        .expect("a volume");
+    stage.go("/t/acme/images").await;
+    browser.click("Upload").await;
+    let choose = "const [field, chosen] = [document.querySelector('[type=file]'), new DataTransfer()];
+        chosen.items.add(new File([new Uint8Array(4096)], 'disk.raw'));
+        field.files = chosen.files;
+        return field.dispatchEvent(new Event('change'))";
+    browser.until("a file to be chosen", choose).await;
+    browser.click("Upload").await;
+    browser.until("the form to close", CLOSED).await;
+    alice.get(&Urn::in_tenant(Kind::Image, "acme", "disk")).await.expect("an image");
+    assert!(alice.get(&own).await.expect("it is still there").metadata.deleted_at.is_none());
+}
