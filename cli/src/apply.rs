@@ -260,6 +260,24 @@ fn said<'a>(metadata: &'a Map<String, Value>, field: &str) -> Option<&'a str> {
     metadata.get(field).and_then(Value::as_str).filter(|text| !text.is_empty())
 }
 
+/// Refuses a name that YAML has read as something else, as it does `workspace: 2024`: passed over, the session's would be taken.
+fn check_texts(at: &str, metadata: &Map<String, Value>) -> Result<()> {
+    let is_in_reference = |value: &Value| {
+        let written = value.to_string();
+        said(metadata, "ref").is_some_and(|urn| urn.split('/').any(|part| part == written))
+    };
+    for field in ["ref", "kind", "name", "tenant", "workspace", "network"] {
+        let next = match metadata.get(field) {
+            None | Some(Value::Null | Value::String(_)) => continue,
+            Some(value) if is_in_reference(value) => continue,
+            Some(Value::Array(_) | Value::Object(_)) => "Write one word there".to_owned(),
+            Some(value) => format!("Put it in quotes: {field}: \"{value}\""),
+        };
+        return Err(Failure::usage(format!("{at}: metadata.{field} is no text, as YAML reads it")).next(next));
+    }
+    Ok(())
+}
+
 /// What can be told of a document without knowing server, tenant or workspace.
 fn judge<'a>(at: &str, document: &'a Value) -> Result<Judged<'a>> {
     let Value::Object(document) = document else {
@@ -269,6 +287,12 @@ fn judge<'a>(at: &str, document: &'a Value) -> Result<Judged<'a>> {
         Failure::usage(format!("{at}: it has no metadata"))
             .next("It needs metadata.kind and metadata.name at least; rempart get KIND NAME -o yaml shows how it looks")
     })?;
+    check_texts(at, metadata)?;
+    let lacks = |what: &str, field: &str| {
+        let misspelt = unknown::of_metadata(metadata);
+        let why = if misspelt.is_empty() { String::new() } else { format!(": {}", words(&misspelt)) };
+        Failure::usage(format!("{at}: {what}{why}")).next(format!("Add metadata.{field}"))
+    };
     let who = match said(metadata, "ref") {
         Some(reference) => {
             let urn: Urn = reference.parse().map_err(|_| {
@@ -280,22 +304,13 @@ fn judge<'a>(at: &str, document: &'a Value) -> Result<Judged<'a>> {
         }
         None => {
             let kind = said(metadata, "kind").or_else(|| document.get("kind").and_then(Value::as_str));
-            let kind = kind.ok_or_else(|| {
-                Failure::usage(format!("{at}: it does not say of which kind it is")).next("Add metadata.kind")
-            })?;
+            let kind = kind.ok_or_else(|| lacks("it does not say of which kind it is", "kind"))?;
             let kind = kinds::parse(kind).ok_or_else(|| {
                 let nearest = kinds::nearest(kind).map(|nearest| format!("Is {nearest:?} meant? "));
                 Failure::usage(format!("{at}: there is no kind {:?}", harmless(kind)))
                     .next(format!("{}Kinds: rempart list --help", nearest.unwrap_or_default()))
             })?;
-            let name = said(metadata, "name").ok_or_else(|| match metadata.get("name") {
-                // YAML reads `name: 2024` so.
-                Some(value @ (Value::Number(_) | Value::Bool(_))) => {
-                    Failure::usage(format!("{at}: metadata.name is no text, as YAML reads it"))
-                        .next(format!("Put it in quotes: name: \"{value}\""))
-                }
-                _ => Failure::usage(format!("{at}: it has no name")).next("Add metadata.name"),
-            })?;
+            let name = said(metadata, "name").ok_or_else(|| lacks("it has no name", "name"))?;
             argument::target(name)
                 .map_err(|why| Failure::usage(format!("{at}: metadata.name {:?}: {why}", harmless(name))))?;
             Who::Name(kind, name)

@@ -79,6 +79,18 @@ fn what_makes_no_sense_is_refused_before_anything_is_written() {
     check("metadata: {name: x}\n", "of which kind");
     check("metadata: {kind: horse, name: x}\n", "no kind \"horse\"");
     check("metadata: {kind: instance}\n", "no name");
+    check("metadata: {kind: instance, nmae: x}\n", "no field metadata.nmae; is \"name\" meant?");
+    check("metadata: {knid: instance, name: x}\n", "is \"kind\" meant?");
+    for field in ["tenant", "workspace", "network"] {
+        check(
+            &format!("metadata: {{kind: subnet, name: x, {field}: 2024}}\n"),
+            &format!("{field}: \"2024\""),
+        );
+        check(&format!("metadata: {{kind: subnet, name: x, {field}: [a]}}\n"), "is no text");
+    }
+    let referred = "metadata: {ref: seca.compute/v1/tenants/t/workspaces/7/instances/x, workspace: 7}\n";
+    assert_eq!(wanted(referred).unwrap()[0].urn.workspace(), "7");
+    check(&referred.replace(": 7", ": 8"), "in quotes");
     check("spec: {}\n", "no metadata");
     check("just text\n", "no object");
     check("metadata: {kind: instance, name: ../x}\n", "metadata.name \"../x\": it is no path");

@@ -37,7 +37,7 @@ pub(super) struct Unknown {
 pub(super) fn fields(kind: Kind, document: &Map<String, Value>) -> Vec<Unknown> {
     let mut found = among("", document, &PARTS);
     if let Some(metadata) = document.get("metadata").and_then(Value::as_object) {
-        found.extend(among("metadata.", metadata, &METADATA));
+        found.extend(of_metadata(metadata));
     }
     if let Some(spec) = document.get("spec") {
         found.extend(
@@ -47,6 +47,10 @@ pub(super) fn fields(kind: Kind, document: &Map<String, Value>) -> Vec<Unknown> 
         );
     }
     found
+}
+
+pub(super) fn of_metadata(metadata: &Map<String, Value>) -> Vec<Unknown> {
+    among("metadata.", metadata, &METADATA)
 }
 
 fn among(place: &str, members: &Map<String, Value>, known: &[&str]) -> Vec<Unknown> {
