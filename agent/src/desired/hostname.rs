@@ -3,9 +3,20 @@
 /// The longest label of a host's name that Linux takes.
 const MAX_LABEL: usize = 63;
 
-/// The whole name, which a guest is given by cloud-init.
+/// The longest name of a host that Linux takes.
+const MAX_NAME: usize = 64;
+
+/// What a guest is given by cloud-init: [`short`], and as many of the other labels as fit.
 pub fn hostname(name: &str) -> String {
-    name.split('.').map(label).collect::<Vec<_>>().join(".")
+    let mut whole = short(name);
+    for next in name.split('.').skip(1).map(label) {
+        if whole.len() + 1 + next.len() > MAX_NAME {
+            break;
+        }
+        whole.push('.');
+        whole.push_str(&next);
+    }
+    whole
 }
 
 /// Its first label: what DHCP tells, and what others of its network find it by.
@@ -27,7 +38,11 @@ mod tests {
         assert_eq!(hostname("web-1"), "web-1");
         assert_eq!(hostname(&"x".repeat(128)), "x".repeat(63));
         let long = format!("{}-a.{}", "x".repeat(62), "y".repeat(10));
-        assert_eq!(hostname(&long), format!("{}.{}", "x".repeat(62), "y".repeat(10)));
+        assert_eq!(hostname(&long), "x".repeat(62));
+        let fitting = format!("{}.{}", "a".repeat(40), "b".repeat(23));
+        assert_eq!(hostname(&fitting), fitting);
+        assert_eq!(hostname(&format!("{fitting}.c")), fitting);
+        assert_eq!(hostname(&format!("{fitting}b.c")), "a".repeat(40));
         assert_eq!(short(&long), "x".repeat(62));
     }
 }
