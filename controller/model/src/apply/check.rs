@@ -182,6 +182,11 @@ impl Tx {
                 (Some((.., Fixed::WhileOn)), _) | (None, Some((.., Fixed::WhileOn))) => {
                     conflicts.push(FieldError::new(pointer.clone(), IMMUTABLE_WHILE_ON));
                 }
+                (Some(_), _) if put.urn.kind() == Kind::Instance && pointer == "/spec/skuRef" => {
+                    let why =
+                        "cannot be changed here; resize the instance instead: rempart resize NAME --sku SKU";
+                    faults.push(FieldError::new(pointer.clone(), why));
+                }
                 (Some(_), _) | (None, Some(_)) => faults.push(FieldError::new(pointer.clone(), IMMUTABLE)),
                 (None, None) => {}
             }

@@ -57,7 +57,7 @@ pub fn read_shape<T: serde::de::DeserializeOwned>(root: &str, json: &Value) -> R
         let pointer = format!("{root}{below}");
         match json.pointer(&below) {
             Some(Value::Null) => required(pointer),
-            found => SpecError { pointer, why: words(&text, found), wrong: wrong(&text, found) },
+            found => SpecError { pointer, why: words(&text, &below, found), wrong: wrong(&text, found) },
         }
     })
 }
@@ -139,13 +139,13 @@ fn quoted<'a>(text: &'a str, before: &str) -> Option<&'a str> {
 }
 
 /// serde's words in ours. They end with what was expected; what stands before may be the client's.
-fn words(text: &str, found: Option<&Value>) -> String {
+fn words(text: &str, field: &str, found: Option<&Value>) -> String {
     let Some((_, expected)) = text.rsplit_once(", expected ") else {
         return text.chars().take(200).collect();
     };
     let choice = expected.contains('`');
     if let Some(Value::String(text)) = found.filter(|_| expects_number(expected)) {
-        return format!("must be {}, is a string{}", expectation(expected), as_number(text));
+        return format!("must be {}, is a string{}", expectation(expected), as_number(text, field));
     }
     format!("must be {}, is {}", expectation(expected), shown(found, choice))
 }
@@ -154,14 +154,25 @@ fn expects_number(expected: &str) -> bool {
     is_whole(expected) || matches!(expected, "f32" | "f64")
 }
 
-/// How a number that came as text is written: `"10"` without its quotes, `10GB` without its unit.
-fn as_number(text: &str) -> String {
+/// What names of fields end with, and how people write that unit.
+const UNITS: [(&str, &[&str]); 3] = [
+    ("GB", &["GB", "GiB", "Gi", "G"]),
+    ("MB", &["MB", "MiB", "Mi", "M"]),
+    ("Hours", &["hours", "hour", "h"]),
+];
+
+/// How a number that came as text is written: `"10"` without its quotes, `10GB` without its unit, if that is the field's.
+fn as_number(text: &str, field: &str) -> String {
     let text = text.trim();
     let digits: String = text.chars().take_while(char::is_ascii_digit).take(20).collect();
-    match text.len() - digits.len() {
+    let mut own = UNITS.iter().filter(|(end, _)| field.ends_with(end)).flat_map(|(_, units)| *units);
+    match text[digits.len()..].trim_start() {
         _ if digits.is_empty() => String::new(),
-        0 => format!("; write {digits} without quotes"),
-        _ => format!("; write {digits}, without a unit: the field's name says it"),
+        "" => format!("; write {digits} without quotes"),
+        unit if own.any(|own| own.eq_ignore_ascii_case(unit)) => {
+            format!("; write {digits}, without a unit: the field's name says it")
+        }
+        _ => String::new(),
     }
 }
 

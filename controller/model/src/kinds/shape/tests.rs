@@ -14,6 +14,10 @@ fn errors_say_where_and_what_in_words_of_the_client() {
     for (text, hint) in [
         ("5", "; write 5 without quotes"),
         ("10GB", "; write 10, without a unit: the field's name says it"),
+        ("10 gib", "; write 10, without a unit: the field's name says it"),
+        ("2TB", ""),
+        ("512MB", ""),
+        ("1.5GB", ""),
         ("ten", ""),
     ] {
         check(Kind::BlockStorage, volume(json!(text)), &format!("{whole} a string{hint}"));
