@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State as Shared;
-use axum::http::{Method, Request as HttpRequest};
+use axum::http::{HeaderMap, Method, Request as HttpRequest};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, post};
 use rempart_api::dry_run::{DryRun, DryRunAnswer, MAX_WRITES, Verdict, Write};
@@ -14,7 +14,7 @@ use super::cluster::no_method;
 use super::middleware::with_context;
 use super::problem::Failure;
 use super::route::{Route, no_route};
-use super::{Settings, body, caller, read};
+use super::{Settings, body, caller, headers, read};
 use crate::service::{self, Call, Caller, ServiceError};
 
 pub(super) fn writes() -> MethodRouter<Arc<Settings>> {
@@ -31,7 +31,7 @@ async fn answer(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Bo
         let region = settings.service.region();
         let mut answers = Vec::with_capacity(writes.len());
         for write in writes {
-            let refused = judge(&mut run, &region, &caller, &write).err();
+            let refused = judge(&mut run, &region, (&caller, &head.headers), &write).err();
             let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
             answers.push(Verdict { path: write.path, problem });
             // Others are to be answered meanwhile.
@@ -60,16 +60,23 @@ fn parse(bytes: &[u8]) -> Result<DryRun, Failure> {
     Ok(run)
 }
 
-fn judge(run: &mut service::DryRun, region: &str, caller: &Caller, write: &Write) -> Result<(), Failure> {
+fn judge(
+    run: &mut service::DryRun,
+    region: &str,
+    (caller, sent): (&Caller, &HeaderMap),
+    write: &Write,
+) -> Result<(), Failure> {
     let route = Route::parse(&write.path).ok_or_else(no_route)?;
     if route.is_operators() && !caller.operates {
         return Err(Failure::Service(ServiceError::Forbidden));
     }
+    let meant =
+        if route.is_shared_tenant_by_alias { headers::check_shared_tenant_is_meant(sent) } else { Ok(()) };
     let mut call = route.place.call(&Method::PUT)?;
     let Call::Put { urn, .. } = &call else {
         return Err(Failure::BadRequest("a dry run takes writes of resources, and this is none".to_owned()));
     };
-    match body::read_put(urn, region, &write.body) {
+    match meant.and_then(|()| body::read_put(urn, region, &write.body)) {
         Ok((parsed, _)) => call.set_body(parsed),
         // Rights come before the content, as in a real write.
         Err(failure) => {
