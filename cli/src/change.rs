@@ -60,10 +60,18 @@ pub(crate) struct Grow {
     #[arg(value_parser = argument::target)]
     name: String,
     /// Its new size, 1 to 1000000
-    #[arg(value_name = "GB", value_parser = argument::gigabytes)]
+    #[arg(value_name = "GB", value_parser = new_size)]
     size_gb: u32,
     #[command(flatten)]
     patience: Patience,
+}
+
+/// `+5` is a number to Rust, and 5 more to a person.
+fn new_size(text: &str) -> Parsed<u32> {
+    if text.starts_with('+') {
+        return Err("must be the size that it is to have in all, without +".to_owned());
+    }
+    argument::gigabytes(text)
 }
 
 /// `edit`

@@ -115,6 +115,12 @@ impl Failure {
         }
     }
 
+    /// Whether what was not found is the workspace: of a list, or of something new.
+    pub(crate) fn is_of_the_workspace_of(&self, urn: &Urn) -> bool {
+        !urn.workspace().is_empty()
+            && (urn.name().is_empty() || self.text.contains("create it before what is in it"))
+    }
+
     /// Whether trying once more, later, may help.
     pub(crate) fn may_pass(&self) -> bool {
         self.exit == Exit::Unreachable

@@ -138,7 +138,11 @@ pub(crate) async fn run(
     session
         .screen
         .if_interrupted("Interrupted. The same command goes on; what was sent in part is sent again.");
-    match bring(session, upload, source).await? {
+    let brought = bring(session, upload, source).await;
+    if brought.as_ref().is_err_and(|failure| failure.exit == Exit::NotFound) && !upload.create_workspace {
+        crate::launch::check_workspace(session, &session.collection(Kind::BlockStorage)?).await?;
+    }
+    match brought? {
         Some(view) => output::one(session.screen, format, Kind::Image, &view),
         None => Ok(()),
     }

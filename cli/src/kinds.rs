@@ -83,7 +83,13 @@ pub(crate) fn parse(text: &str) -> Option<Kind> {
 /// The kind that a misspelt word probably means, as one types it.
 pub(crate) fn nearest(text: &str) -> Option<&'static str> {
     let all = Kind::table().iter().map(|row| row.kind.words());
-    rempart_api::fields::nearest(text, all.flat_map(|(name, others)| others.iter().copied().chain([name])))
+    let mut words = all.flat_map(|(name, others)| others.iter().copied().chain([name]));
+    // Of a short word, one wrong letter leaves too little likeness.
+    let is_a_letter_off = |word: &&str| {
+        let wrong = word.bytes().zip(text.bytes()).filter(|(ours, theirs)| ours != theirs);
+        word.len() == text.len() && wrong.count() == 1
+    };
+    rempart_api::fields::nearest(text, words.clone()).or_else(|| words.find(is_a_letter_off))
 }
 
 #[cfg(test)]

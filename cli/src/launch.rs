@@ -29,6 +29,7 @@ use crate::power::want;
 use crate::resources::ask_to_go;
 use crate::session::{Session, full_name};
 use crate::wait::{self, Goal};
+pub(crate) use connection::Options as NetworkOptions;
 use connection::{Connection, explain_pools};
 pub(crate) use default_network::{
     parts as network_parts, parts_there as network_parts_there, remove_unused as remove_unused_network,
@@ -94,6 +95,9 @@ pub(crate) struct Run {
 }
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files: Files) -> Result<()> {
+    if !run.create_workspace {
+        check_workspace(session, &session.urn(Kind::Instance, &run.name)?).await?;
+    }
     let mut request = Request::prepare(session, run, files).await?;
     refuse_early(session, &request).await?;
     session.screen.if_interrupted(format!(
@@ -115,6 +119,17 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files:
         session.screen.note(&how_to_get_in(&run.name, &view.spec));
     }
     output::one(session.screen, format, Kind::Instance, &view)
+}
+
+/// For commands that have `--create-workspace`: that the workspace of `urn` is there, as far as the caller may see.
+pub(crate) async fn check_workspace(session: &Session<'_>, urn: &Urn) -> Result<()> {
+    let workspace = Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace());
+    match session.find(&workspace).await {
+        Ok(None) => Err(Failure::new(Exit::NotFound, format!("there is no {}", full_name(&workspace)))
+            .next("To have it made, add --create-workspace. What there is: rempart list workspaces")),
+        Err(failure) if !failure.forbidden => Err(failure),
+        _ => Ok(()),
+    }
 }
 
 fn how_to_get_in(name: &str, spec: &Value) -> String {
@@ -157,11 +172,11 @@ pub(crate) async fn make_instance(
     session: &Session<'_>,
     instance: &Urn,
     mut spec: Value,
-    with_nic: bool,
+    options: Option<&NetworkOptions>,
 ) -> Result<()> {
     let zone = request::first_zone(session).await?;
-    let options = connection::Options::usual(with_nic);
-    if let Some(connection) = Connection::prepare(session, &options, instance, &zone).await?
+    if let Some(options) = options
+        && let Some(connection) = Connection::prepare(session, options, instance, &zone).await?
         && let Some(nic) = connection.make(session, &mut Vec::new()).await?
     {
         spec["primaryNicRef"] = json!({ "resource": nic.to_string() });

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Urn, Verbs};
 
 use crate::addresses;
 use crate::args::{Delete, Explain, Get};
-use crate::failure::{Failure, Result};
+use crate::failure::{Exit, Failure, Result};
 use crate::kinds::{plural, word};
 use crate::launch;
 use crate::listing::Listing;
@@ -163,6 +163,9 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let named = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
     let mut urns = Vec::new();
     for urn in named {
+        if kind.info().catalogue {
+            check_own_name(session, &urn).await?;
+        }
         if kind == Kind::Network {
             urns.extend(launch::network_parts_there(session, &urn).await?);
         }
@@ -195,6 +198,15 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
         session.screen.note(&format!("{} is gone.", full_name(urn)));
     }
     output::deleted(session.screen, format, &urns, true)
+}
+
+/// An SKU is read by several names, and deleted by its own alone: a short one may mean another SKU once this one has gone.
+async fn check_own_name(session: &Session<'_>, urn: &Urn) -> Result<()> {
+    let found = session.client.get(urn).await.ok().map(|view| view.metadata.name);
+    let Some(own) = found.filter(|own| own != urn.name()) else { return Ok(()) };
+    let why = format!("{} is another name of {own:?}, and nothing is deleted by it", full_name(urn));
+    let next = format!("Give its own: rempart delete {} {own} -t {}", word(urn.kind()), urn.tenant());
+    Err(Failure::new(Exit::NotFound, why).next(next))
 }
 
 /// With what the same command had asked for before it failed.

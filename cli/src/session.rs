@@ -369,7 +369,7 @@ impl<'a> Session<'a> {
             (Exit::NotFound, _) if urn.kind().info().scope == Scope::Network => {
                 failure.next("What there is: rempart list networks")
             }
-            (Exit::NotFound, _) if urn.name().is_empty() && !urn.workspace().is_empty() => {
+            (Exit::NotFound, _) if failure.is_of_the_workspace_of(urn) => {
                 failure.next("What there is: rempart list workspaces")
             }
             (Exit::NotFound, _) if !urn.name().is_empty() => {

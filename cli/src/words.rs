@@ -221,6 +221,7 @@ mod tests {
             // A word that is no kind.
             ("rempart list servers", "Is \"instance\" meant?"),
             ("rempart list instanec", "Is \"instance\" meant?"),
+            ("rempart list wms", "Is \"vms\" meant?"),
             ("rempart delete web-1 --yes", "rempart delete vm web-1. Kinds"),
             ("rempart get vm/web-1", "name: rempart get vm web-1"),
         ] {

@@ -19,6 +19,8 @@ async fn one_thing_is_created_or_changed_by_one_command() {
     let stage = Stage::open().await;
     stage.cluster.at_version(ClusterVersion::NEWEST.0).await;
     let (alice, operator) = (stage.person("alice"), stage.person("operator"));
+    alice.fails(NOT_FOUND, "create volume data --size-gb 1", &["rempart list workspaces"]);
+    alice.fails(NOT_FOUND, "run one --image disk", &["workspace \"demo\"", "--create-workspace"]);
     for name in ["demo", "other"] {
         alice.good(&format!("create workspace {name}"));
     }
@@ -33,6 +35,7 @@ fn volumes(alice: &Person) {
     alice.fails(REFUSED, "create volume data --size-gb 9", &["volume \"data\"", "exists already"]);
     alice.fails(USAGE, "create vm web", &["rempart run"]);
     alice.fails(USAGE, "create image debian --from x", &["rempart image upload"]);
+    alice.fails(USAGE, "grow data +5", &["in all, without +"]);
     assert!(alice.good("grow data 12").contains("12 GB"));
     alice.fails(REFUSED, "grow data 3", &["/spec/sizeGB"]);
     alice.good("label volume data tier=db old=1");
@@ -96,6 +99,10 @@ fn instances(alice: &Person, operator: &Person) {
     let said = alice.does("resize two --sku large --timeout 0");
     assert!(said.err.contains("not there yet"), "{said:?}");
     assert_eq!(json_of(alice, "get vm two")["spec"]["skuRef"]["resource"], "skus/large");
+    let smaller = alice.good("get vm two -o yaml").replace("skus/large", "skus/d2xs");
+    check_failure(&alice.pipes(&smaller, "apply -f -"), REFUSED, "another SKU", &["rempart resize"]);
+    operator.fails(NOT_FOUND, "delete sku dxl -t public --yes", &["delete sku seca.dxl -t public"]);
+    operator.good("delete sku seca.dxl -t public --yes");
     alice.good("reinitialize two --no-wait");
     // A public address that something else uses by now stays, and so do its users.
     alice.good("remove one two --yes");
@@ -182,6 +189,9 @@ fn files(alice: &Person, operator: &Person) {
         "somebody else's",
         &["workspace \"w\" in new would be refused", "no right"],
     );
+    let said = operator
+        .pipes("metadata: {kind: tenant, name: seca}\nspec: {owners: [bob]}\n", "apply -f - --dry-run");
+    check_failure(&said, REFUSED, "the shared tenant", &["would be refused", "another name"]);
     assert_eq!(json_of(alice, "get volume first")["spec"]["sizeGB"], 1, "nothing was written");
     alice.fails(NOT_FOUND, "get workspace fresh", &[]);
 
