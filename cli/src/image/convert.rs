@@ -12,6 +12,7 @@ use tokio::process::Command;
 
 use super::content::Foreign;
 use crate::failure::{Failure, Result};
+use crate::quantity::bytes;
 use crate::screen::Screen;
 
 const PROGRAM: &str = "qemu-img";
@@ -73,9 +74,41 @@ pub(super) async fn convert(
         ))
         .next("Make one file of both, where they are: qemu-img convert -O qcow2 FILE whole.qcow2"));
     }
+    let map = run(&["map".as_ref(), "--output=json".as_ref(), source.as_ref()]).await?;
+    check_whole(path, inside, &map.stdout)?;
     let arguments =
         ["convert".as_ref(), "-O".as_ref(), "qcow2".as_ref(), source.as_ref(), target.as_os_str()];
     run(&arguments).await.map(|_| ())
+}
+
+/// A piece of a disk, as `qemu-img map` tells it.
+#[derive(serde::Deserialize)]
+struct Extent {
+    length: u64,
+    data: bool,
+    /// Where it is in the file. Not told of what is compressed: that fails when it is read, if it is cut short.
+    offset: Option<u64>,
+}
+
+/// Refuses a file that ends before its data does: `qemu-img` would read zeros there, and say nothing.
+fn check_whole(path: &Path, inside: Option<&Inside>, map: &[u8]) -> Result<()> {
+    let extents: Vec<Extent> = serde_json::from_slice(map).map_err(|error| {
+        Failure::failed(format!("cannot understand what {PROGRAM} says of {}: {error}", path.display()))
+    })?;
+    let end = |extent: &Extent| Some(extent.offset?.saturating_add(extent.length));
+    let needed = extents.iter().filter(|extent| extent.data).filter_map(end).max().unwrap_or(0);
+    let file_bytes = std::fs::metadata(path).map_err(|error| Failure::file("read", path, &error))?.len();
+    let there =
+        inside.map_or(file_bytes, |inside| inside.size_bytes.min(file_bytes.saturating_sub(inside.offset)));
+    if needed <= there {
+        return Ok(());
+    }
+    let missing = bytes(needed - there);
+    Err(Failure::usage(format!(
+        "{} is cut short: {missing} of its disk are missing at least",
+        path.display()
+    ))
+    .next("Is the file complete? Copy or download it again"))
 }
 
 /// The file in QEMU's words: its format is said and not guessed, and nothing beneath it is opened.

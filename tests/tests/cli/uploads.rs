@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{Person, REFUSED, Stage, USAGE, check_failure};
+use super::{NOT_FOUND, Person, REFUSED, Stage, USAGE, check_failure};
 
 fn runs(person: &Person, line: &str) {
     let output =
@@ -31,17 +31,34 @@ async fn a_disk_becomes_an_image_whatever_it_comes_in() {
     let said = alice.with(&tools, "", &format!("{} --format raw", upload("large.img", "x")));
     check_failure(&said, USAGE, "qcow2 as raw", &["--format qcow2"]);
 
+    // qemu-img takes what is missing for zeros, unless it is compressed.
+    for format in ["vmdk", "vdi", "parallels", "vmdk -o subformat=streamOptimized"] {
+        runs(
+            &alice,
+            &format!("qemu-img convert -f raw -O {format} disk.raw whole; head -c -300K whole > cut"),
+        );
+        let said = alice.with(&tools, "", &upload("cut --create-workspace", "x"));
+        check_failure(&said, USAGE, format, &["Is the file complete"]);
+    }
+    runs(&alice, "mv whole stream.vmdk; tar -cf stream.ova stream.vmdk; tar -cf disk.ova disk.vmdk");
+    runs(&alice, "head -c -300K disk.vmdk > cut.vmdk; tar -cf cut.ova cut.vmdk disk.raw");
+    check_failure(&alice.with(&tools, "", &upload("cut.ova", "x")), USAGE, "cut.ova", &["cut short"]);
+    let said = alice.with(&tools, "", &upload("disk.raw", "x"));
+    check_failure(&said, NOT_FOUND, "no workspace", &["--create-workspace"]);
+
     for (file, name) in [
         ("disk.raw.xz --create-workspace", "packed"),
         ("disk.vmdk", "foreign"),
         ("disk.vmdk.gz", "both"),
+        ("stream.ova", "stream"),
+        ("disk.ova", "appliance"),
         ("cloud.img", "unnamed"),
         ("old.qcow2", "with-snapshots"),
     ] {
         let said = alice.with(&tools, "", &upload(file, name));
         assert_eq!(said.code, Some(0), "{file}: {said:?}");
     }
-    assert_eq!(alice.good("list images").lines().count(), 6);
+    assert_eq!(alice.good("list images").lines().count(), 8);
     assert_eq!(alice.good("list volumes"), "", "the volumes on the way are gone");
 
     // What only the server sees is refused there, and leaves nothing either.
