@@ -1,7 +1,8 @@
 //! `rempart reinitialize` and `rempart rebuild`: an instance boots as if for the first time, with its present user data and keys; from the
 //! disk that it has, or from a new one.
 //!
-//! The old volume goes once the instance has the new one: whatever fails before that, the instance is as it was.
+//! The old volume goes once the instance has the new one: whatever fails before that, the instance is as it was. What fails around the
+//! volumes after that is a warning: the instance is rebuilt.
 
 use std::path::PathBuf;
 
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 use crate::addresses;
 use crate::args::{Consent, Patience};
 use crate::argument;
-use crate::failure::{Failure, Result};
+use crate::change::modify;
+use crate::failure::{Exit, Failure, Result};
 use crate::launch::{Files, find_image, image_size_gb};
 use crate::output::{self, Format};
 use crate::power::want;
@@ -66,7 +68,8 @@ pub(crate) async fn reinitialize(session: &Session<'_>, format: Format, asked: &
 Examples: rempart rebuild web-1 --user-data new.yaml
           rempart rebuild web-1 --image debian-13 --yes
 
-Its name, addresses and data volumes stay. What is on its boot volume is lost.")]
+Its name, addresses and data volumes stay. What is on its boot volume is lost. The new one has another name, and takes over the
+labels, annotations and backup schedules of the old one.")]
 pub(crate) struct Rebuild {
     /// Which instance
     #[arg(value_parser = argument::target)]
@@ -97,14 +100,14 @@ pub(crate) async fn run(
     let mut view = session.get(&urn).await?;
     let old = referred(&view.spec["bootVolume"]["deviceRef"], Kind::BlockStorage, &urn)
         .ok_or_else(|| Failure::failed(format!("{} names no boot volume", full_name(&urn))))?;
-    let (spec, image) = new_volume(session, rebuild, &old).await?;
+    let (volume, image) = new_volume(session, rebuild, &old).await?;
     let new = free_name(session, &urn, &old).await?;
     let question = format!("Delete {} with all data, and boot {} anew?", full_name(&old), full_name(&urn));
     agree(session.screen, rebuild.consent.yes, &question).await?;
 
-    session.create(&new, &json!({ "spec": spec })).await?;
+    session.create(&new, &volume).await?;
     files.put_into(&mut view.spec);
-    view.spec["bootVolume"]["deviceRef"] = json!({ "resource": format!("block-storages/{}", new.name()) });
+    view.spec["bootVolume"]["deviceRef"] = reference(&new);
     let mut annotations = view.annotations.clone().unwrap_or_default();
     if let Some(image) = image {
         annotations.insert(login::ANNOTATION.to_owned(), login::of_image(&image));
@@ -114,8 +117,13 @@ pub(crate) async fn run(
     let asked = Consent { yes: true };
     let changed = while_off(session, &urn, ("to rebuild it", asked, patience), async || {
         session.put(&urn, &body, None).await?;
+        move_schedules(session, &old, &new).await;
         wait::until(session, &urn, Goal::Active, patience).await?;
-        ask_to_go(session, &old).await
+        if let Err(failure) = ask_to_go(session, &old).await {
+            let why = failure.next(format!("Then: rempart delete volume {}", old.name())).text;
+            session.screen.note(&format!("warning: it is rebuilt, but its old boot volume stays: {why}"));
+        }
+        Ok(())
     });
     if let Err(failure) = changed.await {
         // In use, it stays.
@@ -127,27 +135,65 @@ pub(crate) async fn run(
     output::one(session.screen, format, Kind::Instance, &view)
 }
 
-/// The spec of the new boot volume: as large as the old one at least. And the image, if it is another.
+fn reference(volume: &Urn) -> Value {
+    json!({ "resource": format!("block-storages/{}", volume.name()) })
+}
+
+/// Backup schedules that name the old volume name the new one instead.
+async fn move_schedules(session: &Session<'_>, old: &Urn, new: &Urn) {
+    let warn = |failure: Failure| {
+        let next =
+            format!("Where a backup schedule names {:?}, put {:?} in its place", old.name(), new.name());
+        let why = failure.next(next).text;
+        session.screen.note(&format!("warning: the new boot volume may not be backed up: {why}"));
+    };
+    let is_old = |one: &Value| referred(one, Kind::BlockStorage, old).as_ref() == Some(old);
+    let repoint = |body: &mut Value| {
+        let named = body["spec"].get_mut("blockStorageRefs").and_then(Value::as_array_mut);
+        named.into_iter().flatten().filter(|one| is_old(one)).for_each(|one| *one = reference(new));
+        Ok(())
+    };
+    let schedules = match session.list_at(&old.sibling(Kind::BackupSchedule, "")).await {
+        Ok(schedules) => schedules,
+        // A server of an earlier release has none.
+        Err(failure) if failure.exit == Exit::NotFound => return,
+        Err(failure) => return warn(failure),
+    };
+    for schedule in schedules {
+        if !schedule.spec["blockStorageRefs"].as_array().is_some_and(|named| named.iter().any(is_old)) {
+            continue;
+        }
+        let urn = old.sibling(Kind::BackupSchedule, &schedule.metadata.name);
+        match modify(session, &urn, repoint).await {
+            Ok(_) => session.screen.note(&format!("{} now backs up {:?}.", full_name(&urn), new.name())),
+            Err(failure) => warn(failure),
+        }
+    }
+}
+
+/// The new boot volume: like the old one, and as large at least. And the image, if it is another.
 async fn new_volume(
     session: &Session<'_>,
     rebuild: &Rebuild,
     old: &Urn,
 ) -> Result<(Value, Option<ResourceView>)> {
-    let mut spec = session.get(old).await?.spec;
-    match &rebuild.image {
+    // Not its extensions: they name the snapshot or backup that it started from.
+    let ResourceView { labels, annotations, mut spec, .. } = session.get(old).await?;
+    let image = match &rebuild.image {
         Some(name) => {
             let (reference, image) = find_image(session, name).await?;
             let size_gb = spec["sizeGB"].as_u64().unwrap_or(1).max(image_size_gb(&image).into());
             spec["sizeGB"] = json!(size_gb);
             spec["sourceImageRef"] = json!({ "resource": reference });
-            Ok((spec, Some(image)))
+            Some(image)
         }
         None if spec["sourceImageRef"].is_null() => {
-            Err(Failure::usage(format!("{} was not made from an image", full_name(old)))
-                .next("Say from which the new one is made: --image IMAGE"))
+            return Err(Failure::usage(format!("{} was not made from an image", full_name(old)))
+                .next("Say from which the new one is made: --image IMAGE"));
         }
-        None => Ok((spec, None)),
-    }
+        None => None,
+    };
+    Ok((json!({ "labels": labels, "annotations": annotations, "spec": spec }), image))
 }
 
 /// `NAME-boot`, or with a number behind it: that of the old one is taken.

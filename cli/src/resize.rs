@@ -2,17 +2,19 @@
 
 use rempart_api::action::{InstanceAction, Resize as NewSize};
 use rempart_api::compute::PowerState;
+use rempart_api::tenancy::{Countable, Usage};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 
 use crate::addresses;
 use crate::args::{Consent, Patience};
 use crate::argument;
-use crate::failure::Result;
+use crate::failure::{Exit, Failure, Result};
 use crate::launch::find_sku;
 use crate::output::{self, Format};
 use crate::power::want;
-use crate::session::{Session, full_name};
+use crate::session::{Session, full_name, referred};
 use crate::terminal::agree;
+use crate::usage;
 use crate::wait::{self, Goal};
 
 /// `resize`
@@ -38,6 +40,7 @@ pub(crate) struct Resize {
 pub(crate) async fn run(session: &Session<'_>, format: Format, resize: &Resize) -> Result<()> {
     let urn = session.urn(Kind::Instance, &resize.name)?;
     let sku = find_sku(session, Some(&resize.sku)).await?;
+    check_quotas(session, &urn, &sku).await?;
     let patience = Patience { no_wait: false, timeout: resize.timeout };
     let action = InstanceAction::Resize(NewSize { sku_ref: Reference::new(format!("skus/{sku}")) });
     while_off(session, &urn, (&format!("to resize it to {sku}"), resize.consent, patience), async || {
@@ -47,6 +50,41 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, resize: &Resize) 
     let mut view = session.get(&urn).await?;
     addresses::add_for_table(session, format, Kind::Instance, std::slice::from_mut(&mut view)).await;
     output::one(session.screen, format, Kind::Instance, &view)
+}
+
+/// Refuses before a guest is shut down what a quota would refuse afterwards. What the caller may not see is left to the server, and so
+/// is an instance that is off.
+async fn check_quotas(session: &Session<'_>, urn: &Urn, sku: &str) -> Result<()> {
+    let view = session.get(urn).await?;
+    let Some(old) = referred(&view.spec["skuRef"], Kind::InstanceSku, urn).filter(|_| is_on(&view)) else {
+        return Ok(());
+    };
+    let seen = async |urn: Urn| session.client.get(&urn).await.ok();
+    let (Some(old), Some(new)) = (seen(old).await, seen(session.urn(Kind::InstanceSku, sku)?).await) else {
+        return Ok(());
+    };
+    let (tenant, workspace) = (urn.tenant(), urn.workspace());
+    for (who, quota) in [
+        (format!("tenant {tenant}"), Urn::global(Kind::Tenant, tenant)),
+        (format!("workspace {workspace}"), Urn::in_tenant(Kind::WorkspaceQuota, tenant, workspace)),
+    ] {
+        let Some(quota) = seen(quota).await else { continue };
+        for (what, field) in [(Countable::Vcpu, "vCPU"), (Countable::RamGb, "ram")] {
+            let size = |sku: &ResourceView| sku.spec[field].as_u64().unwrap_or(0);
+            let more = size(&new).saturating_sub(size(&old));
+            if let Some(Usage { used, limit: Some(limit) }) = usage::amount(&quota, what)
+                && more > 0
+                && used + more > limit
+            {
+                let (name, noun, total) = (full_name(urn), what.noun(), used + more);
+                let why = format!("{who} may have {limit} {noun} and has {used}; this would make {total}");
+                return Err(Failure::new(Exit::Refused, format!("cannot resize {name}: {why}")).next(
+                    "It runs on as it is. Choose a smaller size, or have the quota raised: rempart usage",
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn is_on(view: &ResourceView) -> bool {

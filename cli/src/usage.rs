@@ -41,11 +41,13 @@ pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
     session.screen.print(&render(session.screen, &["OF", "RESOURCE", "USED", "QUOTA"], &rows))
 }
 
+/// How much a tenant, or a workspace with a quota, has and may have.
+pub(crate) fn amount(view: &ResourceView, what: Countable) -> Option<Amount> {
+    serde_json::from_value(view.status.as_ref()?.get("usage")?.get(what.name())?.clone()).ok()
+}
+
 fn rows(of: &str, view: &ResourceView) -> Vec<Vec<Cell>> {
-    let amount = |what: Countable| {
-        let amount = view.status.as_ref()?.get("usage")?.get(what.name())?.clone();
-        serde_json::from_value::<Amount>(amount).ok().map(|amount| (what, amount))
-    };
+    let amount = |what: Countable| Some((what, amount(view, what)?));
     let row = |(what, Amount { used, limit }): (Countable, Amount)| {
         let tone = match limit {
             Some(limit) if used >= limit => Tone::Bad,

@@ -7,6 +7,7 @@ mod documented;
 mod https;
 mod mistakes;
 mod networks;
+mod rebuild;
 mod uploads;
 
 use std::io::{Read as _, Write as _};

@@ -1,0 +1,72 @@
+//! `resize` and `rebuild` of a guest that runs: it is not shut down in vain, and its new boot volume is treated as the old one was.
+
+use rempart_model::ClusterVersion;
+use rempart_tests::Lab;
+use serde_json::{Value, json};
+
+use super::{Person, REFUSED};
+
+fn json_of(person: &Person, what: &str) -> Value {
+    serde_json::from_str(&person.good(&format!("get {what} -o json"))).expect("pure JSON")
+}
+
+fn applies(person: &Person, text: &str) {
+    let said = person.pipes(text, "apply -f -");
+    assert_eq!(said.code, Some(0), "{text}: {said:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_is_changed_without_losing_what_is_around_it() {
+    let lab = Lab::open(1).await;
+    lab.cluster.at_version(ClusterVersion::NEWEST.0).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let [alice, operator] = ["alice", "operator"].map(|name| {
+        let person = Person::at(&dir.path().join(name));
+        let token = lab.cluster.layout.token(name).expect("a token");
+        let line =
+            format!("context add lab --server {} -t acme -w fresh --token-file -", lab.cluster.layout.url(1));
+        assert_eq!(person.pipes(&token, &line).code, Some(0));
+        person
+    });
+    alice.good("run web --image tiny --sku d2xs --create-workspace --no-network --timeout 300");
+    resize(&alice, &operator);
+    alice.good("stop web --timeout 300");
+    rebuild(&alice);
+}
+
+fn resize(alice: &Person, operator: &Person) {
+    applies(operator, "metadata: {kind: sku, name: large, tenant: public}\nspec: {vCPU: 4, ram: 8}\n");
+    let since = || json_of(alice, "vm web")["status"]["powerStateSince"].clone();
+    let before = since();
+    let resize = "resize web --sku large --yes --timeout 300";
+    applies(alice, "metadata: {kind: workspace-quota, name: fresh}\nspec: {quota: {ramGB: 7}}\n");
+    alice.fails(REFUSED, resize, &["workspace fresh may have 7 GB of memory", "would make 8"]);
+    applies(operator, "metadata: {kind: tenant, name: acme}\nspec: {owners: [alice], quota: {vCPU: 3}}\n");
+    alice.fails(REFUSED, resize, &["tenant acme may have 3 vCPUs", "runs on"]);
+    assert!(before.is_string() && since() == before, "it was never off");
+}
+
+fn rebuild(alice: &Person) {
+    let mut old = json_of(alice, "volume web-boot");
+    (old["labels"], old["annotations"]) = (json!({ "tier": "db" }), json!({ "note": "mine" }));
+    applies(alice, &old.to_string());
+    alice.good("create volume data --size-gb 1");
+    let spec = "{everyHours: 24, keep: 2, blockStorageRefs: [block-storages/data, web-boot]}";
+    applies(alice, &format!("metadata: {{kind: backup-schedule, name: nightly}}\nspec: {spec}\n"));
+    alice.good("snapshot create before --instance web --timeout 300");
+
+    let said = alice.does("rebuild web --yes --timeout 300");
+    assert_eq!(said.code, Some(0), "{said:?}");
+    for words in ["old boot volume stays", "before", "rempart delete volume web-boot"] {
+        assert!(said.err.contains(words), "{words:?} is missing in: {}", said.err);
+    }
+    let new = json_of(alice, "volume web-boot-2");
+    assert_eq!((&new["labels"], &new["annotations"]), (&old["labels"], &old["annotations"]));
+    let named = json_of(alice, "backup-schedule nightly")["spec"]["blockStorageRefs"].to_string();
+    assert!(
+        named.contains("/data") && named.contains("/web-boot-2") && !named.contains("web-boot\""),
+        "{named}"
+    );
+    alice.good("delete snapshot before --yes --timeout 300");
+    alice.good("delete volume web-boot --yes --timeout 300");
+}
