@@ -14,13 +14,13 @@
 
 mod definitions;
 mod disk;
-mod images;
+mod files;
 mod libvirt;
 mod machine;
 pub(crate) mod manifest;
 mod readme;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,7 @@ use crate::session::{Session, full_name, referred};
 use crate::wait::{self, Goal};
 pub(crate) use disk::hex;
 pub(crate) use machine::BOOT;
-use manifest::{Disk, Manifest};
+use manifest::{Disk, Manifest, StorageClass};
 
 /// `export`
 #[derive(Debug, clap::Args)]
@@ -83,10 +83,6 @@ struct Work<'a> {
     manifest: Manifest,
     /// Machines and volumes that the server gave no snapshot of.
     refused: usize,
-    /// Volumes of this workspace that have no data yet.
-    unused: Vec<Urn>,
-    /// What such volumes will be made of.
-    needed_images: Vec<Urn>,
     /// The snapshot that is there for it.
     snapshot: &'a Mutex<Option<Urn>>,
     /// The one before, which takes room and quota until it is gone.
@@ -176,30 +172,29 @@ async fn all(
     if let Some(before) = before.as_ref().filter(|before| !before.id.is_empty()) {
         manifest.id.clone_from(&before.id);
     }
-    let mut work = Work {
-        session,
-        directory,
-        before,
-        manifest,
-        refused: 0,
-        unused: Vec::new(),
-        needed_images: Vec::new(),
-        snapshot,
-        going: None,
-    };
+    let mut work = Work { session, directory, before, manifest, refused: 0, snapshot, going: None };
     // From now on it is an export, also for the next command.
     work.keep()?;
-    let is_whole = export.instances.is_empty() && any.name().is_empty();
-    if is_whole {
+    work.manifest.storage_skus = storage_skus(session).await?;
+    if export.instances.is_empty() && any.name().is_empty() {
         let found = definitions::of_tenant(session, any.tenant(), &mut work.manifest).await?;
         let documents: Vec<_> = found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
         work.write("tenant.yaml", &definitions::yaml(&documents)?)?;
+        work.images().await?;
     }
     for workspace in &workspaces {
         work.workspace(workspace, &export.instances).await?;
     }
-    work.images(is_whole).await?;
     work.finish()
+}
+
+/// What the names of storage SKUs stand for, as far as the caller may know.
+async fn storage_skus(session: &Session<'_>) -> Result<BTreeMap<String, StorageClass>> {
+    match session.list(Kind::StorageSku, None).await {
+        Ok(all) => Ok(all.iter().map(|sku| (sku.metadata.name.clone(), StorageClass::of(sku))).collect()),
+        Err(failure) if failure.exit == Exit::Refused => Ok(BTreeMap::new()),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// Makes the directory, or looks whose it is.
@@ -268,17 +263,7 @@ impl Work<'_> {
         for volume in single {
             self.disks(volume, std::slice::from_ref(volume), &found).await?;
         }
-        if self.unused.is_empty() {
-            return Ok(());
-        }
-        for volume in std::mem::take(&mut self.unused) {
-            let view = found.iter().find(|(urn, _)| *urn == volume).map(|(_, view)| view);
-            let whole = view.map(|view| definitions::with_image(&volume, view)).unwrap_or_default();
-            self.needed_images.extend(referred(&whole["spec"]["sourceImageRef"], Kind::Image, &volume));
-            let same = documents.iter_mut().filter(|one| one["metadata"] == whole["metadata"]);
-            same.for_each(|one| one.clone_from(&whole));
-        }
-        self.write(&file, &definitions::yaml(&documents)?)
+        Ok(())
     }
 
     /// Brings the disks of a machine, or of a volume that none has, all of one moment.
@@ -294,15 +279,10 @@ impl Work<'_> {
             Ok(taken) => taken,
             Err(failure) if failure.exit == Exit::Refused => {
                 self.hold(None);
-                let unused = definitions::unused(of, found).filter(|_| failure.text.contains(UNUSED));
-                if let Some(why) = unused {
-                    self.manifest.miss(format!("data of {}", full_name(of)), why);
-                    self.unused.push(of.clone());
-                    return Ok(());
+                if of.kind() == Kind::BlockStorage && failure.text.contains(UNUSED) {
+                    return self.unused_volume(of, found).await;
                 }
-                self.session.screen.note(&format!("warning: {}", failure.text));
-                self.manifest.miss(format!("disk of {}", full_name(of)), failure.text);
-                self.refused += 1;
+                self.refuse(of, failure);
                 return Ok(());
             }
             Err(failure) => return Err(failure),
@@ -335,6 +315,13 @@ impl Work<'_> {
         self.hold(None);
         self.going = Some(snapshot);
         Ok(())
+    }
+
+    /// Notes that the server gives no data of a machine or volume.
+    fn refuse(&mut self, of: &Urn, failure: Failure) {
+        self.session.screen.note(&format!("warning: {}", failure.text));
+        self.manifest.miss(format!("disk of {}", full_name(of)), failure.text);
+        self.refused += 1;
     }
 
     /// Writes down what there is, with what an earlier command has brought and this one has not come to yet.

@@ -12,7 +12,7 @@ use crate::apply;
 use crate::failure::{Exit, Failure, Result};
 use crate::kinds::plural;
 use crate::output::yaml_text;
-use crate::session::{Session, full_name, referred};
+use crate::session::{Session, full_name};
 
 /// What is exported of a workspace, each kind behind those that it refers to.
 const KINDS: [Kind; 11] = [
@@ -116,32 +116,6 @@ pub(super) fn add_earlier(file: &Path, documents: &mut Vec<Value>) -> Result<Vec
     documents.extend(earlier.iter().cloned());
     documents.sort_by_key(|one| KINDS.iter().position(|kind| one["metadata"]["kind"] == kind.info().name));
     Ok(earlier)
-}
-
-/// What an unused volume is, where its definition tells all of that; none where it may have data: a copy, or an upload.
-pub(super) fn unused(urn: &Urn, found: &[(Urn, ResourceView)]) -> Option<String> {
-    let (_, view) = found.iter().find(|(one, _)| one == urn && one.kind() == Kind::BlockStorage)?;
-    if view.extensions.iter().flatten().any(|(key, _)| ORIGINS.contains(&key.as_str())) {
-        return None;
-    }
-    match referred(&view.spec["sourceImageRef"], Kind::Image, urn) {
-        Some(image) => Some(format!("nothing has used it yet: it is made anew of {}", full_name(&image))),
-        // An upload would have counted as a change.
-        None if view.metadata.resource_version == Some(1) => {
-            Some("nothing has used it yet: it is made anew, empty".to_owned())
-        }
-        None => None,
-    }
-}
-
-/// A volume whose data is not in the export, because it is that of its image.
-pub(super) fn with_image(volume: &Urn, view: &ResourceView) -> Value {
-    let mut document = document(volume, view);
-    let image = &view.spec["sourceImageRef"];
-    if !image.is_null() {
-        document["spec"]["sourceImageRef"] = relative(image, volume);
-    }
-    document
 }
 
 pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
@@ -253,27 +227,6 @@ mod tests {
         fs::write(&file, yaml(&old).expect("YAML")).expect("written");
         assert_eq!(add_earlier(&file, &mut all).expect("some"), old[..2]);
         assert_eq!(all, [&old[0], &new[0], &new[1], &old[1]].map(Value::clone));
-    }
-
-    #[test]
-    fn an_unused_volume_is_told_from_one_with_data() {
-        let volume = Urn::in_workspace(Kind::BlockStorage, "acme", "w", "spare");
-        let check = |version: u64, extensions: Value, spec: Value, expected: Option<&str>| {
-            let names = ["name", "apiVersion", "kind", "provider", "resource", "ref", "verb"];
-            let mut metadata: Map<String, Value> =
-                names.map(|name| (name.to_owned(), json!("x"))).into_iter().collect();
-            metadata.insert("resourceVersion".to_owned(), json!(version));
-            let view = json!({ "metadata": metadata, "extensions": extensions, "spec": spec });
-            let view = serde_json::from_value(view).expect("a view");
-            let said = unused(&volume, &[(volume.clone(), view)]);
-            assert_eq!(said.is_some(), expected.is_some(), "{said:?}");
-            assert!(said.unwrap_or_default().contains(expected.unwrap_or_default()));
-        };
-        let image = json!({ "sourceImageRef": { "resource": "tenants/public/images/debian" } });
-        check(1, json!({}), json!({}), Some("empty"));
-        check(2, json!({}), json!({}), None);
-        check(2, json!({}), image, Some("image \"debian\""));
-        check(1, json!({ ORIGINS[0]: "snapshots/s" }), json!({}), None);
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use rempart_api::Timestamp;
+use rempart_api::storage::ENCRYPTION;
+use rempart_api::{ResourceView, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, Result};
@@ -30,6 +31,9 @@ pub(crate) struct Manifest {
     pub(crate) disks: Vec<Disk>,
     #[serde(default)]
     pub(crate) images: Vec<Image>,
+    /// What each storage SKU is, for a cloud that has others.
+    #[serde(default)]
+    pub(crate) storage_skus: BTreeMap<String, StorageClass>,
     /// SHA-256 of every other file.
     pub(crate) files: BTreeMap<String, String>,
     /// What is not in the export.
@@ -85,6 +89,23 @@ pub(crate) struct Image {
     pub(crate) definition: serde_json::Value,
 }
 
+/// What counts of a storage SKU when another one has to stand for it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StorageClass {
+    pub(crate) iops: u64,
+    pub(crate) encrypted: bool,
+}
+
+impl StorageClass {
+    pub(crate) fn of(sku: &ResourceView) -> StorageClass {
+        let encryption = sku.extensions.as_ref().and_then(|all| all.get(ENCRYPTION));
+        StorageClass {
+            iops: sku.spec["iops"].as_u64().unwrap_or(0),
+            encrypted: encryption.is_some_and(|how| how != "none"),
+        }
+    }
+}
+
 /// Something that is not in the export.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Missing {
@@ -103,6 +124,7 @@ impl Manifest {
             machines: Vec::new(),
             disks: Vec::new(),
             images: Vec::new(),
+            storage_skus: BTreeMap::new(),
             files: BTreeMap::new(),
             missing: Vec::new(),
         }

@@ -42,7 +42,7 @@ pub(super) fn text(manifest: &Manifest, directory: &Path) -> String {
 
 | | |
 |---|---|
-| `WORKSPACE/disks/*.qcow2` | the disks; each is complete by itself |
+| `WORKSPACE/disks/*.qcow2` | the disks; each is complete by itself. One that nothing has used may end in `.raw` |
 | `WORKSPACE/machines/*.xml` | the machines, for libvirt |
 | `WORKSPACE/seeds/*/` | their SSH keys and user data, for cloud-init |
 | `WORKSPACE/definitions.yaml`, `tenant.yaml` | everything as `rempart apply` takes it: networks, security groups, roles, ... |

@@ -12,7 +12,7 @@ use crate::launch;
 use crate::output::Format;
 use crate::quantity::bytes;
 use crate::screen::harmless;
-use crate::session::{Session, Settings, full_name, referred};
+use crate::session::{Session, Settings, full_name};
 
 const IF_CHANGED: &str = "Was a machine started on it? To take it as it is, import the machine's domain (machines/NAME.xml); or else copy the file anew";
 
@@ -47,7 +47,7 @@ pub(super) async fn run(
     }
     let wanted = all.iter().flat_map(|(_, _, wanted)| wanted);
     let new = wanted.clone().filter(|one| one.is_new);
-    refusals(session, new.map(|one| (one.urn.clone(), one.body.clone())).collect(), &planned).await?;
+    refusals(session, new.map(|one| (one.urn.clone(), one.body.clone())).collect()).await?;
     planned.extend(wanted.map(|one| (one.urn.clone(), one.is_new)));
     if import.dry_run {
         return Ok(planned);
@@ -123,9 +123,6 @@ async fn plan(
             (None, Some(disk)) if urn.kind() == Kind::BlockStorage => {
                 format!("will be made of {} ({})", disk.file, bytes(disk.size_bytes))
             }
-            (None, None) if urn.kind() == Kind::BlockStorage && !body["spec"]["sourceImageRef"].is_null() => {
-                "will be made of its image: nothing had used it".to_owned()
-            }
             (None, None) if urn.kind() == Kind::BlockStorage => {
                 "will be made, empty: the export has no data of it".to_owned()
             }
@@ -138,7 +135,7 @@ async fn plan(
             }
             let machine = manifest.machine(from, urn.name());
             let size = machine.map(|machine| (machine.vcpus, machine.memory_gb));
-            for note in offer.fit(&urn, &mut body, size)? {
+            for note in offer.fit(&urn, &mut body, size, &manifest.storage_skus)? {
                 say(session, format, &note)?;
             }
             if !matches!(urn.kind(), Kind::BlockStorage | Kind::Instance | Kind::Nic | Kind::PublicIp) {
@@ -151,7 +148,7 @@ async fn plan(
 }
 
 /// Asks the server what it would refuse, as far as it knows before there are images. Nothing is made.
-async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>, images: &[(Urn, bool)]) -> Result<()> {
+async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>) -> Result<()> {
     let mut writes = Vec::new();
     for (urn, mut body) in new {
         let workspace = Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace());
@@ -161,12 +158,6 @@ async fn refusals(session: &Session<'_>, new: Vec<(Urn, Value)>, images: &[(Urn,
         // It gets another one where this one is not to be had.
         if let (Kind::PublicIp, Some(spec)) = (urn.kind(), body["spec"].as_object_mut()) {
             spec.remove("address");
-        }
-        let image = referred(&body["spec"]["sourceImageRef"], Kind::Image, &urn);
-        if image.is_some_and(|image| images.contains(&(image, true)))
-            && let Some(spec) = body["spec"].as_object_mut()
-        {
-            spec.remove("sourceImageRef");
         }
         writes.push((urn, body));
     }
@@ -228,7 +219,8 @@ async fn make(
             continue;
         };
         let path = import.from.join(&disk.file);
-        let disk = DiskFile { path: &path, format: "qcow2", uefi: disk.boot != "BIOS" };
+        let format = path.extension().and_then(|format| format.to_str()).unwrap_or_default();
+        let disk = DiskFile { path: &path, format, uefi: disk.boot != "BIOS" };
         make_volume(session, &urn, body, &disk, &mark).await?;
     }
     // They name volumes.

@@ -1,8 +1,11 @@
 //! What a cloud offers, and what comes nearest to what another one had: sizes, classes and zones have other names there.
 
+use std::collections::BTreeMap;
+
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
+use crate::export::manifest::StorageClass;
 use crate::failure::{Failure, Result};
 use crate::session::{Session, full_name};
 
@@ -38,8 +41,27 @@ impl Offer {
         })
     }
 
+    /// The slowest storage SKU that is as fast, or else the fastest. What was encrypted stays so.
+    fn class(&self, volume: &Urn, old: StorageClass) -> Result<Option<&str>> {
+        let all = self.storage.iter().map(|sku| (sku.metadata.name.as_str(), StorageClass::of(sku)));
+        let nearest = all.filter(|(_, new)| new.encrypted || !old.encrypted).min_by_key(|(_, new)| {
+            (new.encrypted != old.encrypted, new.iops < old.iops, new.iops.abs_diff(old.iops))
+        });
+        if nearest.is_none() && old.encrypted {
+            return Err(Failure::usage(format!("{} was encrypted, and no storage SKU here encrypts", full_name(volume)))
+                .next("Ask the operator for one; or, to store it in clear, give it another skuRef in definitions.yaml"));
+        }
+        Ok(nearest.map(|(name, _)| name))
+    }
+
     /// Replaces what does not exist here. Returns what it says about that.
-    pub(super) fn fit(&self, urn: &Urn, body: &mut Value, size: Option<(u32, u32)>) -> Result<Vec<String>> {
+    pub(super) fn fit(
+        &self,
+        urn: &Urn,
+        body: &mut Value,
+        size: Option<(u32, u32)>,
+        classes: &BTreeMap<String, StorageClass>,
+    ) -> Result<Vec<String>> {
         let mut notes = Vec::new();
         let spec = &mut body["spec"];
         let mut note = |what: &str, old: &str, new: &str| {
@@ -53,12 +75,15 @@ impl Offer {
         let sku =
             spec["skuRef"]["resource"].as_str().and_then(|path| path.rsplit('/').next()).map(str::to_owned);
         if let Some(old) = sku
-            && !offered.iter().any(|sku| sku.metadata.name == old)
+            && !offered.iter().any(|sku| is_same_sku(&sku.metadata.name, &old))
         {
-            let new = match size.filter(|_| urn.kind() == Kind::Instance) {
-                Some((vcpus, memory_gb)) => self.size(vcpus, memory_gb)?,
-                None => offered.first().map_or(old.as_str(), |sku| sku.metadata.name.as_str()),
+            let class = classes.iter().find(|(name, _)| is_same_sku(name, &old)).map(|(_, class)| *class);
+            let nearest = match (urn.kind(), size) {
+                (Kind::Instance, Some((vcpus, memory_gb))) => Some(self.size(vcpus, memory_gb)?),
+                (Kind::BlockStorage, _) => self.class(urn, class.unwrap_or_default())?,
+                _ => offered.first().map(|sku| sku.metadata.name.as_str()),
             };
+            let new = nearest.unwrap_or(&old);
             note("SKU", &old, new);
             spec["skuRef"] = json!({ "resource": format!("skus/{new}") });
         }
@@ -71,4 +96,10 @@ impl Offer {
         }
         Ok(notes)
     }
+}
+
+/// As the server finds SKUs: neither case nor the prefix `seca.` counts.
+fn is_same_sku(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(str::to_lowercase);
+    one.trim_start_matches("seca.") == other.trim_start_matches("seca.")
 }

@@ -1,6 +1,6 @@
-//! The file of an image, for its tenant to take along.
+//! The file of an image, or of a volume that no host has yet, for its tenant to take along.
 //!
-//! What always holds: a file is found by its image and never by a digest; a slow reader holds one piece in memory, and no thread.
+//! What always holds: a file is found by its resource and never by a digest; a slow reader holds one piece in memory, and no thread.
 
 use std::fs::File;
 use std::io;
@@ -16,23 +16,29 @@ use rempart_model::Detail;
 
 use super::{BlobName, Blobs, server};
 
-/// An open file. It stays readable when its image is deleted.
+/// An open file. It stays readable when its resource is deleted.
 pub struct Outgoing {
     /// What is in it.
     pub blob: Arc<BlobSpec>,
     file: Arc<File>,
 }
 
-/// Why there is no file of an image.
+/// Why there is no file.
 #[derive(Debug, thiserror::Error)]
 pub enum NoFile {
-    /// There is no such image.
+    /// There is no such resource.
     #[error("does not exist")]
     Unknown,
     /// Its volume is still being copied.
     #[error("is not complete; its file can be had once it is active")]
     Incomplete,
-    /// It was made of an empty volume.
+    /// The volume's data is on a host.
+    #[error("has data of its own; take a snapshot of it, and download that")]
+    OnHost,
+    /// The volume has yet to be read from a backup.
+    #[error("has its data in a backup; attach it to an instance, take a snapshot of it, and download that")]
+    InBackup,
+    /// It has no content.
     #[error("is an empty disk, and has no file")]
     Blank,
     /// This replica has yet to take it from another.
@@ -41,19 +47,23 @@ pub enum NoFile {
 }
 
 impl Blobs {
-    /// Opens the file of `image`. The caller has checked who may have it.
+    /// Opens the file of an image or volume. The caller has checked who may have it.
     ///
     /// # Errors
     /// Why there is none.
-    pub fn of_image(&self, image: &Urn) -> Result<Outgoing, NoFile> {
+    pub fn outgoing(&self, of: &Urn) -> Result<Outgoing, NoFile> {
         let state = self.inner.replica.state();
-        let Some(Detail::Image(detail)) = state.get(image).map(|image| &image.detail) else {
-            return Err(NoFile::Unknown);
+        let content = match state.get(of).map(|object| &object.detail) {
+            Some(Detail::Image(image)) if image.source.is_some() => return Err(NoFile::Incomplete),
+            Some(Detail::Image(image)) => &image.content,
+            Some(Detail::Volume(volume)) if volume.work.placement().is_some() || volume.work.is_made() => {
+                return Err(NoFile::OnHost);
+            }
+            Some(Detail::Volume(volume)) if volume.restored_from().is_some() => return Err(NoFile::InBackup),
+            Some(Detail::Volume(volume)) => &volume.content,
+            _ => return Err(NoFile::Unknown),
         };
-        if detail.source.is_some() {
-            return Err(NoFile::Incomplete);
-        }
-        let blob = detail.content.clone().ok_or(NoFile::Blank)?;
+        let blob = content.clone().ok_or(NoFile::Blank)?;
         let name = BlobName::of(&blob).filter(|_| self.holds(&blob)).ok_or(NoFile::Elsewhere)?;
         let file = self.inner.store.read(name).map_err(|error| {
             tracing::warn!(%error, %name, "a blob cannot be opened");

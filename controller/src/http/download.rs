@@ -1,5 +1,6 @@
 //! `GET .../snapshots/NAME/content`: what a volume had in a snapshot, as a qcow2 file of its own.
 //! `GET .../images/NAME/content`: the file of an image, as it was uploaded.
+//! `GET .../block-storages/NAME/content`: the file that a volume starts from, until a host has the volume.
 //!
 //! A range is answered with that part, so whoever was interrupted goes on. The entity tag stays the same while the file does. Parts up to
 //! 64 MiB come with their digest (RFC 9530).
@@ -35,6 +36,10 @@ pub(super) const DISK: &str =
 /// Of the file of an image.
 pub(super) const IMAGE: &str = "/providers/rempart.storage/v1/tenants/{tenant}/images/{name}/content";
 
+/// Of the file that a volume starts from.
+pub(super) const VOLUME: &str =
+    "/providers/rempart.storage/v1/tenants/{tenant}/workspaces/{workspace}/block-storages/{name}/content";
+
 /// The longest part that comes with its digest, in bytes: it is read twice.
 const MOST_DIGESTED: u64 = 64 << 20;
 
@@ -68,33 +73,51 @@ async fn read(
     .await
 }
 
-/// The path of an image's file.
-pub(super) fn image() -> MethodRouter<Arc<Settings>> {
-    get(read_image).fallback(|request| no_method(request, "GET"))
+/// The path of an image's file, or of a volume's.
+pub(super) fn file() -> MethodRouter<Arc<Settings>> {
+    get(read_file).fallback(|request| no_method(request, "GET"))
 }
 
-async fn read_image(
+#[derive(serde::Deserialize)]
+struct Names {
+    tenant: String,
+    /// Volumes have one.
+    workspace: Option<String>,
+    name: String,
+}
+
+async fn read_file(
     Shared(settings): Shared<Arc<Settings>>,
-    names: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
+    names: Result<Path<Names>, axum::extract::rejection::PathRejection>,
     request: HttpRequest<Body>,
 ) -> Response {
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |asked, request| async move {
-        let Path((tenant, name)) = names.map_err(|_| Failure::NoRoute("no such path".to_owned()))?;
+        let Path(Names { tenant, workspace, name }) =
+            names.map_err(|_| Failure::NoRoute("no such path".to_owned()))?;
         check_names(&[&tenant, &name])?;
-        let image = Urn::in_tenant(Kind::Image, canonical_tenant(&tenant), &name);
+        check_names(workspace.as_deref().as_slice())?;
+        let tenant = canonical_tenant(&tenant);
+        // To see that something is there is not to have its data: that takes the right to make a copy.
+        let (urn, copy) = match &workspace {
+            Some(workspace) => {
+                (Urn::in_workspace(Kind::BlockStorage, tenant, workspace, &name), Kind::Snapshot)
+            }
+            None => (Urn::in_tenant(Kind::Image, tenant, &name), Kind::Image),
+        };
         let caller = caller(settings, &asked, request.headers()).await?;
-        // To see that there is an image is not to have its data.
         let body = Box::new(service::Body::nothing());
-        let write = Call::Put { urn: image.clone(), if_unmodified_since: None, body };
-        for call in [write, Call::Get { urn: image.clone() }] {
+        let write = Call::Put { urn: urn.sibling(copy, &name), if_unmodified_since: None, body };
+        for call in [write, Call::Get { urn: urn.clone() }] {
             settings.service.check_right(asked.id, caller.clone(), call).await.map_err(Failure::Service)?;
         }
-        let file = settings.blobs.of_image(&image).map_err(|why| {
-            let words = format!("{image} {why}");
+        let file = settings.blobs.outgoing(&urn).map_err(|why| {
+            let words = format!("{urn} {why}");
             match why {
                 NoFile::Unknown => Refused::NotFound(words),
-                NoFile::Incomplete | NoFile::Blank => Refused::Conflict(words),
+                NoFile::Incomplete | NoFile::OnHost | NoFile::InBackup | NoFile::Blank => {
+                    Refused::Conflict(words)
+                }
                 NoFile::Elsewhere => Refused::Unavailable(words),
             }
         })?;
@@ -104,7 +127,7 @@ async fn read_image(
         if part.end - part.start <= MOST_DIGESTED {
             sha256 = file.sha256(part.clone()).await.map_err(|error| Refused::Internal(error.to_string()))?;
         }
-        tracing::info!(target: "audit", from = part.start, to = part.end, "an image is downloaded");
+        tracing::info!(target: "audit", %urn, from = part.start, to = part.end, "a file is downloaded");
         let answer = head(range.map(|_| &part), file.blob.size_bytes, &file.blob.sha256, &sha256);
         answer.body(Body::from_stream(file.bytes(part))).map_err(|_| Failure::internal())
     })

@@ -36,7 +36,7 @@ pub(super) enum Access {
     ConsoleToken,
     /// Who may turn the instance in the path off and on.
     Power,
-    /// Who may make the snapshot or image in the path.
+    /// Who may make the snapshot or image in the path, or a snapshot beside the volume there.
     Copy,
     /// Whoever may read what the query names.
     Readers,
@@ -113,7 +113,8 @@ pub(super) const TABLE: &[StaticRoute] = &[
     },
     StaticRoute { path: console::LOG, methods: &[("get", Access::Power)], handler: console::log },
     StaticRoute { path: download::DISK, methods: &[("get", Access::Copy)], handler: download::disk },
-    StaticRoute { path: download::IMAGE, methods: &[("get", Access::Copy)], handler: download::image },
+    StaticRoute { path: download::IMAGE, methods: &[("get", Access::Copy)], handler: download::file },
+    StaticRoute { path: download::VOLUME, methods: &[("get", Access::Copy)], handler: download::file },
     StaticRoute {
         path: rempart_api::events::PATH,
         methods: &[("get", Access::Readers)],

@@ -129,7 +129,7 @@ fn class(operation: &Operation) -> Option<Class> {
         ("rempart.storage", true, "snapshots" | "backups" | "backup-schedules" | "backup-buckets", "") => {
             Class::Inside
         }
-        ("rempart.storage", true, "block-storages", "/unlock") => Class::Power,
+        ("rempart.storage", true, "block-storages", "/unlock" | "/content") => Class::Power,
         ("rempart.storage", true, "snapshots", "/restore" | "/content") => Class::Power,
         (
             "seca.network",

@@ -99,6 +99,13 @@ async fn a_machine_leaves_and_comes_back() {
     let said = good(&lab, home, "import out/w/machines/web.xml -w back --name again");
     assert!(said.contains("volume \"again-data-1\" in acme/back of"), "{said}");
     lab.active(&here(Kind::Instance, "again")).await;
+
+    // A snapshot keeps its volume, so the machine stays as well.
+    good(&lab, home, "snapshot create kept --instance again -w back");
+    fails(&lab, home, "remove again -w back --yes", "have snapshots (kept)");
+    assert!(
+        lab.view(&here(Kind::Instance, "again")).await.expect("it is there").metadata.deleted_at.is_none()
+    );
 }
 
 async fn an_interrupted_export_leaves_no_snapshot(lab: &mut Lab, home: &Path) {
@@ -188,11 +195,11 @@ async fn images_and_empty_workspaces_come_to_another_tenant() {
     good(&lab, home, "image upload gold.raw --name gold --boot bios -w w");
     good(&lab, home, "label image gold os=ours");
     good(&lab, home, "create workspace empty");
-    let spare = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500", "sourceImageRef": "images/gold" } });
+    let spare = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le5k", "sourceImageRef": "images/gold" } });
     lab.alice.put(&volume("spare"), &spare).await.expect("a volume that nothing uses");
     assert!(good(&lab, home, "export out").contains("1 images"));
-    assert!(good(&lab, home, "export one -w w").contains("1 images"), "its volume needs it");
-    assert!(good(&lab, home, "export none -w empty").contains("0 images"));
+    assert!(good(&lab, home, "export one -w w").contains("1 disks, 0 images"));
+    assert!(std::fs::read(home.join("one/w/disks/spare.raw")).expect("its file") == disk);
     let shared = Urn::in_tenant(Kind::Image, "public", "tiny");
     let refused = lab.alice.download(&shared, "content", &[], (0, 4)).await.expect_err("the operator's");
     assert_eq!(refused.status(), Some(403));
@@ -206,8 +213,21 @@ async fn images_and_empty_workspaces_come_to_another_tenant() {
     good(&lab, home, "import out -t next");
     let image = lab.alice.get(&Urn::in_tenant(Kind::Image, "next", "gold")).await.expect("it is there");
     assert_eq!((&image.spec["boot"], json!(image.labels)), (&json!("BIOS"), json!({ "os": "ours" })));
-    good(&lab, home, "get volume spare -t next -w w");
+    assert!(good(&lab, home, "get volume spare -t next -w w -o json").contains("le5k"));
     assert_eq!(good(&lab, home, "list volumes -t next -w empty"), "", "nothing is left on the way");
     assert!(good(&lab, home, "export again -t next").contains("1 images"));
     assert!(std::fs::read(home.join("again/images/gold.raw")).expect("its file") == disk);
+    // The image that the volume came by is gone.
+    assert!(std::fs::read(home.join("again/w/disks/spare.raw")).expect("its file") == disk);
+
+    // In a cloud without its SKU, a volume gets the nearest, and never one that stores it in clear.
+    let edit = |file: &str, old: &str, new: &str| {
+        let text = std::fs::read_to_string(home.join(file)).expect("text");
+        std::fs::write(home.join(file), text.replace(old, new)).expect("written");
+    };
+    edit("one/w/definitions.yaml", "le5k", "fast");
+    edit("one/manifest.json", "seca.le5k", "fast");
+    assert!(good(&lab, home, "import one -w other --dry-run").contains("5k\""));
+    edit("one/manifest.json", "\"encrypted\": false", "\"encrypted\": true");
+    fails(&lab, home, "import one -w other", "no storage SKU here encrypts");
 }

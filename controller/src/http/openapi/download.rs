@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::super::download::{DISK, IMAGE};
+use super::super::download::{DISK, IMAGE, VOLUME};
 use super::text;
 
 /// Adds their paths.
@@ -29,9 +29,13 @@ pub(super) fn add(paths: &mut Map<String, Value>) {
     });
     let parameters = [text("tenant", 64), text("workspace", 64), text("name", 128)];
     paths.insert(DISK.to_owned(), json!({ "parameters": parameters, "get": get }));
+    get["operationId"] = json!("downloadUnusedBlockStorage");
+    get["summary"] =
+        json!("The file that a volume starts from, qcow2 or raw, until its first instance uses it");
+    get["parameters"] = json!([range]);
+    paths.insert(VOLUME.to_owned(), json!({ "parameters": parameters, "get": get }));
     get["operationId"] = json!("downloadImage");
     get["summary"] = json!("The file of an image, qcow2 or raw; its entity tag is its SHA-256");
-    get["parameters"] = json!([range]);
     let parameters = [text("tenant", 64), text("name", 128)];
     paths.insert(IMAGE.to_owned(), json!({ "parameters": parameters, "get": get }));
 }

@@ -1,0 +1,118 @@
+//! What the controllers keep as files: a tenant's own images, and what volumes start from that nothing has used yet. They come as they
+//! were uploaded, qcow2 or raw. Shared images are the operator's, and stay.
+
+use rempart_api::client::ClientError;
+use rempart_api::{Kind, ResourceView, Timestamp, Urn};
+
+use super::manifest::{Disk, Image};
+use super::{Work, definitions, disk, make_directory};
+use crate::failure::{Failure, Result};
+use crate::image::sha256;
+use crate::quantity::{bytes, now_ms};
+use crate::session::full_name;
+
+/// How a qcow2 file begins. The server takes no raw one that does.
+const QCOW2: &[u8] = b"QFI\xfb";
+/// How a server says that there is nothing on a volume.
+const EMPTY: &str = "is an empty disk";
+
+/// A file of the server's.
+struct Found {
+    /// Its place in the directory.
+    file: String,
+    sha256: String,
+    size_bytes: u64,
+}
+
+impl Work<'_> {
+    pub(super) async fn images(&mut self) -> Result<()> {
+        let collection = Urn::in_tenant(Kind::Image, &self.manifest.tenant, "");
+        let views = definitions::readable(self.session, &collection, &mut self.manifest).await?;
+        for view in views.unwrap_or_default() {
+            let urn = collection.with_name(&view.metadata.name);
+            match self.bring(&urn, "images").await? {
+                Ok(Found { file, sha256, size_bytes }) => {
+                    let definition = definitions::document(&urn, &view);
+                    self.manifest.images.push(Image {
+                        name: view.metadata.name,
+                        file,
+                        sha256,
+                        size_bytes,
+                        definition,
+                    });
+                    self.keep()?;
+                }
+                Err(refusal) => self.manifest.miss(full_name(&urn), refusal.text),
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings the data of a volume that no host has. Its image may be gone, or another one by now.
+    pub(super) async fn unused_volume(&mut self, volume: &Urn, found: &[(Urn, ResourceView)]) -> Result<()> {
+        match self.bring(volume, &format!("{}/disks", volume.workspace())).await? {
+            Ok(Found { file, sha256, size_bytes }) => {
+                let disk = Disk {
+                    workspace: volume.workspace().to_owned(),
+                    volume: volume.name().to_owned(),
+                    file,
+                    sha256,
+                    size_bytes,
+                    taken_at: Timestamp::from_unix_ms(now_ms()).to_string(),
+                    boot: self.boot(volume, found).await?,
+                    serial: String::new(),
+                };
+                self.manifest.disks.push(disk);
+            }
+            Err(refusal) if refusal.text.contains(EMPTY) => {
+                let why = "nothing has used it yet: it is made anew, empty";
+                self.manifest.miss(format!("data of {}", full_name(volume)), why);
+            }
+            Err(refusal) => self.refuse(volume, refusal),
+        }
+        self.keep()
+    }
+
+    /// Brings the file of `urn` into `folder`, unless it is there. The inner error is the server's refusal.
+    async fn bring(&self, urn: &Urn, folder: &str) -> Result<Result<Found>> {
+        let session = self.session;
+        let found = match self.look_at(urn, folder).await {
+            Ok(found) => found,
+            Err(error) => {
+                let failure = session.failure("get the file of", urn, &error);
+                return match error.status() {
+                    Some(403 | 404 | 409) => Ok(Err(failure)),
+                    _ => Err(failure.next("The same command goes on from here")),
+                };
+            }
+        };
+        let to = self.directory.join(&found.file);
+        let what = format!("checking {}", found.file);
+        let has_its_size = to.metadata().is_ok_and(|there| there.len() == found.size_bytes);
+        if has_its_size && sha256(session.screen, &what, &to, found.size_bytes).await? == found.sha256 {
+            session.screen.note(&format!("{}: there already.", found.file));
+            return Ok(Ok(found));
+        }
+        make_directory(&self.directory.join(folder))?;
+        if disk::fetch(session, urn, urn, &to).await?.sha256 != found.sha256 {
+            return Err(Failure::failed(format!("{} came with another digest than it has", full_name(urn)))
+                .next("Give the same command again. If it says the same, tell the operator: this controller's file is damaged"));
+        }
+        session.screen.note(&format!("{}: {}.", found.file, bytes(found.size_bytes)));
+        Ok(Ok(found))
+    }
+
+    /// Format, size and digest, by asking for the first bytes.
+    async fn look_at(&self, urn: &Urn, folder: &str) -> std::result::Result<Found, ClientError> {
+        let mut coming = self.session.client.download(urn, "content", &[], (0, QCOW2.len() as u64)).await?;
+        let mut head = Vec::new();
+        while let Some(bytes) = coming.next().await? {
+            head.extend_from_slice(bytes.as_ref());
+        }
+        Ok(Found {
+            file: format!("{folder}/{}.{}", urn.name(), if head == QCOW2 { "qcow2" } else { "raw" }),
+            sha256: coming.tag.trim_start_matches("W/").trim_matches('"').to_owned(),
+            size_bytes: coming.size_bytes,
+        })
+    }
+}
