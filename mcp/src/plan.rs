@@ -88,6 +88,10 @@ impl Plan {
         let created_at = there.and_then(|view| view.metadata.created_at);
         if wish.action == Action::Write {
             let spec = wish.spec.ok_or("write needs a spec; get shows the present one")?;
+            // The server passes over it, and a rule without its misspelt peer lets everybody in.
+            if let Some(field) = rempart_api::fields::unknown(urn.kind(), &spec).first() {
+                return Err(field.to_string());
+            }
             let Some(view) = there else {
                 let words = format!(
                     "{name} would be created{}.",
@@ -174,5 +178,5 @@ fn gone(name: &str, kind: Kind) -> String {
         Kind::Tenant => " All its machines, volumes and data are deleted with it.",
         _ => "",
     };
-    format!("{name} would be deleted. That cannot be undone.{more}")
+    format!("{name} would be deleted, unless something still uses it. That cannot be undone.{more}")
 }

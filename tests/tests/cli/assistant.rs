@@ -220,6 +220,8 @@ spec: { skuRef: skus/d2xs, zone: a, bootVolume: { deviceRef: web-1 } }
         let spec = json!({ "sizeGB": 7, "skuRef": sku });
         json!({ "action": "write", "kind": "volume", "name": "workspaces/shop/block-storages/new", "spec": spec })
     };
+    let rules = json!({ "rules": [{ "direction": "ingress", "protocol": "tcp", "port": 8080 }] });
+    let misspelt = json!({ "action": "write", "kind": "sg", "name": "web", "spec": rules });
     for (tool, arguments, works, words) in [
         ("list", json!({ "kind": "sg", "workspace": "shop" }), true, "till"),
         ("list", json!({ "kind": "sg" }), true, "There are none"),
@@ -227,6 +229,7 @@ spec: { skuRef: skus/d2xs, zone: a, bootVolume: { deviceRef: web-1 } }
         ("trace", json!({ "to": "web-1", "port": 443 }), true, "web-1 has no public IPv4 address"),
         ("plan", volume("skus/le500"), true, "in acme/shop would be created; sizeGB: 7"),
         ("plan", volume("skus/none"), false, "would be refused"),
+        ("plan", misspelt, false, "is \"ports\" meant?"),
     ] {
         for (worked, text) in
             [local.calls(tool, &arguments), tool_at(&stage, &url, "alice", tool, arguments).await]
