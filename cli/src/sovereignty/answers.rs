@@ -23,6 +23,7 @@ pub(super) enum Asked {
     Zones,
     BackupTargets,
     Encryption,
+    Keys,
     Origins,
     Licences,
     AuditTrail,
@@ -57,6 +58,7 @@ pub(super) fn answer(evidence: &Evidence, asked: Asked) -> Result<Text, Text> {
         }),
         Asked::BackupTargets => backup_targets(evidence),
         Asked::Encryption => encryption(evidence),
+        Asked::Keys => keys(evidence),
         Asked::Origins => {
             let total = parts(evidence)?.len();
             both(|language| {
@@ -182,7 +184,7 @@ fn backup_targets(evidence: &Evidence) -> Text {
 
 fn encryption(evidence: &Evidence) -> Text {
     let of = |encrypted: bool| {
-        let chosen = evidence.storage.iter().filter(|(_, own)| *own == encrypted);
+        let chosen = evidence.storage.iter().filter(|(_, own)| (own != "none") == encrypted);
         names(chosen.map(|(name, _)| name.clone()))
     };
     match (&*of(true), &*of(false)) {
@@ -191,6 +193,24 @@ fn encryption(evidence: &Evidence) -> Text {
         (with, without) => text(
             format!("With these storage SKUs: {with}. Not with {without}"),
             format!("Avec ces SKU de stockage : {with}. Pas avec {without}"),
+        ),
+    }
+}
+
+fn keys(evidence: &Evidence) -> Text {
+    let own = evidence.storage.iter().filter(|(_, how)| how == "customer-key");
+    match &*names(own.map(|(name, _)| name.clone())) {
+        "" => text(
+            "The operator, in root.key on each controller. No storage SKU lets tenants hold the key",
+            "L'opérateur, dans root.key sur chaque contrôleur. Aucun SKU de stockage ne laisse la clé au client",
+        ),
+        own => text(
+            format!(
+                "Tenants, for volumes of these storage SKUs: {own}. Otherwise the operator, in root.key on each controller"
+            ),
+            format!(
+                "Les clients, pour les volumes de ces SKU de stockage : {own}. Sinon l'opérateur, dans root.key sur chaque contrôleur"
+            ),
         ),
     }
 }

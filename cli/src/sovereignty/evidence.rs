@@ -15,8 +15,8 @@ pub(super) struct Evidence {
     pub(super) status: Installation,
     /// Where backups of volumes go, by name.
     pub(super) targets: Vec<(String, BackupTargetSpec)>,
-    /// Storage SKUs, and whether they encrypt.
-    pub(super) storage: Vec<(String, bool)>,
+    /// Storage SKUs, and how they encrypt.
+    pub(super) storage: Vec<(String, String)>,
     pub(super) parts: Vec<Part>,
 }
 
@@ -31,7 +31,7 @@ impl Evidence {
         let storage = session.list_at(&Urn::in_tenant(Kind::StorageSku, SHARED_TENANT, "")).await?;
         let storage = storage.into_iter().map(|view| {
             let how = view.extensions.as_ref().and_then(|extensions| extensions.get(ENCRYPTION));
-            (view.metadata.name, how.is_some_and(|how| how != "none"))
+            (view.metadata.name, how.map_or("none", String::as_str).to_owned())
         });
         Ok(Evidence { status, targets: targets.collect(), storage: storage.collect(), parts })
     }
