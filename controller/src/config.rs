@@ -1,6 +1,6 @@
 //! What an operator sets: flags, each also an environment variable.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -236,6 +236,30 @@ impl Run {
         Ok(members)
     }
 
+    /// What keeps a controller from starting however often it tries: the setting at fault, and why.
+    ///
+    /// # Errors
+    /// The first that is not what it should be.
+    pub fn check(&self) -> Result<(), (&'static str, String)> {
+        self.members().map_err(|why| ("peers", why))?;
+        self.certificates.check()?;
+        if self.database_url.as_ref().is_some_and(|url| !url.contains(':')) {
+            return Err((
+                "database-url",
+                "is no URL; write postgres://USER:PASSWORD@HOST:PORT/DATABASE".to_owned(),
+            ));
+        }
+        let internal = self.internal_listen;
+        for (setting, address) in
+            [("http-listen", Some(self.http_listen)), ("operator-listen", self.operator_listen)]
+        {
+            if address == Some(internal) && internal.port() != 0 {
+                return Err((setting, format!("{internal} is internal-listen already; choose another port")));
+            }
+        }
+        Ok(())
+    }
+
     /// What `config check` says beyond what keeps a controller from starting: the setting at fault, and why.
     ///
     /// # Errors
@@ -244,6 +268,10 @@ impl Run {
         let is_name = |text: &str| {
             !text.is_empty() && !text.chars().any(|one| one.is_whitespace() || "/?#@".contains(one))
         };
+        let mut addresses = BTreeSet::new();
+        if let Some((_, twice)) = self.peers.iter().find(|(_, address)| !addresses.insert(address)) {
+            return Err(("peers", format!("names {twice} twice; each replica has its own address")));
+        }
         if let Some(url) = &self.public_url {
             let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
             if !host.is_some_and(|host| is_name(host.trim_end_matches('/'))) {
@@ -326,6 +354,19 @@ mod tests {
         match Cli::try_parse_from(arguments).map_err(|error| error.to_string())?.command {
             Command::Run(run) => run.members(),
             _ => unreachable!(),
+        }
+    }
+
+    #[test]
+    fn settings_that_never_work_are_named() {
+        for (flags, setting) in [
+            ("--database-url foo", "database-url"),
+            ("--http-listen 127.0.0.1:7 --internal-listen 127.0.0.1:7", "http-listen"),
+            ("--peers 2=a:1", "peers"),
+        ] {
+            let line = format!("c run --cluster-dir c --data-dir d --replica-id 1 --peers 1=a:1 {flags}");
+            let Command::Run(run) = Cli::parse_from(line.split(' ')).command else { unreachable!() };
+            assert_eq!(run.check().and_then(|()| run.check_closely()).unwrap_err().0, setting);
         }
     }
 

@@ -14,7 +14,7 @@ use clap::CommandFactory as _;
 use rempart_controller::auth::Audience;
 use rempart_controller::backup;
 use rempart_controller::config::{
-    Backup, BackupKey, Cli, Command, Init, Join, JoinFor, PROGRAM, Restore, Run, Token, TokenSort, VolumeKey,
+    Backup, BackupKey, Cli, Command, Init, Join, JoinFor, PROGRAM, Restore, Token, TokenSort, VolumeKey,
 };
 use rempart_controller::pki::token::{Admits, mint};
 use rempart_controller::pki::{self, Cluster, ClusterDir, FIRST_CERTIFICATE};
@@ -50,8 +50,10 @@ fn answer(asked: Asked<Cli>) -> anyhow::Result<()> {
     match asked {
         Asked::Run(cli, sources) => command(cli, &sources),
         Asked::Check(Cli { command: Command::Run(settings) }, sources) => {
-            check(&settings, &sources)?;
-            settings.check_closely().map_err(|fault| invalid(&sources, fault))?;
+            settings
+                .check()
+                .and_then(|()| settings.check_closely())
+                .map_err(|fault| invalid(&sources, fault))?;
             if let (Some(certificate), Some(key)) =
                 (&settings.certificates.http_tls_cert, &settings.certificates.http_tls_key)
             {
@@ -62,11 +64,6 @@ fn answer(asked: Asked<Cli>) -> anyhow::Result<()> {
         Asked::Check(..) => bail!("config check takes the flags of run"),
         Asked::Print(page) => say(page.trim_end()),
     }
-}
-
-fn check(settings: &Run, sources: &Sources) -> Result<(), SettingsError> {
-    settings.members().map_err(|why| invalid(sources, ("peers", why)))?;
-    settings.certificates.check().map_err(|fault| invalid(sources, fault))
 }
 
 fn invalid(sources: &Sources, (setting, why): (&str, String)) -> SettingsError {
@@ -91,7 +88,7 @@ fn command(cli: Cli, sources: &Sources) -> anyhow::Result<()> {
         Command::Restore(arguments) => restore(arguments),
         Command::VolumeKey(arguments) => volume_key(&arguments),
         Command::Run(settings) => {
-            check(&settings, sources)?;
+            settings.check().map_err(|fault| invalid(sources, fault))?;
             log::init(&settings.log, LOG_FILTER);
             files::raise_limit();
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

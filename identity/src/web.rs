@@ -42,7 +42,7 @@ pub enum WebTlsError {
     /// The cluster's CA does not sign one.
     #[error(transparent)]
     Signing(#[from] IdentityError),
-    /// They do not belong together, or are of a kind that is not served.
+    /// They are of a kind that is not served.
     #[error("{certificate} with the key {key}: {why}", certificate = certificate.display(), key = key.display())]
     Pair {
         /// The certificate's file.
@@ -93,14 +93,19 @@ impl WebTls {
         }
         let private = PrivateKeyDer::from_pem_slice(without_mark(&secret))
             .map_err(|error| content(key, format!("holds no private key in PEM: {error}")))?;
-        let pair = |why: rustls::Error| {
-            match format!("{why:?}").contains("UnsupportedCertVersion") {
-            true => content(
-                certificate,
-                "is a certificate of version 1, which browsers refuse; make it with -addext subjectAltName=DNS:HOST".to_owned(),
+        let pair = |why: rustls::Error| match why {
+            rustls::Error::InconsistentKeys(_) => content(
+                key,
+                format!(
+                    "is not the key of {}; the server's own certificate comes first there",
+                    certificate.display()
+                ),
             ),
-            false => WebTlsError::Pair { certificate: certificate.to_owned(), key: key.to_owned(), why },
-        }
+            why if format!("{why:?}").contains("UnsupportedCertVersion") => {
+                let why = "is a certificate of version 1, which browsers refuse; make it with -addext subjectAltName=DNS:HOST";
+                content(certificate, why.to_owned())
+            }
+            why => WebTlsError::Pair { certificate: certificate.to_owned(), key: key.to_owned(), why },
         };
         let config = builder().map_err(pair)?.with_single_cert(chain, private).map_err(pair)?;
         Ok(WebTls::with(config, Some(validity)))
