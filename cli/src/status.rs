@@ -48,7 +48,8 @@ fn screenful(screen: &Screen, status: &Installation, now_ms: i64) -> String {
         text += &told(screen, finding);
     }
     if !status.findings.is_empty() {
-        text += "\nMore about each: docs/operating/symptoms.md\n";
+        text +=
+            "\nMore about each: docs/operating/symptoms.md, which packages put in /usr/share/doc/rempart\n";
     }
     text
 }
