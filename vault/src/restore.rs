@@ -42,7 +42,12 @@ pub async fn vaults(store: &Store) -> Result<Vec<String>, VaultError> {
         let mut below = Vec::new();
         for path in level {
             let here = store.below(&path);
-            if vault::card(&here).await?.is_some() {
+            let is_one = match vault::card(&here).await {
+                // Whoever opens it is told.
+                Err(VaultError::Damaged { .. } | VaultError::Newer { .. }) => true,
+                card => card?.is_some(),
+            };
+            if is_one {
                 found.push(path);
             } else if depth < DEPTH {
                 let names = here.directories().await?;
@@ -54,20 +59,34 @@ pub async fn vaults(store: &Store) -> Result<Vec<String>, VaultError> {
     Ok(found)
 }
 
-/// All backups at `store`, those of a volume oldest first. Needs no key.
+/// What is at a place.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// Backups, those of a volume oldest first.
+    pub found: Vec<Found>,
+    /// Indexes that are none, each with its path. They keep nobody from the other backups.
+    pub damaged: Vec<VaultError>,
+}
+
+/// All backups at `store`. Needs no key.
 ///
 /// # Errors
-/// Those of the store; also when an index is none.
-pub async fn backups(store: &Store) -> Result<Vec<Found>, VaultError> {
-    let mut found = Vec::new();
+/// Those of the store.
+pub async fn backups(store: &Store) -> Result<Listing, VaultError> {
+    let mut listing = Listing::default();
     for vault in vaults(store).await? {
         let here = store.below(&vault);
         for time in vault::times(&here).await? {
-            let head = vault::head(&here, &time).await?;
-            found.extend(head.map(|head| Found { vault: vault.clone(), head }));
+            match vault::head(&here, &time).await {
+                Err(VaultError::Damaged { what, why }) => {
+                    let what = format!("{vault}/{what}").trim_start_matches('/').escape_debug().to_string();
+                    listing.damaged.push(VaultError::Damaged { what, why });
+                }
+                head => listing.found.extend(head?.map(|head| Found { vault: vault.clone(), head })),
+            }
         }
     }
-    Ok(found)
+    Ok(listing)
 }
 
 impl Archive {

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use clap::Parser as _;
 use rempart_vault::index::Index;
 use rempart_vault::key::Identity;
-use rempart_vault::restore::{Found, backups};
+use rempart_vault::restore::{Found, Listing, backups};
 use rempart_vault::{Archive, Format, Output, Store, VaultError};
 
 use arguments::{Arguments, Command};
@@ -36,7 +36,10 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
     let (Command::List { at } | Command::Verify { at, .. } | Command::Restore { at, .. }) =
         &arguments.command;
     let store = Store::open(&at.parse()?).map_err(|error| error.to_string())?;
-    let all = backups(&store).await.map_err(words)?;
+    let Listing { found: all, damaged } = backups(&store).await.map_err(words)?;
+    for error in &damaged {
+        let _ = writeln!(std::io::stderr(), "rempart-restore: warning: {error}; that backup is left out");
+    }
     match &arguments.command {
         Command::List { .. } => {
             say("VOLUME                                TAKEN                     SIZE      NAME")?;
@@ -59,7 +62,7 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 return Err(which.nothing());
             }
             let keys = which.keys()?;
-            let (mut broken, mut of_others) = (0, 0);
+            let (mut broken, mut of_others) = (damaged.len(), 0);
             for found in &chosen {
                 let outcome = async {
                     let (archive, index) = open(&store, found, &keys).await?;

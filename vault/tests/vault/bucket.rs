@@ -56,7 +56,7 @@ async fn a_bucket_keeps_backups_as_a_directory_does() {
     vault.delete(&one.time).await.unwrap();
     assert_eq!(vault.sweep(NOW).await.unwrap().chunks, 1);
     assert!(restored(&store, &owner, &two.time).await.unwrap() == second);
-    let found = rempart_vault::restore::backups(&store).await.unwrap();
+    let found = rempart_vault::restore::backups(&store).await.unwrap().found;
     assert_eq!(found.len(), 1);
     vault.destroy().await.unwrap();
     assert!(rempart_vault::restore::vaults(&store).await.unwrap().is_empty());
@@ -76,7 +76,10 @@ async fn listed_for_a_tenant(endpoint: &str, allowed: &str) -> Result<usize, Str
     let place = Place::parse("s3://backups", Some(endpoint), None, Some(credentials)).unwrap();
     let store =
         Store::open_untrusted(&place, &[allowed.parse().unwrap()]).map_err(|error| error.to_string())?;
-    rempart_vault::restore::backups(&store).await.map(|found| found.len()).map_err(|error| error.to_string())
+    rempart_vault::restore::backups(&store)
+        .await
+        .map(|all| all.found.len())
+        .map_err(|error| error.to_string())
 }
 
 /// A server that answers every request with these bytes.

@@ -53,6 +53,17 @@ async fn a_disk_comes_back_with_the_key_and_the_directory() {
     ]);
     assert!(std::fs::read(&image).unwrap() == old);
 
+    // What is damaged in another vault is named, and is in nobody's way.
+    let foreign = dir.path().join("backups/other/volume");
+    std::fs::create_dir_all(foreign.join("backups")).unwrap();
+    for file in ["vault.json", "backups/x"] {
+        std::fs::write(foreign.join(file), "junk").unwrap();
+    }
+    let ended = run(&["restore", &place, "--key-file", &key, "--output", &path("beside.qcow2")]);
+    assert!(ended.status.success() && text(&ended.stderr).contains("other/volume/backups/x"), "{ended:?}");
+    assert!(!run(&["verify", &place, "--key-file", &key]).status.success());
+    std::fs::remove_dir_all(foreign).unwrap();
+
     let refused = run(&["verify", &place, "--key-file", &other]);
     assert!(!refused.status.success() && text(&refused.stdout).contains("another key"), "{refused:?}");
     let chunk = &chunks(&dir.path().join("backups"))[0];
