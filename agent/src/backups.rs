@@ -228,10 +228,11 @@ impl Backups {
     async fn remove(&self, task: &wire::Task) -> Result<Vec<(String, Event)>, Trouble> {
         for disk in &task.disks {
             let (vault, _) = vaults::open(disk.vault.as_ref(), self).await?;
-            if disk.last {
+            vault.delete(&time_name(task.taken_unix_ms)).await?;
+            // No later sweep would come for what is young now.
+            if disk.last || vault.times().await?.is_empty() {
                 vault.destroy().await?;
             } else {
-                vault.delete(&time_name(task.taken_unix_ms)).await?;
                 vault.sweep(GRACE).await?;
             }
         }

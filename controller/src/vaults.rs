@@ -12,6 +12,7 @@
 //! host.
 
 mod described;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,6 +33,7 @@ use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 use described::Described;
+use turns::Turns;
 
 /// How long a host that asks waits for something to do.
 const WAIT: Duration = Duration::from_secs(20);
@@ -53,6 +55,7 @@ struct Inner {
     replica: Replica,
     sealer: Arc<Sealer>,
     holds: Mutex<BTreeMap<Uuid, Hold>>,
+    turns: Mutex<Turns>,
     unchecked: Mutex<Option<(Instant, Arc<[Uuid]>)>>,
 }
 
@@ -80,6 +83,7 @@ impl Vaults {
             replica,
             sealer,
             holds: Mutex::default(),
+            turns: Mutex::default(),
             unchecked: Mutex::default(),
         }))
     }
@@ -93,6 +97,10 @@ impl Vaults {
         self.0.holds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn turns(&self) -> MutexGuard<'_, Turns> {
+        self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn check_leads(&self) -> Result<(), Status> {
         if self.0.node.is_leader() {
             Ok(())
@@ -101,7 +109,7 @@ impl Vaults {
         }
     }
 
-    /// The most urgent thing that this host can do: what is only on its volume's disk comes first.
+    /// The most urgent thing that this host can do.
     fn pick(&self, state: &State, worker: &Worker) -> Option<(Arc<Object>, BackupTask)> {
         let (now, unchecked) = (Instant::now(), self.unchecked(state));
         let mut holds = self.holds();
@@ -116,14 +124,14 @@ impl Vaults {
                 && detail.bucket.is_some() == worker.of_tenants;
             (is_mine && !holds.contains_key(&object.uid) && !is_busy()).then_some((object, detail, task))
         });
-        let (object, detail, task) = mine.min_by_key(|(object, _, task)| {
-            let rank = match task {
-                BackupTask::Store => 0,
-                BackupTask::Remove => 1,
-                BackupTask::Check => 2,
-            };
-            (rank, object.modified_at)
-        })?;
+        let mut turns = self.turns();
+        turns.retain(|uid| {
+            state.by_uid(uid).is_some_and(
+                |object| matches!(&object.detail, Detail::Backup(detail) if detail.failure.is_some()),
+            ) || holds.contains_key(&uid)
+        });
+        let (object, detail, task) =
+            mine.min_by_key(|(object, _, task)| turns.rank(object.uid, *task, object.modified_at))?;
         let volumes = detail.disks().map(|disk| disk.volume_uid).collect();
         holds.insert(object.uid, Hold { worker: Some(worker.clone()), volumes, until: now + IN_HAND });
         Some((object.clone(), task))
@@ -192,6 +200,7 @@ impl BackupsRpc for Vaults {
             wire::report_request::Event::Failure(why) => {
                 self.holds()
                     .insert(backup, Hold { worker: None, volumes: Vec::new(), until: Instant::now() + REST });
+                self.turns().note_failure(backup, Instant::now());
                 BackupEvent::Failed(failure(why))
             }
         };

@@ -24,7 +24,7 @@ pub(super) enum Trouble {
     Place(#[from] BadPlace),
     /// The directory lies on the disk that it is to outlive.
     #[error(
-        "{0} lies on the disk that has the volumes: is it mounted? A backup there goes with that disk; for a trial, set sameDisk of \
+        "{0} lies on the disk of the volumes or of the system: is it mounted? A backup there goes with this host; for a trial, set sameDisk of \
          the backup target"
     )]
     SameDisk(String),
@@ -116,7 +116,8 @@ fn locate(vault: &wire::Vault, host: &Backups) -> Result<(Store, Uuid, HostKeys)
         && !place.same_disk
     {
         let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev());
-        let own = [host.data.volumes_dir(), host.data.volume_file(volume)];
+        // What is not mounted is an empty directory of the system's disk.
+        let own = [host.data.volumes_dir(), host.data.volume_file(volume), "/".into()];
         if device(directory).ok().is_some_and(|there| own.iter().any(|own| device(own).ok() == Some(there))) {
             return Err(Trouble::SameDisk(place.place.clone()));
         }

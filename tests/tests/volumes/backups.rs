@@ -37,11 +37,12 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
     assert_eq!(status["state"], "active", "{status}");
 
     // One in another target is not looked for in this one.
-    let _second = offer_target(&lab, "second").await;
+    let second = offer_target(&lab, "second").await;
     let elsewhere = json!({ "spec": { "blockStorageRef": "block-storages/web", "target": "second" } });
     lab.alice.put(&backup("elsewhere"), &elsewhere).await.expect("accepted");
     verified(&lab, "elsewhere").await;
     delete(&lab, &backup("elsewhere")).await;
+    assert_eq!(chunks(second.path()), Vec::<PathBuf>::new(), "its data went with it");
     assert_eq!(reason(&lab.status(&backup("one"), "to be there", |_| true).await), "");
 
     // A bit flips in what backups have in common; nobody had to restore anything to find it.

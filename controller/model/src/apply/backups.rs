@@ -170,6 +170,7 @@ impl Tx {
                 detail.removed = true;
                 let urn = object.urn.clone();
                 self.write(object);
+                self.pass_on_stored_bytes(&before);
                 self.finish_deletion(&urn);
                 return Ok(Answer::Done);
             }
@@ -181,6 +182,22 @@ impl Tx {
             self.note_newest_backups(&before);
         }
         Ok(Answer::Done)
+    }
+
+    /// What a removed backup had stored may live on in the next one, which counts for it from now on, up to the size of its volumes.
+    fn pass_on_stored_bytes(&mut self, removed: &Object) {
+        let Detail::Backup(old) = &removed.detail else { return };
+        let later = backups_beside(&self.state, &removed.urn).filter(|(_, other)| {
+            let shares = other.place() == old.place() && old.disks().any(|disk| other.has(disk.volume_uid));
+            shares && other.is_stored() && !other.removed && other.taken_at >= old.taken_at
+        });
+        let Some((heir, _)) = later.min_by_key(|(_, other)| other.taken_at) else { return };
+        let mut heir = heir.clone();
+        if let Detail::Backup(detail) = &mut heir.detail {
+            let both = detail.stored_bytes.unwrap_or(0).saturating_add(old.stored_bytes.unwrap_or(0));
+            detail.stored_bytes = Some(both.min(detail.size_gb() << 30));
+        }
+        self.write(heir);
     }
 
     /// The volumes of a backup say from when their newest verified one is: one that is damaged or deleted does not count.

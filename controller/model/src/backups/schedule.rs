@@ -22,7 +22,7 @@ const MOST_OF_NAME: usize = 100;
 pub enum Scheduled {
     /// A new backup.
     Make(Urn, BackupSpec),
-    /// A backup is to go: enough newer ones are there, and verified.
+    /// A backup is to go: enough newer ones are there, and verified; or it holds up the next one.
     Drop(Urn),
 }
 
@@ -40,8 +40,12 @@ pub fn scheduled(state: &State, now: Timestamp) -> Vec<Scheduled> {
             let is_due = newest.is_none_or(|(newest, _)| {
                 now.unix_ms() - newest.created_at.unix_ms() >= i64::from(spec.every_hours) * HOUR_MS
             });
-            if is_due && newest.is_none_or(|(_, detail)| detail.is_stored()) {
-                asked.push(make(schedule, spec, source, now));
+            match newest.filter(|(_, detail)| !detail.is_stored()) {
+                None if is_due => asked.push(make(schedule, spec, source, now)),
+                Some((stuck, detail)) if is_due && is_outdated(state, stuck, detail, spec) => {
+                    asked.push(Scheduled::Drop(stuck.urn.clone()));
+                }
+                _ => {}
             }
             let whole = |(_, detail): &&(&Object, &BackupDetail)| detail.is_verified();
             let last =
@@ -51,6 +55,14 @@ pub fn scheduled(state: &State, now: Timestamp) -> Vec<Scheduled> {
         }
     }
     asked
+}
+
+/// Whether a new backup would be made in another way than this one, which may never get there.
+fn is_outdated(state: &State, backup: &Object, detail: &BackupDetail, schedule: &BackupScheduleSpec) -> bool {
+    let Spec::Backup(spec) = &backup.spec else { return false };
+    state.get(&detail.place()).is_none()
+        || (spec.quiesce, &spec.target, &spec.bucket_ref)
+            != (schedule.quiesce, &schedule.target, &schedule.bucket_ref)
 }
 
 /// Volumes of all schedules that have no verified backup from within twice their schedule's time.

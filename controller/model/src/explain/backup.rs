@@ -6,14 +6,22 @@ use crate::kinds::Spec;
 use crate::object::{BackupDetail, Object};
 use crate::state::State;
 
+const LEAVE_FILES: &str = " To leave its files where they are, delete the backup bucket.";
+
 pub(super) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> Option<Explanation> {
     let task = backup_task(state, object);
     let volume = state.by_uid(backup.first.volume_uid).and_then(|volume| volume.placement());
     let host = volume.map_or("", |placement| &*placement.host);
-    if let Some(failure) = &backup.failure {
-        return Some(failing(host, failure, TRIED_AGAIN));
+    let has_place = state.get(&backup.place()).is_some();
+    if let Some(failure) = backup.failure.as_ref().filter(|_| has_place) {
+        let can_be_left = object.is_deleting() && backup.bucket.is_some();
+        return Some(failing(host, failure, if can_be_left { LEAVE_FILES } else { TRIED_AGAIN }));
     }
     let (reason, words) = match task {
+        _ if !has_place && !object.is_deleting() => (
+            "TargetGone",
+            "Its backup target or bucket was deleted. It is of no use until that is defined again.",
+        ),
         _ if backup.broken && !object.is_deleting() => (
             "BackupDamaged",
             "Parts of it are missing or damaged where it is stored. Make another backup now: it stores anew what it has in common \

@@ -33,7 +33,7 @@ pub struct BackupDetail {
     /// The moment that it shows; none before there is a snapshot.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub taken_at: Option<Timestamp>,
-    /// Bytes that it added to what was stored before; none before all of it is in the target.
+    /// Bytes that it added to what was stored before, and those of removed backups before it; none before all of it is in the target.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub stored_bytes: Option<u64>,
     /// When it was found whole the last time.

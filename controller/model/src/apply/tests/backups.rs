@@ -176,8 +176,21 @@ fn nobody_waits_for_a_target_that_was_given_up() {
     world.deleted(&backup("b"));
     world.deleted(&target());
     assert!(world.gone(&backup("b")));
+    assert_eq!(world.why(&backup("c")).unwrap().reason, "TargetGone");
     world.deleted(&backup("c"));
     assert!(world.gone(&backup("c")));
+}
+
+#[test]
+fn data_that_outlives_its_first_backup_still_counts() {
+    let mut world = backed_up();
+    world.created(&backup("c"), of_volume("data"));
+    world.report("h1");
+    world.back_up(&backup("c"), BackupEvent::Stored(1 << 20));
+    world.report("h1");
+    world.deleted(&backup("b"));
+    world.back_up(&backup("b"), BackupEvent::Removed);
+    assert_eq!(world.status(&backup("c"))["storedMB"], 6);
 }
 
 #[test]

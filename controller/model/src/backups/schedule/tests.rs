@@ -45,6 +45,8 @@ fn a_volume_is_backed_up_when_it_is_due_and_old_backups_go() {
     let pending = here(Kind::Backup, "p");
     world.created(&pending, json!({ "blockStorageRef": "block-storages/boot", "schedule": "nightly" }));
     assert_eq!(asked(&world, 100).0.len(), 0, "one at a time");
+    world.updated(&schedule(), json!({ "everyHours": 24, "keep": 2, "target": "main" }));
+    assert_eq!((asked(&world, 1).1.len(), asked(&world, 100).1), (0, vec!["p".to_owned()]));
     world.deleted(&pending);
     world.report("h1");
     back_up(&mut world, "b1");

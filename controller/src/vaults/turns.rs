@@ -1,0 +1,57 @@
+//! Whose turn it is among the backups that a host could work on. A place that hangs holds a worker for minutes, and must not get it again
+//! before all others had it.
+
+use std::collections::BTreeMap;
+
+use rempart_api::Timestamp;
+use rempart_model::BackupTask;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+/// When work on each backup failed the last time.
+#[derive(Default)]
+pub(super) struct Turns(BTreeMap<Uuid, Instant>);
+
+impl Turns {
+    pub(super) fn note_failure(&mut self, backup: Uuid, at: Instant) {
+        self.0.insert(backup, at);
+    }
+
+    /// Forgets the backups that are not `failing` any more.
+    pub(super) fn retain(&mut self, failing: impl Fn(Uuid) -> bool) {
+        self.0.retain(|backup, _| failing(*backup));
+    }
+
+    /// The least comes first: what has not failed; among those, what is only on its volume's disk; then what has waited longest.
+    pub(super) fn rank(&self, backup: Uuid, task: BackupTask, since: Timestamp) -> impl Ord + use<> {
+        let urgency = match task {
+            BackupTask::Store => 0,
+            BackupTask::Remove => 1,
+            BackupTask::Check => 2,
+        };
+        (self.0.get(&backup).copied(), urgency, since)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn backups_that_fail_keep_no_other_waiting() {
+        let (mut turns, start) = (Turns::default(), Instant::now());
+        let tasks = [BackupTask::Store, BackupTask::Store, BackupTask::Check];
+        let order = [0, 1, 2, 3, 4, 5].map(|minute| {
+            let all = (0u8..).zip(tasks);
+            let rank = |(at, task): &(u8, BackupTask)| {
+                turns.rank(Uuid::from_u128((*at).into()), *task, Timestamp::from_unix_ms((*at).into()))
+            };
+            let (next, _) = all.min_by_key(rank).unwrap();
+            turns.note_failure(Uuid::from_u128(next.into()), start + Duration::from_secs(60 * minute));
+            next
+        });
+        assert_eq!(order, [0, 1, 2, 0, 1, 2]);
+    }
+}
