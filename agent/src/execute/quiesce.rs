@@ -13,6 +13,9 @@ use uuid::Uuid;
 /// From the request to freeze until the request to thaw, at most.
 const LONGEST_FREEZE: Duration = Duration::from_secs(5);
 
+/// How libvirt passes on an error that the guest's agent has answered with.
+const GUEST_SAYS_NO: &str = "unable to execute QEMU agent command";
+
 /// Why a snapshot is not of frozen file systems.
 #[derive(Debug, thiserror::Error)]
 pub enum QuiesceError {
@@ -44,6 +47,11 @@ impl Executor {
         self.disks.note_frozen(guest, true)?;
         let begun = Instant::now();
         let frozen = self.ask_guest(guest, GuestRequest::Freeze, QuiesceError::NotFrozen);
+        // A guest that says no has undone what it had frozen, and may say no to a thaw as well.
+        if frozen.as_ref().is_err_and(|error| error.to_string().contains(GUEST_SAYS_NO)) {
+            self.disks.note_frozen(guest, false)?;
+            return frozen;
+        }
         let thaw = || {
             if let Err(error) = self.thaw(guest) {
                 tracing::warn!(%guest, %error, "a guest may still be frozen; it is asked again");

@@ -55,4 +55,13 @@ async fn a_guest_is_frozen_for_a_snapshot_and_thawed_whoever_dies() {
     .await;
     lab.hypervisor.start_daemon().expect("it starts");
     Shell::open(&lab, &uid).run(&data, writes, "writes-2").await;
+
+    // A guest that refuses both is not taken for frozen: it still gets disks.
+    let refusing = "kill $(cat /run/qga.pid); while [ -e /run/qga.pid ]; do sleep 0.1; done; \
+                    qemu-ga -d -p /dev/vport*p1 -t /run -f /run/qga.pid -b guest-fsfreeze-freeze,guest-fsfreeze-thaw";
+    Shell::open(&lab, &uid).run(&data, refusing, "").await;
+    lab.alice.put(&snapshot("refused"), &quiesced).await.expect("accepted");
+    lab.status(&snapshot("refused"), "to say so", |status| reason(status) == "FreezeFailed").await;
+    delete(&lab, &snapshot("refused")).await;
+    lab.active(&instance("web")).await;
 }
