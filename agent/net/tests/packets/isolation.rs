@@ -3,9 +3,10 @@
 use std::net::{IpAddr, SocketAddrV6};
 
 use rempart_net::{Mac, Peers};
+use rustix::net::sockopt::set_ipv6_multicast_hops;
 use rustix::net::{AddressFamily, SendFlags, SocketType, ipproto, sendto, socket};
 
-use crate::lab::{Lab, at, inside, ip, next, run, tunnel_address_v6, udp};
+use crate::lab::{Lab, at, inside, ip, next, nothing, run, tunnel_address_v6, udp};
 use crate::tenant::{Tenant, egress, ingress};
 
 const PORT: u16 = 7000;
@@ -93,6 +94,42 @@ fn what_a_guest_sends_in_anothers_name_reaches_nobody_and_is_counted() {
     let spoofed = [0, 2].map(|nic| traffic[&tenant.nics[nic].1.uid].spoofed_packets);
     assert_eq!(spoofed, [6, 0], "{traffic:?}");
     assert!(traffic.values().all(|nic| nic.sent_packets > 0 && nic.received_bytes > 0), "{traffic:?}");
+}
+
+#[test]
+fn a_guest_takes_over_no_neighbour_by_arp_neighbour_discovery_or_dhcp() {
+    let lab = Lab::new();
+    let hosts = [lab.data_plane(1), lab.data_plane(2)];
+    let guests = tenant(&lab, 301).start(&lab, &hosts);
+    let [forger, sender, victim] = &guests[..] else { panic!("there are three") };
+    let (heard, client) = (victim.udp(PORT), victim.udp(68));
+
+    forger.run("ip addr add 10.0.0.7/24 dev eth0");
+    forger.run("busybox arping -U -c 1 -I eth0 -s 10.0.0.7 10.0.0.7");
+    let index: u32 = forger.run("cat /sys/class/net/eth0/ifindex").trim().parse().unwrap();
+    let IpAddr::V6(target) = victim.v6() else { unreachable!() };
+    inside(&forger.namespace, || {
+        let raw = socket(AddressFamily::INET6, SocketType::RAW, Some(ipproto::ICMPV6)).unwrap();
+        set_ipv6_multicast_hops(&raw, 255).unwrap();
+        // With the flag "override", and the forger's MAC.
+        let advertisement =
+            [[136, 0, 0, 0, 0x20, 0, 0, 0].as_slice(), &target.octets(), &[2, 1, 2, 0, 0, 0, 0x10, 5]]
+                .concat();
+        let everybody = SocketAddrV6::new("ff02::1".parse().unwrap(), 0, 0, index);
+        sendto(&raw, &advertisement, SendFlags::empty(), &everybody).unwrap();
+    });
+    let server = forger.udp_from(forger.v4(), 67);
+    server.set_broadcast(true).unwrap();
+    for everybody in ["255.255.255.255:68", "10.0.0.255:68"] {
+        server.send_to(b"an offer", everybody).unwrap();
+    }
+
+    let socket = sender.udp(PORT);
+    for address in [victim.v4(), victim.v6()] {
+        socket.send_to(b"still its own", at(address, PORT)).unwrap();
+        assert_eq!(next(&heard), "still its own");
+    }
+    assert!(nothing(&client), "a neighbour hears its offer");
 }
 
 #[test]

@@ -23,7 +23,7 @@ mod volume;
 mod workspace;
 
 pub(crate) use catalogue::{is_host_range, pool_blocks};
-pub(crate) use network::{PRIVATE, UNIQUE_LOCAL, VERSIONS, block_of, blocks_of_spec, pointer_of};
+pub(crate) use network::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL, VERSIONS, block_of, blocks_of_spec, pointer_of};
 pub(crate) use nic::asked_addresses;
 pub(crate) use role::provider_of;
 pub(crate) use routes::target_of;

@@ -26,6 +26,12 @@ pub(crate) const PRIVATE: [CidrBlock; 3] =
 /// RFC 4193.
 pub(crate) const UNIQUE_LOCAL: CidrBlock =
     CidrBlock::new(IpVersion::V6, Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0).to_bits(), 7);
+/// Shared (RFC 6598) and link-local addresses, where metadata services are. Hosts drop what guests send there, as to private ones.
+pub(crate) const NOT_ROUTED: [CidrBlock; 3] = [
+    v4([100, 64, 0, 0], 10),
+    v4([169, 254, 0, 0], 16),
+    CidrBlock::new(IpVersion::V6, Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0).to_bits(), 10),
+];
 /// Of its own /48, what an automatic IPv6 block of a network may have.
 const AUTOMATIC_V6: std::ops::RangeInclusive<u32> = 48..=126;
 /// What an automatic IPv4 block may have.

@@ -166,7 +166,12 @@ fn a_connection_is_traced_through_groups_and_routes_to_what_decides() {
     assert!(ask(&world, "two", &around, 80).0);
     ends(ask(&world, "two", &around, 81), "lets it in to one");
 
+    for closed in ["169.254.1.1", "100.64.0.1"] {
+        ends(ask(&world, "one", closed, 80), "nothing leads there");
+    }
+
     // From outside.
+    ends(ask(&world, "10.0.0.77", "one", 80), "nobody outside may send from it");
     assert!(ask(&world, "0.0.0.0", "one", 80).0);
     ends(ask(&world, "192.0.2.7", "one", 81), "lets it in to one");
     ends(ask(&world, "192.0.2.7", "two", 80), "two has no public IPv4 address");

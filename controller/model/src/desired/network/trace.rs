@@ -10,7 +10,7 @@ use rempart_api::{Kind, Urn};
 use super::groups::alone;
 use super::{DesiredGroup, Member, Peers, inside, network_of};
 use crate::cidr_block::{CidrBlock, number_of, parse_address};
-use crate::kinds::{PRIVATE, UNIQUE_LOCAL, is_host_range};
+use crate::kinds::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL, is_host_range};
 use crate::object::{Detail, Object};
 use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
@@ -235,6 +235,10 @@ impl State {
             return steps.end(None, "the machine that it is on has no way to the outside".to_owned());
         }
         let blocks = self.get(&network).map(|network| network.blocks()).unwrap_or_default();
+        if blocks.iter().any(|block| block.holds(asked.other)) {
+            let why = format!("{} belongs to its own network: nobody outside may send from it", asked.other);
+            return steps.end(Some(&network), why);
+        }
         self.arrive(steps, member, &members, &blocks, asked)
     }
 
@@ -264,7 +268,7 @@ impl State {
         if !is_host_range(alone(to)) {
             return Err(steps.end(None, format!("{to} is no address of a machine")));
         }
-        let closed = PRIVATE.iter().chain([&UNIQUE_LOCAL]).any(|block| block.holds(to));
+        let closed = PRIVATE.iter().chain([&UNIQUE_LOCAL]).chain(&NOT_ROUTED).any(|block| block.holds(to));
         if closed {
             return Err(steps.end(
                 Some(network),
