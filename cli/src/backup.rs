@@ -8,7 +8,7 @@ use crate::args::Patience;
 use crate::argument;
 use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
-use crate::launch::make_instance;
+use crate::launch::{NetworkOptions, make_instance};
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
 use crate::snapshot::source;
@@ -30,7 +30,7 @@ Without --quiesce it shows what a power cut would leave. Unlike a snapshot, it o
 Examples: rempart backup restore monday db-2
           rempart backup restore monday old-data --volume db-1-data
 
-A new instance is off, and in the network \"default\". A new volume gets its data with the first instance that uses it.")]
+A new instance is off, and in the network and security group \"default\" unless you name others. A new volume gets its data with the first instance that uses it.")]
     Restore(Restore),
 }
 
@@ -74,6 +74,14 @@ pub(crate) struct Restore {
     /// Size of the new volume in GB; as it was then, when not given
     #[arg(long, value_name = "GB", value_parser = argument::gigabytes)]
     size: Option<u32>,
+    /// Size of the new instance; as it was then, when not given
+    #[arg(long, value_name = "SKU", conflicts_with = "volume")]
+    sku: Option<String>,
+    /// Storage class of the new volumes; as it was then, when not given
+    #[arg(long, value_name = "SKU")]
+    volume_sku: Option<String>,
+    #[command(flatten)]
+    network: NetworkOptions,
 }
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
@@ -122,14 +130,14 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
             return Err(which("--size is that of one volume".to_owned()));
         }
         let to = session.urn(Kind::Instance, &restore.to)?;
-        let view = restore_instance(session, &backup, instance, &status.volumes, &to).await?;
+        let view = restore_instance(session, &backup, instance, &status.volumes, &to, restore).await?;
         return show(session, format, Kind::Instance, &view);
     }
     let found =
         status.volumes.iter().find(|volume| restore.volume.as_ref().is_none_or(|name| volume.name == *name));
     let found = found.ok_or_else(|| which(format!("{} has no such volume", full_name(&backup))))?;
     let to = session.urn(Kind::BlockStorage, &restore.to)?;
-    let view = restore_volume(session, &backup, found, &to, restore.size).await?;
+    let view = restore_volume(session, &backup, found, &to, restore).await?;
     session.screen.note(&format!(
         "{} is there; its data comes from {} with the first instance that uses it.",
         full_name(&to),
@@ -145,6 +153,7 @@ async fn restore_instance(
     was: &BackedUpInstance,
     volumes: &[BackedUpVolume],
     to: &Urn,
+    restore: &Restore,
 ) -> Result<ResourceView> {
     if session.find(to).await?.is_some() {
         return Err(Failure::new(Exit::Refused, format!("{} exists, and stays as it is", full_name(to)))
@@ -158,11 +167,11 @@ async fn restore_instance(
             .filter(|short| volumes.iter().all(|other| other.name != *short));
         let part = if position == 0 { "boot" } else { short.unwrap_or(&volume.name) };
         let urn = to.sibling(Kind::BlockStorage, &format!("{}-{part}", to.name()));
-        restore_volume(session, backup, volume, &urn, None).await?;
+        restore_volume(session, backup, volume, &urn, restore).await?;
         devices.push(json!({ "deviceRef": { "resource": format!("block-storages/{}", urn.name()) } }));
     }
-    let spec = json!({ "skuRef": was.sku_ref, "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": was.ssh_keys });
-    make_instance(session, to, spec, was.connected).await?;
+    let spec = json!({ "skuRef": sku(restore.sku.as_deref(), &was.sku_ref), "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": was.ssh_keys });
+    make_instance(session, to, spec, was.connected.then_some(&restore.network)).await?;
     session.screen.note(&format!(
         "{} is being restored. To start it: rempart start {}",
         full_name(to),
@@ -181,17 +190,21 @@ async fn restore_volume(
     backup: &Urn,
     was: &BackedUpVolume,
     to: &Urn,
-    size_gb: Option<u32>,
+    restore: &Restore,
 ) -> Result<ResourceView> {
     let from = format!("{}/{}", backup.name(), was.name);
     let body = json!({
-        "spec": { "sizeGB": size_gb.unwrap_or(was.size_gb), "skuRef": was.sku_ref },
+        "spec": { "sizeGB": restore.size.unwrap_or(was.size_gb), "skuRef": sku(restore.volume_sku.as_deref(), &was.sku_ref) },
         "extensions": { RESTORED_FROM: from },
     });
     let is_of_it = |there: &ResourceView| {
         there.extensions.as_ref().and_then(|all| all.get(RESTORED_FROM)) == Some(&from)
     };
     make(session, to, &body, "was not made from this backup", is_of_it).await
+}
+
+fn sku(chosen: Option<&str>, was: &Reference) -> Reference {
+    chosen.map_or_else(|| was.clone(), |name| Reference::new(format!("skus/{name}")))
 }
 
 /// Makes a resource. One that is there already counts if `is_it`: the same command continues.

@@ -1,6 +1,8 @@
 //! `start`, `stop`, `restart` and `upgrade-hardware` of instances, and `remove`: an instance together with its volumes, and with
 //! the NIC and public IP that `run` made for it.
 
+use std::collections::BTreeSet;
+
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -11,7 +13,7 @@ use crate::failure::{Exit, Failure, Result};
 use crate::launch;
 use crate::output::{self, Format};
 use crate::resources::{already, ask_to_go};
-use crate::session::{Session, full_name, is_too_new};
+use crate::session::{Session, full_name, is_too_new, referred};
 use crate::terminal::agree;
 use crate::wait::{self, Goal};
 
@@ -147,6 +149,7 @@ pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remov
             }
         }
     }
+    check_no_snapshots(session, &doomed).await?;
     let names: Vec<String> = doomed.iter().map(full_name).collect();
     let question = format!("Delete {} with all data?", names.join(", "));
     agree(session.screen, remove.consent.yes, &question).await?;
@@ -169,6 +172,31 @@ pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remov
         session.screen.note(&format!("{} is gone.", full_name(urn)));
     }
     output::deleted(session.screen, format, &doomed, !remove.patience.no_wait)
+}
+
+/// The server deletes no volume that has snapshots, and would say so when the instance is gone already.
+async fn check_no_snapshots(session: &Session<'_>, doomed: &[Urn]) -> Result<()> {
+    let volumes = doomed.iter().filter(|urn| urn.kind() == Kind::BlockStorage);
+    for collection in volumes.map(|volume| volume.sibling(Kind::Snapshot, "")).collect::<BTreeSet<_>>() {
+        // An older server has none, and not everybody may list them.
+        let all = session.list_at(&collection).await.unwrap_or_default();
+        let is_in_the_way = |view: &&ResourceView| {
+            let volumes = view.status.iter().flat_map(|status| status["volumes"].as_array()).flatten();
+            let mut volumes = volumes.filter_map(|volume| referred(volume, Kind::BlockStorage, &collection));
+            view.metadata.deleted_at.is_none() && volumes.any(|volume| doomed.contains(&volume))
+        };
+        let names: Vec<_> =
+            all.iter().filter(is_in_the_way).map(|view| view.metadata.name.as_str()).collect();
+        if let Some(first) = names.first() {
+            let what =
+                format!("nothing was deleted: volumes that would go have snapshots ({})", names.join(", "));
+            return Err(Failure::new(Exit::Refused, what).next(format!(
+                "Delete those first: rempart delete snapshot {first} -w {}. To keep volumes and snapshots: rempart delete instance NAME",
+                collection.workspace()
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// An instance and what goes with it, or what a run that failed has left behind.

@@ -118,7 +118,13 @@ pub(super) async fn run(session: &Session<'_>, format: Format, import: &Import) 
     let device = |urn| json!({ "deviceRef": Reference::to_urn(urn) });
     let data: Vec<_> = volumes[1..].iter().map(device).collect();
     let spec = json!({ "skuRef": { "resource": format!("skus/{sku}") }, "bootVolume": device(&volumes[0]), "dataVolumes": data });
-    launch::make_instance(session, &instance, spec, machine.nics > 0).await?;
+    launch::make_instance(
+        session,
+        &instance,
+        spec,
+        (machine.nics > 0).then_some(&launch::NetworkOptions::default()),
+    )
+    .await?;
     session.screen.note(&format!("{} is made. To start it: rempart start {called}", full_name(&instance)));
     Ok(planned)
 }

@@ -12,9 +12,9 @@ use crate::argument;
 use crate::failure::{Exit, Failure, Result};
 use crate::session::{Session, full_name};
 
-/// Options of `run` about networks; which network is a common option.
-#[derive(Debug, clap::Args)]
-pub(super) struct Options {
+/// Options of `run` and `backup restore` about networks; which network is a common option.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Options {
     /// Security group of its NIC; several may be given. When none is: "default", which lets SSH and ping in
     #[arg(long = "security-group", value_name = "NAME", value_parser = argument::target)]
     security_groups: Vec<String>,
@@ -24,13 +24,6 @@ pub(super) struct Options {
     /// Make it without a NIC
     #[arg(long, conflicts_with_all = ["security_groups", "public_ip"])]
     no_network: bool,
-}
-
-impl Options {
-    /// What they are when nothing is said, or `--no-network`.
-    pub(super) fn usual(with_nic: bool) -> Options {
-        Options { security_groups: Vec::new(), public_ip: false, no_network: !with_nic }
-    }
 }
 
 /// What is to be made, as far as the command line says.

@@ -56,7 +56,8 @@ async fn a_machine_comes_back_from_its_tenants_bucket() {
     good(&lab, home, "backup create b -w w --instance web --bucket mine --timeout 120");
     verified(&lab, "b").await;
     Shell::open(&lab, &uid).write(&data, "later").await;
-    good(&lab, home, "backup restore b again -w w");
+    good(&lab, home, "backup restore b again -w w --volume-sku le5k");
+    assert!(good(&lab, home, "get volume again-boot -w w -o json").contains("le5k"));
 
     let text = |name: &str| home.join(name).display().to_string();
     std::fs::write(text("key"), workspace_key(&lab, &home.join("mine"))).expect("a file");
