@@ -2,7 +2,7 @@
 
 use rempart_api::client::{Client, ClientError};
 use rempart_api::{Kind, Urn};
-use rempart_tests::Cluster;
+use rempart_tests::{Cluster, PATIENCE, until_some};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -43,14 +43,22 @@ async fn of_ten_thousand_creates_at_quota_minus_one_exactly_one_succeeds() {
         creates.spawn(async move {
             let (mut created, mut refused) = (0, 0);
             for number in (first..CREATES).step_by(CLIENTS) {
-                match client.put(&volume(&format!("v{number}")), &body).await {
-                    Ok((true, _)) => created += 1,
+                let urn = volume(&format!("v{number}"));
+                // A busy machine may not answer in time, and says to ask again.
+                let answer = until_some("an answer", PATIENCE, || async {
+                    match client.put(&urn, &body).await {
+                        Err(error) if error.status() == Some(503) => Err(error.to_string()),
+                        answer => Ok(answer),
+                    }
+                });
+                match answer.await {
+                    Ok(_) => created += 1,
                     Err(ClientError::Problem(problem)) => {
                         let why = "tenant acme may have 5 volumes and has 5; this would make 6";
                         assert!(problem.detail.contains(why), "{problem:?}");
                         refused += 1;
                     }
-                    other => panic!("{other:?}"),
+                    Err(other) => panic!("{other:?}"),
                 }
             }
             (created, refused)

@@ -131,7 +131,7 @@ fn a_storage_sku_says_what_its_volumes_get_at_most() {
             render(&Screen::new(), &headings(Kind::StorageSku), &[row(Kind::StorageSku, &sku, NOW_MS)]);
         let columns: Vec<_> =
             text.lines().last().unwrap().split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect();
-        columns[4..].join("/")
+        columns[4..6].join("/")
     };
     assert_eq!(last(json!({ "rempart.storage/bandwidth": "60" })), "none/none");
     assert_eq!(last(json!({ "rempart.storage/limits": "on" })), "500 IOPS/none");

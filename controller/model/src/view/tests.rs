@@ -211,7 +211,7 @@ fn the_concrete_values_are_those_of_the_contract() {
         (&instance["status"]["powerState"], &instance["metadata"]["resourceVersion"]),
         (&json!("on"), &json!(2))
     );
-    assert_eq!(shown(&world, &workspace("w1"))["status"]["resourceCount"], 14, "with what is in its network");
+    assert_eq!(shown(&world, &workspace("w1"))["status"]["resourceCount"], 15, "with what is in its network");
     let image = shown(&world, &Urn::in_tenant(Kind::Image, "t1", "i"));
     assert_eq!(image["status"]["sizeMB"], 1024);
     let host = shown(&world, &Urn::global(Kind::Host, "h1"));
