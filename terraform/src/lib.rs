@@ -13,6 +13,7 @@
 pub mod account;
 pub mod data;
 pub mod diagnostics;
+pub mod firewall;
 pub mod first_boot;
 pub mod functions;
 pub mod hosts;

@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use crate::diagnostics::{at, error, full_name, hex, of_call, warning};
+use crate::diagnostics::{error, full_name, hex, of_call, warning};
 use crate::first_boot;
 use crate::hosts;
 use crate::kinds::Resource;
@@ -21,7 +21,7 @@ use crate::meaning::{from_api, is_same, kept, to_api, value};
 use crate::plan::urn_of;
 use crate::protocol::Diagnostic;
 use crate::provided::{add_untraced, secrets};
-use crate::replacement::{Claim, Replacements};
+use crate::replacement::{Claim, Replacements, twice};
 use crate::schema::{Attribute, Type};
 use crate::upload::{self, DIGEST, exists};
 use crate::value::{Object, Value};
@@ -141,10 +141,7 @@ impl Lifecycle<'_> {
         };
         let mut claim = run.claim(urn.clone()).await;
         if *claim != Claim::Free {
-            let detail =
-                "Give each its own name; with count or for_each, put count.index or each.key into it.";
-            let summary = format!("The configuration has {} twice", full_name(&urn));
-            return (None, vec![at("name", error(summary, detail))]);
+            return (None, vec![twice(&urn)]);
         }
         let mut body = body(self.resource, planned);
         let mark = mark(&urn, &body);

@@ -3,7 +3,9 @@
 //! What always holds: a value of the configuration is planned as it is written, or as it was written before if that means the same.
 //! `id` is known before anything is made, so that plans of other resources are whole.
 
-use rempart_api::Urn;
+use rempart_api::backup::RESTORED_FROM;
+use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::{Kind, Urn};
 
 use crate::data::SHARED_TENANT;
 use crate::diagnostics::{at, error, path};
@@ -90,8 +92,22 @@ pub fn plan(
     }
     if let Some(prior) = prior {
         replacing.extend(first_boot::replacing(prior, &state, config).into_iter().map(|name| path(&[name])));
+        if resource.kind == Kind::BlockStorage && starts_otherwise(prior, &state) {
+            replacing.push(path(&["extensions"]));
+        }
     }
     if faults.is_empty() { Ok(Plan { state, replacing }) } else { Err(faults) }
+}
+
+/// Whether a volume is to start from another snapshot or backup than it did. That it no longer says so changes nothing.
+fn starts_otherwise(prior: &Object, planned: &Object) -> bool {
+    [COPIED_FROM, RESTORED_FROM].into_iter().any(|key| {
+        let [before, after] = [prior, planned].map(|volume| match volume.get("extensions") {
+            Some(Value::Object(extensions)) => extensions.get(key).unwrap_or(&Value::Null),
+            other => other.unwrap_or(&Value::Null),
+        });
+        *after != Value::Null && after != before
+    })
 }
 
 /// Where a resource is that does not say it: where it was, or where the provider says.
@@ -189,6 +205,16 @@ mod tests {
         other["size_gb"] = json!(4);
         let less = planned("rempart_block_storage", Some(&state), other).unwrap_err();
         assert_eq!(less, "size_gb cannot become less");
+    }
+
+    #[test]
+    fn a_volume_that_starts_from_something_else_is_another() {
+        let config = |extensions: serde_json::Value| json!({ "name": "disk", "size_gb": 5, "sku_ref": "skus/LE500", "extensions": extensions });
+        let (state, _) = planned("rempart_block_storage", None, config(json!({ COPIED_FROM: "a" }))).unwrap();
+        let replacing =
+            |extensions| planned("rempart_block_storage", Some(&state), config(extensions)).unwrap().1.len();
+        assert_eq!([json!({ COPIED_FROM: "b" }), json!({ RESTORED_FROM: "a" })].map(replacing), [1, 1]);
+        assert_eq!([json!({ COPIED_FROM: "a" }), json!({}), json!(null)].map(replacing), [0, 0, 0]);
     }
 
     #[test]

@@ -10,17 +10,17 @@ use tonic::{Request, Response, Status};
 use crate::diagnostics::error;
 use crate::kinds::{RESOURCES, Resource, schema};
 use crate::lifecycle::{Lifecycle, Outcome, duration};
-use crate::plan::{Plan, plan};
+use crate::plan::{Plan, plan, urn_of};
 use crate::protocol::import_response::Imported;
 use crate::protocol::metadata_response::Named;
 use crate::protocol::provider_server::Provider as Protocol;
 use crate::protocol::*;
 use crate::rehearsal::Rehearsal;
-use crate::replacement::Replacements;
+use crate::replacement::{self, Replacements};
 use crate::schema::{Attribute, Type};
 use crate::session::{self, Session};
 use crate::value::{Object, Value, json};
-use crate::{data, diagnostics, first_boot, functions, provided, upload};
+use crate::{data, diagnostics, firewall, first_boot, functions, provided, upload};
 
 /// The provider, for one run of Terraform.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ fn written(object: Option<Object>) -> Option<DynamicValue> {
 }
 
 const CAPABILITIES: ServerCapabilities =
-    ServerCapabilities { plan_destroy: false, get_provider_schema_optional: true };
+    ServerCapabilities { plan_destroy: true, get_provider_schema_optional: true };
 
 impl Provider {
     fn session(&self) -> Result<&Session, Diagnostic> {
@@ -73,19 +73,28 @@ impl Provider {
         Ok(Lifecycle { resource, client, stopping: self.stopping.subscribe() })
     }
 
-    /// What will be, and what the server has to say of it.
+    /// What will be, and what the server has to say of it. `is_again`: this block was planned a moment ago, and is replaced.
     async fn plan(
         &self,
         resource: &'static Resource,
         prior: Option<&Object>,
         mut config: Object,
+        is_again: bool,
     ) -> Result<(Plan, Vec<Diagnostic>), Vec<Diagnostic>> {
         let session = self.session().map_err(|fault| vec![fault])?;
         if resource.kind == Kind::Image {
             upload::look(session, prior, &mut config).await.map_err(|fault| vec![fault])?;
         }
         let mut plan = plan(resource, session, prior, &config)?;
+        if !is_again {
+            self.replacements.name(resource, prior, &plan).map_err(|fault| vec![fault])?;
+        }
         let follows = self.replacements.follow(resource, prior, &mut plan);
+        if let (Kind::BlockStorage, Some(client)) = (resource.kind, &session.client)
+            && let Some(urn) = urn_of(resource, &plan.state).filter(|urn| self.replacements.is_replaced(urn))
+        {
+            replacement::check_snapshots(client, &urn).await.map_err(|fault| vec![fault])?;
+        }
         let mut warnings = match &session.client {
             Some(client) => self.rehearsal.warnings(resource, client, (prior, &config), &plan).await,
             None => Vec::new(),
@@ -94,6 +103,7 @@ impl Provider {
             warnings.extend(first_boot::notice(prior, &plan.state, &config));
         }
         warnings.extend(follows);
+        warnings.extend(firewall::open_to_all(prior, &plan.state));
         Ok((plan, warnings))
     }
 
@@ -217,6 +227,9 @@ impl Protocol for Provider {
             Ok(lifecycle) => lifecycle.read(&known, is_untraced).await,
             Err(faults) => Err(faults),
         };
+        if let (Ok(Some(_)), Some(urn)) = (&found, urn_of(resource, &known)) {
+            self.replacements.exists(urn);
+        }
         Ok(Response::new(match found {
             Ok(found) => ReadResponse { new_state: written(found), diagnostics: Vec::new(), private },
             Err(diagnostics) => ReadResponse { new_state: current_state, diagnostics, private },
@@ -224,19 +237,26 @@ impl Protocol for Provider {
     }
 
     async fn plan_resource_change(&self, request: Request<PlanRequest>) -> Answer<PlanResponse> {
-        let PlanRequest { type_name, prior_state, proposed_new_state, config, prior_private } =
+        let PlanRequest { type_name, prior_state, proposed_new_state, config, mut prior_private } =
             request.into_inner();
         let resource = Resource::named(&type_name).map_err(broken)?;
         let prior = read(prior_state.as_ref())?;
         let Some(mut config) = read(config.as_ref())?.filter(|_| proposed_new_state.is_some()) else {
             // It is to go.
+            let urn = prior.and_then(|prior| urn_of(resource, &prior));
             return Ok(Response::new(PlanResponse {
                 planned_state: proposed_new_state,
+                diagnostics: urn.and_then(|urn| self.replacements.leaves(&urn).err()).into_iter().collect(),
                 ..PlanResponse::default()
             }));
         };
-        let planned_private = provided::keep_imported(resource, prior.as_ref(), &prior_private, &mut config);
-        Ok(Response::new(match self.plan(resource, prior.as_ref(), config).await {
+        let is_again = replacement::unmark(&mut prior_private) && prior.is_none();
+        let mut planned_private =
+            provided::keep_imported(resource, prior.as_ref(), &prior_private, &mut config);
+        if prior.is_some() {
+            planned_private.extend(replacement::PLANNED);
+        }
+        Ok(Response::new(match self.plan(resource, prior.as_ref(), config, is_again).await {
             Ok((Plan { state, replacing }, diagnostics)) => PlanResponse {
                 planned_state: written(Some(state)),
                 requires_replace: replacing,
@@ -250,12 +270,13 @@ impl Protocol for Provider {
     }
 
     async fn apply_resource_change(&self, request: Request<ApplyRequest>) -> Answer<ApplyResponse> {
-        let ApplyRequest { type_name, prior_state, planned_state, planned_private, config } =
+        let ApplyRequest { type_name, prior_state, planned_state, mut planned_private, config } =
             request.into_inner();
         let resource = Resource::named(&type_name).map_err(broken)?;
         let (prior, planned) = (read(prior_state.as_ref())?, read(planned_state.as_ref())?);
         let config = read(config.as_ref())?.unwrap_or_default();
         self.rehearsal.end();
+        replacement::unmark(&mut planned_private);
         let (state, diagnostics) = self.apply(resource, prior, planned, config).await;
         Ok(Response::new(ApplyResponse { new_state: written(state), private: planned_private, diagnostics }))
     }

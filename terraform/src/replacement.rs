@@ -1,15 +1,28 @@
 //! Resources that are replaced under the same name. Their `id` stays, so Terraform cannot tell the old one from the new.
 //!
 //! What always holds: what keeps a replaced resource from being deleted is replaced with it, and the plan says so; nothing that holds data
-//! is ever replaced for the sake of another; what an apply has put into the state is not deleted by the same apply.
+//! is ever replaced for the sake of another; what an apply has put into the state is not deleted by the same apply; a name belongs to
+//! one block of the configuration.
+//!
+//! What Terraform asks in a plan, of what is referred to first:
+//!
+//! ```text
+//!   new                                 plan without a prior state
+//!   there                 read          plan with it
+//!   replaced              read          plan with it, then without, and with the private data of the first plan
+//!   tainted               read          plan without
+//!   removed               read          plan to delete
+//!   renamed, not moved    as one that is removed and one that is new, in any order
+//! ```
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use rempart_api::client::Client;
 use rempart_api::{Kind, Reference, Urn};
 use tokio::sync::OwnedMutexGuard;
 
-use crate::diagnostics::{full_name, path, warning};
+use crate::diagnostics::{at, error, full_name, path, warning};
 use crate::kinds::Resource;
 use crate::plan::{Plan, urn_of};
 use crate::protocol::Diagnostic;
@@ -29,6 +42,18 @@ const HOLDS: [(Kind, &str, Kind); 10] = [
     (Kind::RouteTable, "network", Kind::Network),
 ];
 
+/// Ends the private data of a plan with a prior state. It tells the second plan of a replacement from that of another block.
+pub const PLANNED: &[u8] = b"+planned";
+
+/// Takes [`PLANNED`] from private data; whether it was there.
+pub fn unmark(private: &mut Vec<u8>) -> bool {
+    let is_marked = private.ends_with(PLANNED);
+    if is_marked {
+        private.truncate(private.len() - PLANNED.len());
+    }
+    is_marked
+}
+
 /// What this run of Terraform has planned and made.
 #[derive(Debug, Default)]
 pub struct Replacements(Mutex<Seen>);
@@ -37,6 +62,10 @@ pub struct Replacements(Mutex<Seen>);
 struct Seen {
     existing: HashSet<Urn>,
     replaced: HashSet<Urn>,
+    /// What others are replaced for.
+    followed: HashSet<Urn>,
+    /// Names that a block is to have, and whether it has that name already.
+    named: HashMap<Urn, bool>,
     claims: HashMap<Urn, Arc<tokio::sync::Mutex<Claim>>>,
 }
 
@@ -57,9 +86,46 @@ impl Replacements {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes `plan` a replacement if the resource holds one that is replaced, and says why.
+    /// Notes what is in the state and on the server.
+    pub fn exists(&self, urn: Urn) {
+        self.seen().existing.insert(urn);
+    }
+
+    /// Notes what is to be deleted for good: a new block with its name replaces nothing.
     ///
-    /// Terraform plans what is referred to first, and plans a replacement twice: with its prior state, and then without.
+    /// # Errors
+    /// When that is heard too late, and others are replaced for it.
+    pub fn leaves(&self, urn: &Urn) -> Result<(), Diagnostic> {
+        let mut seen = self.seen();
+        seen.existing.remove(urn);
+        seen.replaced.remove(urn);
+        if seen.followed.contains(urn) {
+            let summary = format!("One block deletes {}, and another creates it", full_name(urn));
+            return Err(error(summary, "To rename a resource block, use a moved block."));
+        }
+        Ok(())
+    }
+
+    /// Notes the name that a block is to have, once for each block.
+    ///
+    /// # Errors
+    /// When one block has it and another is to get it. The apply would take the one resource for both.
+    pub fn name(&self, resource: &Resource, prior: Option<&Object>, plan: &Plan) -> Result<(), Diagnostic> {
+        let Some(urn) = urn_of(resource, &plan.state) else { return Ok(()) };
+        let has_it = prior.and_then(|prior| urn_of(resource, prior)).as_ref() == Some(&urn);
+        if *self.seen().named.entry(urn.clone()).or_insert(has_it) == has_it {
+            Ok(())
+        } else {
+            Err(twice(&urn))
+        }
+    }
+
+    /// Whether it is deleted and made anew.
+    pub fn is_replaced(&self, urn: &Urn) -> bool {
+        self.seen().replaced.contains(urn)
+    }
+
+    /// Makes `plan` a replacement if the resource holds one that is replaced, and says why.
     pub fn follow(&self, resource: &Resource, prior: Option<&Object>, plan: &mut Plan) -> Option<Diagnostic> {
         let urn = urn_of(resource, prior.unwrap_or(&plan.state))?;
         let mut seen = self.seen();
@@ -73,12 +139,23 @@ impl Replacements {
         if !plan.replacing.is_empty() {
             return None;
         }
-        let held =
-            HOLDS.iter().filter(|(holder, ..)| *holder == resource.kind).find_map(|(_, name, kind)| {
-                let named = references(prior.get(*name)?).into_iter();
-                let mut all = named.filter_map(|text| Reference::new(text).resolve(*kind, &urn, "").ok());
-                all.find(|held| seen.replaced.contains(held))
-            })?;
+        let replaced = |name: &str, kind: Kind| {
+            let named = references(prior.get(name)?).into_iter();
+            let mut all = named.filter_map(|text| Reference::new(text).resolve(kind, &urn, "").ok());
+            all.find(|held| seen.replaced.contains(held))
+        };
+        // Not in the gateway's own plan: Terraform shows no warnings of the second one.
+        if let Some(gateway) = replaced("routes", Kind::InternetGateway) {
+            let detail = format!(
+                "Routes of {} lead to it, and the server deletes no gateway that is the way to a public address. Take public_ip_refs \
+                 from the NICs behind it first, in an apply of its own.",
+                full_name(&urn)
+            );
+            return Some(warning(format!("Replacing {} may fail", full_name(&gateway)), detail));
+        }
+        let mut holds = HOLDS.iter().filter(|(holder, ..)| *holder == resource.kind);
+        let held = holds.find_map(|(_, name, kind)| replaced(name, *kind))?;
+        seen.followed.insert(held.clone());
         // Terraform replaces for an attribute that changes only.
         plan.state.insert("state".to_owned(), Value::Unknown);
         plan.replacing.push(path(&["state"]));
@@ -91,15 +168,59 @@ impl Replacements {
 
     /// The turn to create or delete under a name.
     pub async fn claim(&self, urn: Urn) -> OwnedMutexGuard<Claim> {
-        let claim = self.seen().claims.entry(urn).or_default().clone();
+        let claim = {
+            let mut seen = self.seen();
+            // What was planned for it is over.
+            seen.named.remove(&urn);
+            seen.existing.remove(&urn);
+            seen.claims.entry(urn).or_default().clone()
+        };
         claim.lock_owned().await
     }
+}
+
+/// Two blocks have one name.
+pub fn twice(urn: &Urn) -> Diagnostic {
+    let detail = "Give each its own name; with count or for_each, put count.index or each.key into it.";
+    at("name", error(format!("The configuration has {} twice", full_name(urn)), detail))
+}
+
+/// Whether a volume can be replaced. Its instance is deleted before it, and must not be lost for nothing.
+///
+/// # Errors
+/// When it is in snapshots. That the same plan deletes those does not help: they are planned after the volume.
+pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagnostic> {
+    let summary = format!("Cannot replace {}", full_name(volume));
+    let all = match client.list_all(&volume.sibling(Kind::Snapshot, ""), None).await {
+        Ok(all) => all,
+        // A server without snapshots, or somebody who may not see them.
+        Err(failure) if matches!(failure.status(), Some(403 | 404)) => return Ok(()),
+        Err(failure) => return Err(error(summary, format!("Its snapshots cannot be listed: {failure}"))),
+    };
+    let id = volume.to_string();
+    let holding = all.iter().filter(|snapshot| {
+        let volumes = snapshot.status.as_ref().and_then(|status| status["volumes"].as_array());
+        snapshot.metadata.deleted_at.is_none()
+            && volumes.into_iter().flatten().any(|one| one["resource"] == id)
+    });
+    let names: Vec<&str> = holding.map(|snapshot| snapshot.metadata.name.as_str()).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    let detail = format!(
+        "A volume is not deleted while it has snapshots: {}. Delete them first, in an apply of its own or with: rempart delete \
+         snapshot NAME",
+        names.join(", ")
+    );
+    Err(error(summary, detail))
 }
 
 fn references(value: &Value) -> Vec<&str> {
     match value {
         Value::List(all) => all.iter().flat_map(references).collect(),
-        Value::Object(volume) => volume.get("device_ref").map(references).unwrap_or_default(),
+        Value::Object(one) => {
+            one.get("device_ref").or_else(|| one.get("target_ref")).map(references).unwrap_or_default()
+        }
         other => other.text().into_iter().collect(),
     }
 }

@@ -139,6 +139,18 @@ impl Provider {
         Value::read(read.new_state.as_ref()).expect("a value").object()
     }
 
+    /// Plans to delete; what is wrong with that.
+    pub(crate) async fn plan_to_delete(&mut self, type_name: &str, prior: &Object) -> Vec<Diagnostic> {
+        let request = PlanRequest {
+            type_name: type_name.to_owned(),
+            prior_state: Value::Object(prior.clone()).write(),
+            proposed_new_state: Value::Null.write(),
+            config: Value::Null.write(),
+            prior_private: Vec::new(),
+        };
+        self.client.plan_resource_change(request).await.expect("an answer").into_inner().diagnostics
+    }
+
     /// Imports and reads.
     pub(crate) async fn import(&mut self, type_name: &str, id: &str) -> Object {
         let request = ImportRequest { type_name: type_name.to_owned(), id: id.to_owned() };

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use rempart_api::trace::Connection;
+use rempart_api::client::Goal;
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Cluster, Lab, lab_host};
 use serde_json::json;
@@ -41,12 +41,7 @@ async fn a_web_server_is_made_changed_replaced_imported_and_destroyed() {
     // Turned off behind its back, it is on again.
     lab.alice.act(&web, "stop").await.expect("accepted");
     lab.alice
-        .wait_until(
-            &web,
-            rempart_api::client::Goal::Power(rempart_api::compute::PowerState::Off),
-            None,
-            |_| {},
-        )
+        .wait_until(&web, Goal::Power(rempart_api::compute::PowerState::Off), None, |_| {})
         .await
         .expect("off");
     assert_eq!(alice.does("plan -detailed-exitcode").code, Some(2));
@@ -65,6 +60,16 @@ async fn a_web_server_is_made_changed_replaced_imported_and_destroyed() {
     assert!(replaced.contains("1 added, 0 changed, 1 destroyed"), "{replaced}");
     assert_eq!(status().await["powerState"], "on");
 
+    // A volume with a snapshot cannot be deleted, so its instance is not either.
+    let snapshot = web.sibling(Kind::Snapshot, "monday");
+    lab.alice.put(&snapshot, &json!({ "spec": { "instanceRef": "web" } })).await.expect("a snapshot");
+    lab.alice.wait_until(&snapshot, Goal::Active, None, |_| {}).await.expect("it is taken");
+    let refused = alice.does("apply -auto-approve -replace=rempart_block_storage.system");
+    assert!(refused.code == Some(1) && refused.text.contains("monday"), "{}", refused.text);
+    assert_eq!(status().await["powerState"], "on");
+    alice.good("plan -replace=rempart_block_storage.db_system");
+    lab.alice.delete(&snapshot).await.expect("accepted");
+
     // What holds a replaced resource is replaced with it; other volumes never are.
     let replaced = alice.good("apply -auto-approve -replace=rempart_block_storage.system");
     assert!(replaced.contains("2 added, 0 changed, 2 destroyed"), "{replaced}");
@@ -72,11 +77,11 @@ async fn a_web_server_is_made_changed_replaced_imported_and_destroyed() {
     let replaced = alice.good("apply -auto-approve");
     assert!(replaced.contains("7 added, 0 changed, 7 destroyed"), "{replaced}");
     alice.has_nothing_to_do();
-    for (port, passes) in [(5432, true), (22, false)] {
-        let (_, connection) = Connection::between("web", "db", None, Some(port));
-        let trace = lab.alice.trace(&web, &connection).await.expect("an answer");
-        assert_eq!(trace.passes, passes, "{trace:?}");
-    }
+    // This host carries no networks, so there is no connection to trace.
+    let db = lab.alice.get(&web.sibling(Kind::SecurityGroup, "db")).await.expect("it is there");
+    let rule = &db.spec["rules"][0];
+    assert_eq!(rule["ports"], json!({ "list": [5432] }));
+    assert!(rule["sourceRef"].to_string().contains("security-groups/web"), "{rule}");
 
     // A host stays as it is when its configuration goes: its cordon may be somebody else's by then.
     let token = lab.cluster.layout.token("operator").expect("a token");

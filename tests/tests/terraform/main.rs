@@ -6,6 +6,7 @@ mod installed;
 mod kinds;
 mod person;
 mod protocol;
+mod replacing;
 mod survival;
 
 /// `WRITE_DOCS=1 cargo test -p rempart-tests --test terraform reference` writes it anew.

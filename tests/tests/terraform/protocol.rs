@@ -102,6 +102,21 @@ async fn the_servers_words_stand_at_the_attribute_that_is_at_fault() {
     let rules = json!([{ "direction": "egress" }, { "direction": "ingress", "ports": { "from": 70_000 } }]);
     let (at, why) = refused("rempart_security_group", json!({ "name": "web", "rules": rules })).await;
     assert!(at.starts_with("rules.1.ports"), "{at}: {why}");
+    let network = json!({ "spec": { "cidr": { "ipv4": "10.0.0.0/16" }, "skuRef": "skus/n1k" } });
+    let routes = json!({ "spec": { "routes": [{ "destinationCidrBlock": "0.0.0.0/0", "targetRef": "internet-gateways/out" }] } });
+    for (urn, body) in [
+        (Urn::in_workspace(Kind::Network, "acme", "w", "nw"), network),
+        (Urn::in_workspace(Kind::InternetGateway, "acme", "w", "out"), json!({ "spec": {} })),
+        (Urn::in_network(Kind::RouteTable, "acme", "w", "nw", "main"), routes),
+    ] {
+        stage.alice.put(&urn, &body).await.expect("it is made");
+    }
+    let outside = json!({ "network": "nw", "name": "s", "cidr": { "ipv4": "10.1.0.0/24" }, "route_table_ref": "main", "zone": "a" });
+    let (at, why) = refused("rempart_subnet", outside).await;
+    assert!(
+        at == "cidr.ipv4" && why.contains("10.1.0.0/24 is not inside") && why.contains("10.0.0.0/16"),
+        "{at}: {why}"
+    );
     let quota = json!({ "spec": { "owners": ["alice"], "quota": { "volumes": 0 } } });
     stage.operator.put(&Urn::global(Kind::Tenant, "acme"), &quota).await.expect("a quota");
     let (_, why) = refused(VOLUME, disk("skus/LE500", 5, "disk")).await;
@@ -219,6 +234,32 @@ async fn a_plan_says_what_a_quota_would_refuse() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_plan_warns_of_a_new_rule_that_lets_anybody_in_on_every_port() {
+    let stage = stage().await;
+    let mut provider = stage.provider().await;
+    let group = "rempart_security_group";
+    let mut rules = vec![
+        json!({ "direction": "egress" }),
+        json!({ "direction": "ingress", "protocol": "icmp" }),
+        json!({ "direction": "ingress", "ports": { "from": 22 } }),
+        json!({ "direction": "ingress", "source_ref": ["0.0.0.0/0", "::/0"] }),
+        json!({ "direction": "ingress", "protocol": "tcp" }),
+    ];
+    let config = |rules: &[Json]| object(json!({ "name": "web", "rules": rules }));
+    let made = provider.make(group, &config(&rules)).await;
+    assert!(
+        matches!(&provider.warnings[..], [one] if one.contains("neither ports nor")),
+        "{:?}",
+        provider.warnings
+    );
+    provider.plan(group, Some(&made), &config(&rules)).await.expect("a plan");
+    assert_eq!(provider.warnings, [""; 0]);
+    rules[2] = json!({ "direction": "ingress", "source_ref": [] });
+    provider.plan(group, Some(&made), &config(&rules)).await.expect("a plan");
+    assert_eq!(provider.warnings.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plan_asks_once_where_nobody_answers() {
     let dir = tempfile::tempdir().expect("a directory");
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -267,6 +308,20 @@ async fn a_service_account_signs_with_its_key() {
     let mut provider = Provider::start(stage.dir.path(), config).await;
     let disk = |name: &str| object(json!({ "name": name, "size_gb": 1, "sku_ref": "skus/LE500" }));
     provider.make(VOLUME, &disk("one")).await;
+    // A token of its own making that ended long ago.
+    let subject = "sa:acme/deploy";
+    let claims = json!({ "iss": subject, "sub": subject, "aud": "rempart-api", "iat": 1, "exp": 2 });
+    let signed = [json!({ "alg": "EdDSA", "kid": "first" }), claims]
+        .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
+        .join(".");
+    let token = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())));
+    let config =
+        json!({ "server": stage.cluster.layout.url(1), "tenant": "acme", "workspace": "w", "token": token });
+    let mut late = Provider::start(stage.dir.path(), config).await;
+    let (planned, _) = late.plan(VOLUME, None, &disk("two")).await.expect("a plan");
+    let (made, said) = late.apply(VOLUME, None, Some(planned)).await;
+    let why = &said[0].detail;
+    assert!(made.is_none() && why.contains("has expired") && why.contains("REMPART_TOKEN"), "{said:?}");
     // The account calls its key otherwise now.
     account("second").await;
     let (planned, _) = provider.plan(VOLUME, None, &disk("two")).await.expect("a plan");
