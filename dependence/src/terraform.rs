@@ -6,6 +6,7 @@
 
 mod aws;
 mod azure;
+mod blocks;
 mod google;
 mod hcl;
 mod state;
@@ -51,6 +52,8 @@ struct Subnet {
     network: String,
     name: String,
     block: String,
+    /// Whether it has only the first half of what it had.
+    is_halved: bool,
 }
 
 #[derive(Debug, Default)]
@@ -65,33 +68,50 @@ struct Rule {
     incoming: bool,
     /// `tcp`, `udp` or `icmp`; none for all.
     protocol: Option<&'static str>,
+    /// `IPv4` or `IPv6`; none for both.
+    version: Option<&'static str>,
     ports: Option<(u64, u64)>,
+    /// Type and code; none for all.
+    icmp: Option<(u64, u64)>,
     /// Peers, with `groups`. Nobody when there are none.
     blocks: Vec<String>,
     groups: Vec<String>,
+    /// Peers that only the old cloud knows: prefix lists, tags.
+    others: Vec<String>,
     /// Why it has no equivalent.
     left_out: Option<&'static str>,
 }
 
-const ANYBODY: &str = "0.0.0.0/0";
+const ANY_IPV4: &str = "0.0.0.0/0";
+const ANY_IPV6: &str = "::/0";
 const DENIED: &str = "a rule that denies may come before it";
 
 impl Rule {
     /// For a protocol as any of the clouds writes it, and for nobody yet.
     fn of(incoming: bool, protocol: &str) -> Rule {
-        let (protocol, left_out) = match protocol.to_lowercase().as_str() {
+        let protocol = protocol.to_lowercase();
+        let version = match protocol.as_str() {
+            "icmp" | "1" => Some("IPv4"),
+            "icmpv6" | "58" => Some("IPv6"),
+            _ => None,
+        };
+        let (protocol, left_out) = match protocol.as_str() {
             "tcp" | "6" => (Some("tcp"), None),
             "udp" | "17" => (Some("udp"), None),
             "icmp" | "icmpv6" | "1" | "58" => (Some("icmp"), None),
             "-1" | "*" | "all" => (None, None),
             _ => (None, Some("its protocol is not TCP, UDP or ICMP")),
         };
-        Rule { incoming, protocol, left_out, ..Rule::default() }
+        Rule { incoming, protocol, version, left_out, ..Rule::default() }
     }
 
     /// What Azure and Google allow unless a rule denies it.
     fn all_out(is_denied: bool) -> Rule {
-        Rule { blocks: vec![ANYBODY.to_owned()], left_out: is_denied.then_some(DENIED), ..Rule::default() }
+        Rule {
+            blocks: vec![ANY_IPV4.to_owned(), ANY_IPV6.to_owned()],
+            left_out: is_denied.then_some(DENIED),
+            ..Rule::default()
+        }
     }
 
     /// One for each of `22`, `8000-8080` and `*`; for all ports where there are none.
@@ -190,5 +210,6 @@ pub(crate) fn translate(resources: &[Resource]) -> Vec<(&'static str, String)> {
     {
         return Vec::new();
     }
+    blocks::make_room(&mut estate);
     hcl::write(&estate, &types(resources))
 }

@@ -60,7 +60,7 @@ fn machines_disks_networks_and_groups_are_translated_and_the_rest_is_named() {
         "cidr = { ipv4 = \"10.1.2.0/24\" }",
         "size_gb = 100",
         "subnet_ref = rempart_subnet.front.id",
-        "{ direction = \"ingress\", protocol = \"tcp\", ports = { from = 443, to = 443 } }",
+        "{ direction = \"ingress\", version = \"IPv4\", protocol = \"tcp\", ports = { from = 443, to = 443 } }",
         "ports = { from = 22, to = 22 }, source_ref = [\"192.0.2.0/24\"]",
         "source_ref = [\"security-groups/web-servers\"]",
         "data_volumes = [{ device_ref = rempart_block_storage.donn-es.id }]",
@@ -139,5 +139,109 @@ fn a_machine_keeps_its_own_disks_and_has_a_subnet_without_its_network() {
         ["= 500", "device_ref = rempart_block_storage.db-data.id", "subnet_ref = rempart_subnet.default.id"]
     {
         assert!(main.contains(part), "{part}\n{main}");
+    }
+}
+
+#[test]
+fn icmp_types_and_families_are_kept_and_lost_peers_are_named() {
+    let (v4, v6) = (["0.0.0.0/0"], ["::/0"]);
+    let aws = json!([
+        { "protocol": "icmp", "from_port": 3, "to_port": 4, "cidr_blocks": v4 },
+        { "protocol": "icmp", "from_port": 8, "to_port": -1, "cidr_blocks": v4 },
+        { "protocol": "icmp", "from_port": 11, "to_port": 0, "cidr_blocks": v4 },
+        { "protocol": "icmpv6", "from_port": -1, "to_port": -1, "ipv6_cidr_blocks": v6 },
+        { "protocol": "udp", "cidr_blocks": v4, "ipv6_cidr_blocks": v6 },
+        { "protocol": "udp", "cidr_blocks": v4, "ipv6_cidr_blocks": ["fd00::/8"] },
+        { "protocol": "tcp", "cidr_blocks": ["192.0.2.0/24"], "prefix_list_ids": ["pl-1"], "security_groups": ["sg-far"] },
+    ]);
+    let google = json!({
+        "self_link": "f", "source_tags": ["bastion"], "source_ranges": ["198.51.100.0/24"], "allow": [{ "protocol": "tcp" }],
+    });
+    let main = translated(&[
+        resource("aws_security_group", "a", &json!({ "id": "a", "ingress": aws })),
+        resource("google_compute_firewall", "c", &google),
+    ]);
+    let rules = main.lines().filter_map(|line| line.strip_prefix("    { direction = \"ingress\""));
+    let expected = [
+        r#", version = "IPv4", protocol = "icmp", icmp = { type = 3, code = 4 } },"#,
+        r#", version = "IPv4", protocol = "icmp", icmp = { type = 8, code = 0 } },"#,
+        r#", version = "IPv6", protocol = "icmp" },"#,
+        r#", protocol = "udp" },"#,
+        r#", protocol = "udp", source_ref = ["0.0.0.0/0", "fd00::/8"] },"#,
+        r#", protocol = "tcp", source_ref = ["192.0.2.0/24"] },"#,
+        r#", protocol = "tcp", source_ref = ["198.51.100.0/24"] },"#,
+    ];
+    assert_eq!(rules.collect::<Vec<_>>(), expected, "{main}");
+    for why in ["its ICMP type", r#"the peers "pl-1", "sg-far" have"#, r#"the peers "bastion" have"#] {
+        assert!(main.contains(&format!("# Left out, because {why}")), "{why}\n{main}");
+    }
+}
+
+#[test]
+fn a_network_is_larger_than_its_subnets() {
+    let google = |block: &str| {
+        resource(
+            "google_compute_subnetwork",
+            "g",
+            &json!({ "self_link": block, "network": "n", "ip_cidr_range": block }),
+        )
+    };
+    let aws = |kind: &str, id: &str, block: &str| {
+        resource(
+            kind,
+            "a",
+            &json!({ "id": format!("{kind}{id}"), "vpc_id": format!("aws_vpc{id}"), "cidr_block": block }),
+        )
+    };
+    let main = translated(&[
+        aws("aws_vpc", "1", "10.1.1.0/24"),
+        aws("aws_subnet", "1", "10.1.1.0/24"),
+        aws("aws_vpc", "2", "192.168.0.0/16"),
+        aws("aws_subnet", "2", "192.168.0.0/16"),
+        resource("google_compute_network", "n", &json!({ "self_link": "n" })),
+        google("10.2.0.0/24"),
+        google("10.2.1.0/24"),
+        google("10.2.2.0/23"),
+        google("10.3.0.0/24"),
+    ]);
+    let blocks: Vec<&str> =
+        main.split("ipv4 = \"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
+    let expected = [
+        "10.1.0.0/23 10.1.1.0/24",
+        "192.168.0.0/16 192.168.0.0/17",
+        "10.2.0.0/22 10.3.0.0/23 10.2.0.0/24 10.2.1.0/24 10.2.2.0/23 10.3.0.0/24",
+    ];
+    assert_eq!(blocks.join(" "), expected.join(" "), "{main}");
+    assert_eq!(main.matches("# Half of what it was").count(), 1, "{main}");
+}
+
+#[test]
+fn machines_of_azure_keep_images_of_their_own_apart() {
+    let main = translated(&["a", "b"].map(|image| {
+        resource(
+            "azurerm_linux_virtual_machine",
+            image,
+            &json!({ "id": image, "source_image_id": format!("/images/{image}") }),
+        )
+    }));
+    assert!(
+        main.contains(r#"var.images["/images/a"]"#) && main.contains(r#"var.images["/images/b"]"#),
+        "{main}"
+    );
+}
+
+#[test]
+fn a_state_is_read_as_powershell_writes_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("prod.tfstate");
+    let read = |bytes: &[u8]| {
+        std::fs::write(&path, bytes).unwrap();
+        configuration(std::slice::from_ref(&path)).unwrap()
+    };
+    let plain = read(state().to_string().as_bytes());
+    let marked = format!("\u{feff}{}", state());
+    assert_eq!(read(marked.as_bytes()), plain);
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        assert_eq!(read(&marked.encode_utf16().flat_map(order).collect::<Vec<_>>()), plain);
     }
 }

@@ -21,6 +21,13 @@ pub(crate) fn plain<'a>(head: &[u8], whole: impl Read + 'a) -> Box<dyn Read + 'a
     }
 }
 
+/// All of a short text as UTF-8, without marks.
+pub(crate) fn decoded(bytes: &[u8]) -> Result<Vec<u8>> {
+    let mut text = Vec::new();
+    plain(bytes, bytes).read_to_end(&mut text)?;
+    Ok(unmarked(&text).to_vec())
+}
+
 /// UTF-16 on its way to UTF-8.
 struct Wide<R> {
     inner: R,

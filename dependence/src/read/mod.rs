@@ -5,7 +5,7 @@
 mod columnar;
 pub(crate) mod columns;
 mod delimited;
-mod encoding;
+pub(crate) mod encoding;
 pub(crate) mod suppliers;
 mod table;
 mod tags;
@@ -229,7 +229,7 @@ fn one(path: &Path, reading: &Reading, ledger: &mut Ledger) -> Result<(Input, St
 fn is_state(path: &Path) -> bool {
     let mut start = Vec::new();
     let read = File::open(path).and_then(|file| file.take(64).read_to_end(&mut start));
-    read.is_ok() && encoding::unmarked(&start).trim_ascii_start().starts_with(b"{")
+    read.and_then(|_| encoding::decoded(&start)).is_ok_and(|text| text.trim_ascii_start().starts_with(b"{"))
 }
 
 fn name(path: &Path) -> String {

@@ -14,7 +14,7 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
             }
             "aws_subnet" => {
                 let (network, block) = (resource.text("vpc_id"), resource.text("cidr_block"));
-                estate.subnets.push(Subnet { id, network, name, block });
+                estate.subnets.push(Subnet { id, network, name, block, is_halved: false });
             }
             "aws_ebs_volume" => {
                 let gigabytes = number(resource.get("size")).unwrap_or(1);
@@ -101,6 +101,7 @@ fn add_rule(estate: &mut Estate, resource: &Resource, incoming: bool) {
     own.groups
         .extend([resource.text("source_security_group_id"), resource.text("referenced_security_group_id")]);
     own.groups.retain(|group| !group.is_empty());
+    own.others.extend(resource.get("prefix_list_id").as_str().filter(|id| !id.is_empty()).map(str::to_owned));
     if !group.rules.contains(&own) {
         group.rules.push(own);
     }
@@ -108,7 +109,16 @@ fn add_rule(estate: &mut Estate, resource: &Resource, incoming: bool) {
 
 fn rule(value: &Value, incoming: bool, own: &str) -> Rule {
     let protocol = [&value["protocol"], &value["ip_protocol"]].into_iter().find_map(Value::as_str);
-    let plain = Rule::of(incoming, protocol.unwrap_or_default());
+    let mut plain = Rule::of(incoming, protocol.unwrap_or_default());
+    // With ICMP, the ports are type and code, and -1 is all.
+    if let (Some("icmp"), Some(kind)) = (plain.protocol, number(&value["from_port"])) {
+        // An echo and its reply have no other code.
+        let code = number(&value["to_port"]).or([0, 8].contains(&kind).then_some(0));
+        plain.icmp = code
+            .filter(|code| plain.version == Some("IPv4") && kind <= 8 && *code <= 5)
+            .map(|code| (kind, code));
+        plain.left_out = plain.icmp.is_none().then_some("its ICMP type and code cannot be said here");
+    }
     let ports = number(&value["from_port"]).zip(number(&value["to_port"]));
     let mut groups = texts(&value["security_groups"]);
     if value["self"] == true {
@@ -118,6 +128,7 @@ fn rule(value: &Value, incoming: bool, own: &str) -> Rule {
         ports: ports.filter(|_| matches!(plain.protocol, Some("tcp" | "udp"))),
         blocks: [texts(&value["cidr_blocks"]), texts(&value["ipv6_cidr_blocks"])].concat(),
         groups,
+        others: texts(&value["prefix_list_ids"]),
         ..plain
     }
 }

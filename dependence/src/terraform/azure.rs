@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::state::{Resource, number, text, texts};
-use super::{ANYBODY, DENIED, Estate, Group, Machine, Network, Rule, Subnet, Volume};
+use super::{ANY_IPV4, ANY_IPV6, DENIED, Estate, Group, Machine, Network, Rule, Subnet, Volume};
 
 pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     let id = |resource: &Resource, path: &str| resource.text(path).to_lowercase();
@@ -18,7 +18,7 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                 // .../virtualNetworks/NAME/subnets/NAME
                 let network = own.split("/subnets/").next().unwrap_or_default().to_owned();
                 let block = resource.text("address_prefixes/0");
-                estate.subnets.push(Subnet { id: own, network, name, block });
+                estate.subnets.push(Subnet { id: own, network, name, block, is_halved: false });
             }
             "azurerm_managed_disk" => {
                 let gigabytes = number(resource.get("disk_size_gb")).unwrap_or(1);
@@ -45,11 +45,15 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                     .map(|other| id(other, "managed_disk_id"));
                 let image = ["publisher", "offer", "sku"]
                     .map(|part| resource.text(&format!("source_image_reference/0/{part}")));
+                let image = match resource.text("source_image_id") {
+                    own if own.is_empty() => image.join("-").trim_matches('-').to_owned(),
+                    own => own.to_lowercase(),
+                };
                 estate.machines.push(Machine {
                     name,
                     size: resource.text("size"),
                     processors: None,
-                    image: image.join("-").trim_matches('-').to_owned(),
+                    image,
                     gigabytes: number(resource.get("os_disk/0/disk_size_gb")).unwrap_or(30),
                     subnet: at("ip_configuration/0/subnet_id"),
                     groups: groups.collect(),
@@ -90,14 +94,18 @@ fn allowed(value: &Value, is_denied: bool) -> Vec<Rule> {
     let incoming = value["direction"] == "Inbound";
     let (peer, own) = if incoming { ("source", "destination") } else { ("destination", "source") };
     let mut rule = Rule::of(incoming, &text(&value["protocol"]));
-    // Others are names of Azure's: VirtualNetwork, Storage.WestEurope.
-    let block = |text: String| match text.as_str() {
-        "*" | "Internet" => Some(ANYBODY.to_owned()),
-        _ => text.split('/').next()?.parse::<std::net::IpAddr>().is_ok().then_some(text),
-    };
-    rule.blocks = addresses(peer).into_iter().filter_map(block).collect();
+    for peer in addresses(peer) {
+        if peer == "*" || peer == "Internet" {
+            rule.blocks.extend([ANY_IPV4, ANY_IPV6].map(str::to_owned));
+        } else if peer.split('/').next().is_some_and(|first| first.parse::<std::net::IpAddr>().is_ok()) {
+            rule.blocks.push(peer);
+        } else {
+            // A name of Azure's: VirtualNetwork, Storage.WestEurope.
+            rule.others.push(peer);
+        }
+    }
     let is_for_all =
-        addresses(own).iter().any(|own| ["*", "VirtualNetwork", ANYBODY].contains(&own.as_str()));
+        addresses(own).iter().any(|own| ["*", "VirtualNetwork", ANY_IPV4].contains(&own.as_str()));
     if is_denied {
         rule.left_out = Some(DENIED);
     } else if !is_for_all || said("source_port_range", "source_port_ranges").iter().any(|port| port != "*") {

@@ -1,7 +1,7 @@
 //! Resources of Terraform's provider `google`. They refer to each other by addresses whose beginning differs.
 
 use super::state::{Resource, number, text, texts};
-use super::{ANYBODY, DENIED, Estate, Group, Machine, Network, Rule, Subnet, Volume};
+use super::{ANY_IPV4, DENIED, Estate, Group, Machine, Network, Rule, Subnet, Volume};
 
 pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
     let (networks, others): (Vec<&Resource>, _) =
@@ -19,7 +19,7 @@ pub(super) fn add(resources: &[Resource], estate: &mut Estate) {
                 // Here blocks belong to subnets alone; a network elsewhere has to have them.
                 let own = estate.networks.iter_mut().find(|own| own.id == network);
                 own.into_iter().for_each(|own| own.blocks.push(block.clone()));
-                estate.subnets.push(Subnet { id, network, name, block });
+                estate.subnets.push(Subnet { id, network, name, block, is_halved: false });
             }
             "google_compute_disk" => {
                 let gigabytes = number(resource.get("size")).unwrap_or(10);
@@ -72,12 +72,17 @@ fn group(firewall: &Resource, all: &[&Resource]) -> Group {
     let [sources, destinations] =
         ["source_ranges", "destination_ranges"].map(|side| texts(firewall.get(side)));
     let (peers, own) = if incoming { (sources, destinations) } else { (destinations, sources) };
+    let others = ["source_tags", "source_service_accounts"].map(|peers| texts(firewall.get(peers))).concat();
     let mut rules = vec![Rule::all_out(denies(false, u64::MAX))];
     for allowed in firewall.get("allow").as_array().into_iter().flatten() {
-        let mut rule = Rule { blocks: peers.clone(), ..Rule::of(incoming, &text(&allowed["protocol"])) };
+        let mut rule = Rule {
+            blocks: peers.clone(),
+            others: others.clone(),
+            ..Rule::of(incoming, &text(&allowed["protocol"]))
+        };
         if denies(incoming, priority(firewall)) {
             rule.left_out = Some(DENIED);
-        } else if own.iter().any(|block| block != ANYBODY) {
+        } else if own.iter().any(|block| block != ANY_IPV4) {
             rule.left_out = Some("it holds for some machines only");
         }
         rules.extend(rule.on_ports(&texts(&allowed["ports"])));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::{ANYBODY, Estate, Group, Machine, Network, Rule, Subnet, TypeLine};
+use super::{ANY_IPV4, ANY_IPV6, Estate, Group, Machine, Network, Rule, Subnet, TypeLine};
 
 const HEAD: &str = r#"# Made by `rempart dependence` from a Terraform state. Read it before you apply it. The data on disks is not moved by this:
 # convert and upload disks as images (rempart image upload DISK --name NAME), and name them in terraform.tfvars.
@@ -195,6 +195,9 @@ impl Configuration {
                 estate.subnets.iter().filter(|subnet| subnet.network == network.id && !network.id.is_empty());
             for subnet in own.chain(network.id.is_empty().then_some(&spare)) {
                 let name = self.label("subnet", &subnet.name, &subnet.id);
+                if subnet.is_halved {
+                    self.text.push_str("\n# Half of what it was: a subnet is smaller than its network, and no private block is larger.");
+                }
                 self.resource(
                     "subnet",
                     &name,
@@ -233,32 +236,50 @@ impl Configuration {
 
     fn rule(&self, rule: &Rule, group: &Group, label: &str) -> String {
         let mut parts = vec![format!("direction = \"{}\"", if rule.incoming { "ingress" } else { "egress" })];
+        let has = |any: &str| rule.blocks.iter().any(|block| block == any);
+        let is_ipv4 = rule.groups.is_empty() && !rule.blocks.iter().any(|block| block.contains(':'));
+        // Without peers and version, a rule is for anybody of both families.
+        let version = rule.version.or((has(ANY_IPV4) && is_ipv4).then_some("IPv4"));
+        let is_for_anybody = match version {
+            Some("IPv4") => has(ANY_IPV4),
+            Some(_) => has(ANY_IPV6),
+            None => has(ANY_IPV4) && has(ANY_IPV6),
+        };
+        parts.extend(version.map(|version| format!("version = \"{version}\"")));
         parts.extend(rule.protocol.map(|protocol| format!("protocol = \"{protocol}\"")));
         parts.extend(
             rule.ports.map(|(first, last)| format!("ports = {{ from = {}, to = {last} }}", first.max(1))),
         );
-        let left_out = |why: &str| format!("    # Left out, because {why}: {}\n", parts.join(", "));
+        parts.extend(rule.icmp.map(|(kind, code)| format!("icmp = {{ type = {kind}, code = {code} }}")));
+        let what = parts.join(", ");
+        let left_out = |why: &str| format!("    # Left out, because {why}: {what}\n");
         if let Some(why) = rule.left_out.or(rule.ports.filter(|(_, last)| *last == 0).map(|_| "0 is no port"))
         {
             return left_out(why);
         }
-        if !rule.blocks.iter().any(|block| block == ANYBODY) {
-            let own = |id: &String| {
-                // It cannot name its own id, which is not there yet.
-                if *id == group.id { Some(quoted(&format!("security-groups/{label}"))) } else { self.id(id) }
-            };
-            let peers: Vec<String> = rule
-                .blocks
-                .iter()
-                .map(|block| quoted(block))
-                .chain(rule.groups.iter().filter_map(own))
-                .collect();
-            if peers.is_empty() {
-                return left_out("its peers have to be named by hand");
-            }
-            parts.push(format!("source_ref = [{}]", peers.join(", ")));
+        if is_for_anybody {
+            return format!("    {{ {what} }},\n");
         }
-        format!("    {{ {} }},\n", parts.join(", "))
+        let [mut peers, mut lost] =
+            [&rule.blocks, &rule.others].map(|all| all.iter().map(|one| quoted(one)).collect::<Vec<_>>());
+        for id in &rule.groups {
+            // It cannot name its own id, which is not there yet.
+            let own = (*id == group.id).then(|| quoted(&format!("security-groups/{label}")));
+            match own.or_else(|| self.id(id)) {
+                Some(peer) => peers.push(peer),
+                None => lost.push(quoted(id)),
+            }
+        }
+        let mut text = String::new();
+        if !lost.is_empty() {
+            text = left_out(&format!("the peers {} have to be named by hand", lost.join(", ")));
+        } else if peers.is_empty() {
+            text = left_out("its peers have to be named by hand");
+        }
+        if !peers.is_empty() {
+            let _ = writeln!(text, "    {{ {what}, source_ref = [{}] }},", peers.join(", "));
+        }
+        text
     }
 
     fn machine(&mut self, machine: &Machine) {

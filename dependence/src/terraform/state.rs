@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::problem::{Problem, Result};
+use crate::read::encoding::decoded;
 
 /// A thing that Terraform manages.
 #[derive(Debug, Clone)]
@@ -58,9 +59,9 @@ pub(crate) fn number(value: &Value) -> Option<u64> {
 pub(crate) fn read(path: &Path) -> Result<Vec<Resource>> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let next = "Name a state (terraform state pull > prod.tfstate), or what terraform show -json prints";
-    let text = std::fs::read(path).map_err(|error| Problem::file(path, &error))?;
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
-    let state: Value = serde_json::from_slice(text)
+    let text =
+        std::fs::read(path).and_then(|bytes| decoded(&bytes)).map_err(|error| Problem::file(path, &error))?;
+    let state: Value = serde_json::from_slice(&text)
         .map_err(|error| Problem::new(format!("{name} is no Terraform state: {error}"), next))?;
     let mut found = Vec::new();
     if let Some(resources) = state.get("resources").and_then(Value::as_array) {
