@@ -11,6 +11,7 @@ import "./style/picture.css";
 import "./style/phone.css";
 import { whenSignedOut } from "./api/call";
 import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type Standing } from "./api/session";
+import { useTick } from "./api/tick";
 import { routes } from "./pages/routes";
 import { SignIn } from "./pages/sign-in";
 import { words } from "./parts/action";
@@ -80,10 +81,7 @@ function App() {
   const [, redraw] = useState(0);
   const goingOn = useRef<(() => void)[]>([]);
   // `3 min ago` becomes 4, and what waits for long is worth a look, without an event.
-  useEffect(() => {
-    const timer = setInterval(() => document.hidden || redraw((count) => count + 1), 15_000);
-    return () => clearInterval(timer);
-  }, []);
+  useTick();
   useEffect(() => {
     whenSignedOut(
       () =>

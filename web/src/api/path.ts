@@ -13,6 +13,8 @@ const PROVIDERS = {
   "backup-buckets": "rempart.storage",
   "backup-schedules": "rempart.storage",
   networks: "seca.network",
+  subnets: "seca.network",
+  "route-tables": "seca.network",
   nics: "seca.network",
   "public-ips": "seca.network",
   "internet-gateways": "seca.network",

@@ -9,6 +9,8 @@ import type { Resource } from "./resource";
 export interface Watched {
   /** By `ref`; of collections all there is. */
   items: ReadonlyMap<string, Resource>;
+  /** What `items` is the answer to: for a moment, that is what was asked before. */
+  refs: ReadonlySet<string>;
   /** Everything that is asked for has been sent once. */
   current: boolean;
   /** Why some of it is not shown. */
@@ -42,7 +44,7 @@ function tell(reader: Reader): void {
   const items = [...known].filter(([ref]) => reader.refs.has(ref) || reader.refs.has(siblings(ref)));
   // Where nothing exists yet, there is nothing to show, and nothing wrong.
   const problem = refs.map((ref) => barred.get(ref)).find((why) => why && why.status !== 404);
-  reader.show({ items: new Map(items), current: true, ...(problem && { problem }) });
+  reader.show({ items: new Map(items), refs: reader.refs, current: true, ...(problem && { problem }) });
 }
 
 /** Soon, and once for all that come and go together with a page. */
@@ -137,14 +139,14 @@ export function useCutOff(): boolean {
   return long;
 }
 
-const NOTHING: Watched = { items: new Map(), current: false };
+const NOTHING: Watched = { items: new Map(), refs: new Set(), current: false };
 
 /** Watches resources and whole collections by their `ref`. What is shown stays while more is asked for. */
 export function useWatch(refs: readonly string[]): Watched {
   const key = refs.join("\n");
   const [watched, show] = useState(NOTHING);
   useEffect(() => {
-    if (!key) return;
+    if (!key) return show(NOTHING);
     const reader = { refs: new Set(key.split("\n")), show };
     // What did not exist, or was not allowed, may be by now.
     reader.refs.forEach((ref) => barred.delete(ref));

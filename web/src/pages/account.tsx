@@ -2,9 +2,11 @@
 
 import { useState } from "preact/hooks";
 import { create, creation } from "../api/call";
+import { bodyOf, change } from "../api/change";
 import { collection } from "../api/path";
+import type { AccountKey, ServiceAccount } from "../api/resource";
 import { Asks } from "../parts/action";
-import { applied, terraform } from "../parts/commands";
+import { applied, terraform, written } from "../parts/commands";
 import { Name } from "../parts/field";
 import { save } from "../parts/save";
 import { t } from "../words";
@@ -19,16 +21,21 @@ async function makeKey(): Promise<{ x: string; pem: string }> {
   return { x: x!, pem: `-----BEGIN PRIVATE KEY-----\n${text}\n-----END PRIVATE KEY-----\n` };
 }
 
+const today = () => new Date().toISOString().slice(0, 10);
+const publicKey = (kid: string, x: string) => ({ kid, kty: "OKP", crv: "Ed25519", x });
+
+/** Makes a key, and saves its private part once the account has the public one. */
+async function issue(file: string, write: (x: string) => Promise<void>): Promise<void> {
+  const { x, pem } = await makeKey();
+  await write(x);
+  save(`${file}.pem`, pem, "application/x-pem-file");
+}
+
 export function NewAccount({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
   const ref = `${collection("service-accounts", { tenant })}/${name}`;
-  const kid = new Date().toISOString().slice(0, 10);
-  const body = (x: string) => ({ spec: { keys: [{ kid, kty: "OKP", crv: "Ed25519", x }] } });
-  const task = async () => {
-    const { x, pem } = await makeKey();
-    await create(ref, body(x));
-    save(`${tenant}-${name}-${kid}.pem`, pem, "application/x-pem-file");
-  };
+  const kid = today();
+  const body = (x: string) => ({ spec: { keys: [publicKey(kid, x)] } });
   return (
     <Asks
       label={t.newAccount}
@@ -39,9 +46,60 @@ export function NewAccount({ tenant }: { tenant: string }) {
         requests: [creation(ref, body("PUBLIC-KEY"))],
         terraform: terraform("service_account", ref, body("PUBLIC-KEY")),
       }}
-      task={task}
+      task={() => issue(`${tenant}-${name}-${kid}`, (x) => create(ref, body(x)))}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.accountHint} />
     </Asks>
+  );
+}
+
+const withKeys = (view: ServiceAccount, keys: AccountKey[]) => bodyOf({ ...view, spec: { ...view.spec, keys } });
+
+export function AddKey({ view }: { view: ServiceAccount }) {
+  const { tenant, name, ref } = view.metadata;
+  let kid = today();
+  for (let count = 2; view.spec.keys.some((key) => key.kid === kid); count++) kid = `${today()}-${count}`;
+  const added = (x: string) => (now: ServiceAccount) => withKeys(now, [...now.spec.keys, publicKey(kid, x)]);
+  return (
+    <Asks
+      label={t.newKey}
+      kind="quiet"
+      title={t.newKeyOf(name)}
+      confirm={t.create}
+      forms={written("service-account", ref, added("PUBLIC-KEY")(view))}
+      task={() => issue(`${tenant}-${name}-${kid}`, (x) => change(ref, added(x)))}
+    >
+      <p>{t.newKeyMeans}</p>
+    </Asks>
+  );
+}
+
+export function Keys({ view }: { view: ServiceAccount }) {
+  const { ref } = view.metadata;
+  if (!view.spec.keys.length) return <>–</>;
+  const without = (kid: string) => (now: ServiceAccount) =>
+    withKeys(
+      now,
+      now.spec.keys.filter((key) => key.kid !== kid),
+    );
+  return (
+    <ul class="plain">
+      {view.spec.keys.map(({ kid }) => (
+        <li key={kid} class="row">
+          {kid}
+          <Asks
+            label={t.revoke}
+            kind="quiet"
+            danger
+            title={t.askRevoke(kid)}
+            confirm={t.revoke}
+            forms={written("service-account", ref, without(kid)(view))}
+            task={() => change(ref, without(kid))}
+          >
+            <p>{t.revokeMeans}</p>
+          </Asks>
+        </li>
+      ))}
+    </ul>
   );
 }

@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
 import type { AuditEntry, AuditPage } from "../api/resource";
+import { useTick } from "../api/tick";
 import { Refused, words } from "../parts/action";
 import { ago, moment } from "../parts/format";
 import { Table } from "../parts/listing";
@@ -14,8 +15,9 @@ import { t } from "../words";
 
 const SCOPE = "rempart.audit/v1";
 
-function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
-  const short = (subject: string) => subject.replace(/^.*?\/v1\//, "").replace(/^tenants\/[^/]+\//, "");
+/** With a tenant, all are of that one, and do not say so. */
+function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant: string | undefined }) {
+  const short = (subject: string) => subject.replace(/^.*?\/v1\//, "").replace(tenant ? `tenants/${tenant}/` : "", "");
   return (
     <Table
       caption={of}
@@ -58,7 +60,9 @@ function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
   );
 }
 
-function Book({ path, title }: { path: string; title: string }) {
+function Book({ tenant, title }: { tenant?: string | undefined; title: string }) {
+  const path = `/providers/${SCOPE}${tenant ? `/tenants/${tenant}` : ""}/entries`;
+  const tick = useTick();
   const query = useAddress().searchParams;
   const [subject, actor, before] = ["search", "actor", "before"].map((name) => query.get(name) ?? "") as [string, string, string];
   const [page, setPage] = useState<AuditPage>();
@@ -76,7 +80,7 @@ function Book({ path, title }: { path: string; title: string }) {
       (error: unknown) => ending.signal.aborted || setProblem(words(error)),
     );
     return () => ending.abort();
-  }, [path, subject, actor, before]);
+  }, [path, subject, actor, before, tick]);
   return (
     <>
       <h1>{title}</h1>
@@ -88,7 +92,7 @@ function Book({ path, title }: { path: string; title: string }) {
       {page?.incomplete && <p class="notice busy">{t.incomplete}</p>}
       {page ? (
         page.items.length ? (
-          <Entries rows={page.items} of={title} />
+          <Entries rows={page.items} of={title} tenant={tenant} />
         ) : (
           <div class="empty">{t.nothingFound}</div>
         )
@@ -111,27 +115,26 @@ function Book({ path, title }: { path: string; title: string }) {
   );
 }
 
-export const Activity = ({ params }: { params: Params }) => (
-  <Book path={`/providers/${SCOPE}/tenants/${params.tenant}/entries`} title={t.nav.activity} />
-);
+export const Activity = ({ params }: { params: Params }) => <Book tenant={params.tenant} title={t.nav.activity} />;
 
-export const Audit = () => <Book path={`/providers/${SCOPE}/entries`} title={t.nav.audit} />;
+export const Audit = () => <Book title={t.nav.audit} />;
 
 /** The last of it that was about one thing; nothing for who may not see it. */
 export function Trail({ tenant, about, version }: { tenant: string; about: string; version: number | undefined }) {
   const [rows, setRows] = useState<AuditEntry[]>([]);
+  const tick = useTick();
   useEffect(() => {
     const path = `/providers/${SCOPE}/tenants/${tenant}/entries?limit=8&subject=${encodeURIComponent(about)}`;
     void get<AuditPage>(path).then(
       ({ items }) => setRows(items),
       () => {},
     );
-  }, [about, version]);
+  }, [about, version, tick]);
   if (!rows.length) return null;
   return (
     <section>
       <h2>{t.nav.activity}</h2>
-      <Entries rows={rows} of={t.nav.activity} />
+      <Entries rows={rows} of={t.nav.activity} tenant={tenant} />
     </section>
   );
 }

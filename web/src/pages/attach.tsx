@@ -1,12 +1,12 @@
 // Attaching and detaching volumes. An instance names its volumes: its list is read, changed, and written if nobody else has meanwhile.
 
-import { useState } from "preact/hooks";
-import { create, remove } from "../api/call";
+import { useEffect, useState } from "preact/hooks";
+import { create, creation, find, remove } from "../api/call";
 import { bodyOf, change } from "../api/change";
 import { apiPath, collection, nameOf, resolve, type Place } from "../api/path";
 import type { Body, Instance, InstanceSpec, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform, type Forms } from "../parts/commands";
+import { command, terraform, terraformInOrder, type Forms } from "../parts/commands";
 import { Pick } from "../parts/pick";
 import { t } from "../words";
 
@@ -43,9 +43,29 @@ export async function makeVolume(place: Place, name: string, body: Body, machine
   }
 }
 
-/** The command that makes a volume, and the one that attaches it where a machine is named. */
-export const thenAttached = (making: string, { tenant, workspace }: Place, name: string, machine: string) =>
-  machine ? `${making}\n${command("rempart", "volume", "attach", machine, name, "-t", tenant, "-w", workspace)}` : making;
+/** All forms of `makeVolume`; `making` is the command that makes the volume. */
+export function useVolumeForms(making: string, place: Place, name: string, body: Body, machine: string): Forms {
+  const [found, setFound] = useState<Instance>();
+  useEffect(() => {
+    let stale = false;
+    if (machine)
+      void find<Instance>(`${collection("instances", place)}/${machine}`).then(
+        (view) => stale || setFound(view),
+        () => {},
+      );
+    return () => void (stale = true);
+  }, [machine]);
+  const volume = { kind: "block_storage", ref: `${collection("block-storages", place)}/${name}`, body };
+  const made = { rempart: making, requests: [creation(volume.ref, body)], terraform: terraformInOrder([volume]) };
+  if (found?.metadata.name !== machine) return made;
+  const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];
+  const attached = forms(found, "attach", name, more);
+  return {
+    rempart: `${making}\n${attached.rempart}`,
+    requests: [...made.requests, ...attached.requests],
+    terraform: terraformInOrder([volume, { kind: "instance", ref: found.metadata.ref, body: withVolumes(found, more) }]),
+  };
+}
 
 const isFree = (volume: Volume) => !volume.status?.attachedTo && !volume.metadata.deletedAt;
 

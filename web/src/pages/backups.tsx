@@ -14,7 +14,7 @@ import { Deletes, Explained } from "../parts/resource";
 import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { t } from "../words";
-import { makeVolume, thenAttached } from "./attach";
+import { makeVolume, useVolumeForms } from "./attach";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
 import { Schedules } from "./schedules";
 import { VolumeCost } from "./storage-class";
@@ -159,11 +159,12 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
   const [to, setTo] = useState(`${was.name.slice(0, 110)}-restored`);
   const [size, setSize] = useState(String(least));
   const [machine, setMachine] = useState("");
-  const ref = `${collection("block-storages", place)}/${to}`;
   const body = {
     extensions: { "rempart.storage/backup": `${name}/${was.name}` },
     spec: { sizeGB: Number(size), skuRef: was.skuRef },
   };
+  const options = [`--volume=${was.name}`, Number(size) > least && `--size=${size}`, "-t", tenant, "-w", workspace];
+  const forms = useVolumeForms(command("rempart", "backup", "restore", name, to, ...options), place, to, body, machine);
   return (
     <Asks
       label={view.spec.instanceRef ? `${t.restore} ${was.name}` : t.restore}
@@ -171,28 +172,7 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
       blocked={view.metadata.deletedAt ? t.why.deleting : view.status?.storedMB === undefined ? t.why.notReady : false}
       title={t.copyOf(name)}
       confirm={t.restore}
-      forms={{
-        rempart: thenAttached(
-          command(
-            "rempart",
-            "backup",
-            "restore",
-            name,
-            to,
-            `--volume=${was.name}`,
-            Number(size) > least && `--size=${size}`,
-            "-t",
-            tenant,
-            "-w",
-            workspace,
-          ),
-          place,
-          to,
-          machine,
-        ),
-        requests: [creation(ref, body)],
-        terraform: terraform("block_storage", ref, body),
-      }}
+      forms={forms}
       task={() => makeVolume(place, to, body, machine)}
     >
       <Name label={t.name} value={to} onValue={setTo} />

@@ -2,11 +2,11 @@
 // has changed meanwhile before anything is written over it.
 
 import { useEffect, useState } from "preact/hooks";
-import { Problem, create, get, put } from "../api/call";
+import { Problem, create, creation, get, put } from "../api/call";
 import { apiPath, nameOf } from "../api/path";
 import type { Resource, Status } from "../api/resource";
 import { Button, Refused, useTask, words } from "../parts/action";
-import { Commands, Copies } from "../parts/commands";
+import { Commands, Copies, written as writing, type Forms } from "../parts/commands";
 import { Editor, type Mark } from "../parts/editor";
 import { Deletes } from "../parts/resource";
 import { useAddress } from "../parts/router";
@@ -72,6 +72,7 @@ export function Document() {
     event.preventDefault();
     void run(() => write(known?.metadata.resourceVersion));
   };
+  const forms = text === undefined ? undefined : saving(ref, text, known);
   return (
     <>
       <h1>{nameOf(ref)}</h1>
@@ -126,6 +127,7 @@ export function Document() {
               </span>
             )}
           </div>
+          {forms && <Commands forms={forms} />}
         </form>
       )}
       {known && <Whole view={known} />}
@@ -133,29 +135,31 @@ export function Document() {
   );
 }
 
-/** With what only the API writes; and how to have the same elsewhere. */
+/** What Save does with this text; nothing while it is no document. */
+function saving(ref: string, text: string, known: Resource | undefined): Forms | undefined {
+  try {
+    const { body } = fromYaml(text);
+    // Only the API knows what the kind of a new one is called.
+    return known ? writing(known.metadata.kind, ref, body) : { requests: [creation(ref, body)] };
+  } catch {
+    return undefined;
+  }
+}
+
+/** With what only the API writes. */
 function Whole({ view }: { view: Resource }) {
-  const { kind, ref } = view.metadata;
   const text = wholeYaml(view);
   return (
-    <>
-      <details class="commands">
-        <summary>{t.wholeDocument}</summary>
-        <div class="row">
-          <span class="end">
-            <Copies text={text} />
-          </span>
-        </div>
-        <pre tabIndex={0}>
-          <code>{text}</code>
-        </pre>
-      </details>
-      <Commands
-        forms={{
-          rempart: `rempart get ${kind} ${ref} -o yaml > x.yaml   # edit it\nrempart apply -f x.yaml`,
-          requests: [{ method: "GET", path: apiPath(ref) }],
-        }}
-      />
-    </>
+    <details class="commands">
+      <summary>{t.wholeDocument}</summary>
+      <div class="row">
+        <span class="end">
+          <Copies text={text} />
+        </span>
+      </div>
+      <pre tabIndex={0}>
+        <code>{text}</code>
+      </pre>
+    </details>
   );
 }

@@ -13,7 +13,7 @@ import { Table } from "../parts/listing";
 import type { Params } from "../parts/router";
 import { Deletes, Named } from "../parts/resource";
 import { t } from "../words";
-import { NewAccount } from "./account";
+import { AddKey, Keys, NewAccount } from "./account";
 
 /** A role taken back, or an account closed. */
 const taken = (view: RoleAssignment | ServiceAccount) => (
@@ -92,8 +92,16 @@ export function Members({ params }: { params: Params }) {
                 ),
                 wide: true,
               },
-              { title: t.keys, cell: ({ spec }) => spec.keys.map((key) => key.kid).join(", ") || "–" },
-              { title: "", cell: taken },
+              { title: t.keys, cell: (view) => <Keys view={view} /> },
+              {
+                title: "",
+                cell: (view) => (
+                  <div class="row end">
+                    <AddKey view={view} />
+                    {taken(view)}
+                  </div>
+                ),
+              },
             ]}
           />
         ) : (

@@ -4,11 +4,12 @@ import { useEffect, useState } from "preact/hooks";
 import { create, creation, find } from "../api/call";
 import { collection, tenantRef } from "../api/path";
 import type { Countable, Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
+import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { Asks, Refused } from "../parts/action";
 import { command, terraform } from "../parts/commands";
 import { Name } from "../parts/field";
-import { DEFAULT_WORKSPACE } from "../parts/frame";
+import { usualWorkspace } from "../parts/frame";
 import { number } from "../parts/format";
 import { Table } from "../parts/listing";
 import { Meter } from "../parts/meter";
@@ -50,12 +51,13 @@ export function Overview({ params }: { params: Params }) {
   const inside = useWatch(watched);
   const found = [...inside.items.values()];
   const machines = found.filter((one) => one.metadata.kind === "instance") as unknown as Instance[];
-  const first = workspaces[0]?.metadata.name ?? DEFAULT_WORKSPACE;
+  const names = workspaces.map((one) => one.metadata.name);
+  const newMachine = `/t/${tenant}/w/${usualWorkspace(tenant, names)}/new-machine`;
   return (
     <>
       <div class="row">
         <h1>{tenant}</h1>
-        <a class="main end" href={`/t/${tenant}/w/${first}/new-machine`}>
+        <a class="main end" href={newMachine}>
           {t.newMachine}
         </a>
       </div>
@@ -104,7 +106,7 @@ export function Overview({ params }: { params: Params }) {
           <div class="empty">
             <p>{t.noMachines}</p>
             <p>
-              <a class="main" href={`/t/${tenant}/w/${first}/new-machine`}>
+              <a class="main" href={newMachine}>
                 {t.firstMachine}
               </a>
             </p>
@@ -152,10 +154,11 @@ export function addressOf({ metadata: { kind, tenant, workspace, name } }: Resou
 
 const SHOWN: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps"];
 
-/** Sums change without an event of their own: they are asked for when something else has changed. */
+/** Sums change without an event of their own: they are asked for when something else has changed, and now and then. */
 function Amounts({ tenant, changed }: { tenant: string; changed: number }) {
   const [view, setView] = useState<Tenant>();
-  useEffect(() => void find<Tenant>(tenantRef(tenant)).then(setView, () => {}), [tenant, changed]);
+  const tick = useTick();
+  useEffect(() => void find<Tenant>(tenantRef(tenant)).then(setView, () => {}), [tenant, changed, tick]);
   const usage = view?.status?.usage;
   if (!usage) return null;
   return (

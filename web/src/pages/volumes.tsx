@@ -1,12 +1,11 @@
 // The volumes of a workspace: new ones, larger ones, copies of a moment.
 
 import { useState } from "preact/hooks";
-import { creation } from "../api/call";
 import { bodyOf, change } from "../api/change";
 import { apiPath, collection, nameOf, resolve } from "../api/path";
 import type { Volume } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform } from "../parts/commands";
+import { command } from "../parts/commands";
 import { Name, Text } from "../parts/field";
 import { gigabytes } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
@@ -15,7 +14,7 @@ import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
-import { makeVolume, thenAttached } from "./attach";
+import { makeVolume, useVolumeForms } from "./attach";
 import { TakeBackup, When } from "./backups";
 import { TakeSnapshot } from "./snapshots";
 import { StorageClass, VolumeCost, speed } from "./storage-class";
@@ -77,24 +76,17 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
   const [sku, setSku] = useState("");
   const [machine, setMachine] = useState("");
   const place = { tenant, workspace };
-  const ref = `${collection("block-storages", place)}/${name}`;
   const body = { spec: { sizeGB: Number(size), skuRef: { resource: `skus/${sku}` } } };
+  const shown = name || "data";
+  const making = command("rempart", "create", "volume", shown, "--size-gb", size, "--sku", sku, "-t", tenant, "-w", workspace);
+  const forms = useVolumeForms(making, place, shown, body, machine);
   return (
     <Asks
       label={t.newVolume}
       kind="main"
       title={t.newVolume}
       confirm={t.create}
-      forms={{
-        rempart: thenAttached(
-          command("rempart", "create", "volume", name || "data", "--size-gb", size, "--sku", sku, "-t", tenant, "-w", workspace),
-          place,
-          name || "data",
-          machine,
-        ),
-        requests: [creation(ref, body)],
-        terraform: terraform("block_storage", ref, body),
-      }}
+      forms={forms}
       task={() => makeVolume(place, name, body, machine)}
     >
       <Name label={t.name} value={name} onValue={setName} />

@@ -1,10 +1,11 @@
-// Removing a workspace. What was made beside its machines, and nobody uses any more, goes with it; anything else is in the way.
+// Removing a workspace. What was made beside its machines goes with it if that is all it holds; anything else is in the way.
 
-import { remove, someIfAny } from "../api/call";
-import { apiPath, collection, type Collection } from "../api/path";
-import type { Resource, Workspace } from "../api/resource";
+import { useState } from "preact/hooks";
+import { Problem, find, remove, someIfAny } from "../api/call";
+import { collection, type Collection } from "../api/path";
+import type { Metadata, Workspace } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, destroyed } from "../parts/commands";
+import { deleted } from "../parts/commands";
 import { t } from "../words";
 
 const MADE_FOR = "rempart.run.made-for";
@@ -12,46 +13,56 @@ const MADE_FOR = "rempart.run.made-for";
 /** Who uses something comes before it. */
 const KINDS: Collection[] = ["nics", "public-ips", "security-groups", "internet-gateways", "networks"];
 
-async function leftovers(tenant: string, workspace: string): Promise<Resource[]> {
-  const place = { tenant, workspace };
-  const found = await Promise.all(KINDS.map((kind) => someIfAny(collection(kind, place))));
-  const inNetwork = await Promise.all(
-    ["subnets", "route-tables"].map((kind) => someIfAny(`${collection("networks", place)}/default/${kind}`)),
-  );
-  return [...found[0]!, ...inNetwork.flat(), ...found.slice(1).flat()];
+/** In the order of deleting them; none if the workspace holds anything else, of whatever kind. */
+async function leftovers({ tenant = "", name, ref }: Metadata): Promise<Metadata[]> {
+  const place = { tenant, workspace: name };
+  const [nics, ...others] = KINDS.map((kind) => collection(kind, place));
+  const inNetwork = ["subnets", "route-tables"].map((kind) => `${collection("networks", place)}/default/${kind}`);
+  const found = (await Promise.all([nics!, ...inNetwork, ...others].map((one) => someIfAny(one)))).flat();
+  const made = found.filter((one) => one.annotations?.[MADE_FOR]).map((one) => one.metadata);
+  return made.length === (await find<Workspace>(ref))?.status?.resourceCount ? made : [];
 }
 
-async function removeAll(tenant: string, workspace: string, ref: string) {
-  const [instances, volumes, snapshots] = await Promise.all(
-    (["instances", "block-storages", "snapshots"] as const).map((kind) => someIfAny(collection(kind, { tenant, workspace }), 1)),
-  );
-  const others = await leftovers(tenant, workspace);
-  const isEmpty = !instances!.length && !volumes!.length && !snapshots!.length;
-  if (isEmpty && others.every((one) => one.annotations?.[MADE_FOR])) {
-    for (const one of others) await remove(one.metadata.ref);
+async function removeAll(workspace: Metadata, named: readonly Metadata[]) {
+  try {
+    // First, so that who may not delete it loses nothing in it.
+    await remove(workspace.ref);
+  } catch (error) {
+    // That is how the API says that it is not empty.
+    const going = error instanceof Problem && error.status === 412 ? await leftovers(workspace) : [];
+    if (!going.length || !going.every(({ ref }) => named.some((one) => one.ref === ref))) throw error;
+    for (const { ref } of [...going, workspace]) await remove(ref);
   }
-  // Where there is more, the server says what is in the way.
-  await remove(ref);
 }
 
-export function RemoveWorkspace({ view }: { view: Workspace }) {
-  const { name, tenant = "", ref, deletedAt } = view.metadata;
+export function RemoveWorkspace({ view: { metadata } }: { view: Workspace }) {
+  const [going, setGoing] = useState<Metadata[]>();
+  const look = () => {
+    setGoing(undefined);
+    void leftovers(metadata).then(setGoing, () => setGoing([]));
+  };
   return (
     <Asks
       label={t.delete}
       kind="quiet"
-      blocked={deletedAt ? t.why.deleting : false}
-      title={t.askDelete(name)}
+      blocked={metadata.deletedAt ? t.why.deleting : false}
+      title={t.askDelete(metadata.name)}
       confirm={t.delete}
       danger
-      forms={{
-        rempart: command("rempart", "delete", "workspace", name, "-t", tenant),
-        requests: [{ method: "DELETE", path: apiPath(ref) }],
-        terraform: destroyed(view.metadata),
-      }}
-      task={() => removeAll(tenant, name, ref)}
+      typed={metadata.name}
+      why={going ? undefined : t.loading}
+      onOpen={look}
+      forms={deleted(...(going ?? []), metadata)}
+      task={() => removeAll(metadata, going ?? [])}
     >
-      <p>{t.workspaceEmpty}</p>
+      <p>{!going ? t.loading : going.length ? t.leftoversGo : t.workspaceEmpty}</p>
+      <ul class="plain">
+        {going?.map(({ ref, kind, name }) => (
+          <li key={ref}>
+            {t.kinds[kind as keyof typeof t.kinds] ?? kind} <b>{name}</b>
+          </li>
+        ))}
+      </ul>
     </Asks>
   );
 }

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Problem } from "../api/call";
+import { tick } from "../api/tick";
 import { languageOf } from "../said";
 import { t } from "../words";
 import { Commands, type Forms } from "./commands";
@@ -96,7 +97,7 @@ interface Ask {
   danger?: boolean;
   forms?: Forms | undefined;
   /** Typed before it is done, where nothing brings it back. */
-  typed?: string;
+  typed?: string | undefined;
   why?: string | undefined;
   /** After it is done, to show what came of it. */
   staysOpen?: boolean;
@@ -124,7 +125,9 @@ export function Dialog({ title, children, confirm, danger, forms, typed, why, st
   const submit = async (event: Event) => {
     event.preventDefault();
     if (missing || busy) return;
-    if ((await run(task)) && !staysOpen) onClose(true);
+    if (!(await run(task))) return;
+    tick();
+    if (!staysOpen) onClose(true);
   };
   const missing = why ?? (typed && text !== typed ? t.typeFirst(typed) : undefined);
   return (

@@ -9,7 +9,10 @@ import { Badge } from "./state";
 export interface Deed<R> {
   label: string;
   means: string;
+  /** Nothing brings it back: its label is typed first. */
   danger?: boolean;
+  /** What else it does to this one. */
+  also?: (row: R) => string;
   /** Why it is not for this one. */
   why: (row: R) => string | undefined;
   forms: (row: R) => Forms;
@@ -69,6 +72,7 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
           title={`${chosen.deed.label}: ${t.chosen(chosen.rows.length)}`}
           confirm={results.size ? t.close : chosen.deed.label}
           danger={Boolean(chosen.deed.danger) && !results.size}
+          typed={chosen.deed.danger && !results.size ? chosen.deed.label.toLowerCase() : undefined}
           staysOpen={!results.size}
           forms={together(chosen.rows.map(chosen.deed.forms))}
           task={run}
@@ -81,6 +85,7 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
               return (
                 <li key={nameOf(row)} class="row">
                   <b>{nameOf(row)}</b>
+                  {chosen.deed.also && <small>{chosen.deed.also(row)}</small>}
                   {result === true ? (
                     <Badge tone="good">{t.accepted}</Badge>
                   ) : (

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { Request } from "../api/call";
 import { apiPath, nameOf } from "../api/path";
-import type { Body } from "../api/resource";
+import type { Body, Metadata } from "../api/resource";
 import { t } from "../words";
 
 export interface Forms {
@@ -64,12 +64,22 @@ export function terraform(kind: string, ref: string, body: Body): string {
 /** What Terraform calls something begins with a letter and has no dots. */
 const label = (name: string) => name.replaceAll(".", "-").replace(/^(?=\d)/, "_");
 
+const typeOf = (kind: string) => kind.replace("routing-", "route-").replaceAll("-", "_");
+
 export const destroyed = (...all: { kind: string; name: string }[]) =>
-  command(
-    "terraform",
-    "destroy",
-    ...all.map(({ kind, name }) => `-target=rempart_${kind.replace("routing-", "route-").replaceAll("-", "_")}.${label(name)}`),
-  );
+  command("terraform", "destroy", ...all.map(({ kind, name }) => `-target=rempart_${typeOf(kind)}.${label(name)}`));
+
+/** All forms of deleting these, in this order. */
+export const deleted = (...all: Metadata[]): Forms => ({
+  rempart: all
+    .map(({ kind, name, tenant, workspace, network }) => {
+      const place = [tenant && ["-t", tenant], workspace && ["-w", workspace], network && ["--network", network]];
+      return command("rempart", "delete", kind, name, ...place.flatMap((one) => one || []));
+    })
+    .join("\n"),
+  requests: all.map(({ ref }) => ({ method: "DELETE", path: apiPath(ref) })),
+  terraform: destroyed(...all),
+});
 
 /** Resources that are made in this order. Their references are paths, which tell Terraform no order. */
 export const terraformInOrder = (steps: readonly { kind: string; ref: string; body: Body }[]) =>
@@ -85,7 +95,7 @@ export const terraformInOrder = (steps: readonly { kind: string; ref: string; bo
 export const written = (kind: string, ref: string, body: Body): Forms => ({
   rempart: applied(kind, ref, body),
   requests: [{ method: "PUT", path: apiPath(ref), body }],
-  terraform: terraform(kind.replaceAll("-", "_"), ref, body),
+  terraform: terraform(typeOf(kind), ref, body),
 });
 
 export function Copies({ text }: { text: string }) {
@@ -104,7 +114,8 @@ export function Copies({ text }: { text: string }) {
   );
 }
 
-export function Commands({ forms }: { forms: Forms }) {
+/** `of` names the button, where it is not beside them. */
+export function Commands({ forms, of }: { forms: Forms; of?: string }) {
   const shown: [string, string | undefined][] = [
     ["rempart", forms.rempart],
     ["curl", forms.requests.map(curl).join("\n\n")],
@@ -115,7 +126,7 @@ export function Commands({ forms }: { forms: Forms }) {
   const text = (given.find(([name]) => name === chosen) ?? given[0])?.[1] ?? "";
   return (
     <details class="commands">
-      <summary>{t.asCommand}</summary>
+      <summary>{of ? `${of} · ${t.asCommand}` : t.asCommand}</summary>
       <div class="row">
         {given.map(([name]) => (
           <button key={name} type="button" class="tab" aria-pressed={name === chosen} onClick={() => choose(name)}>

@@ -6,6 +6,7 @@ import { someIfAny } from "../api/call";
 import { collection } from "../api/path";
 import type { Workspace } from "../api/resource";
 import { signOut, type Session } from "../api/session";
+import { useTick } from "../api/tick";
 import { useCutOff } from "../api/watch";
 import { languages, setLanguage, t } from "../words";
 import { Logo } from "./logo";
@@ -48,12 +49,21 @@ export const operatorEntries = (): Entry[] => [
   ["/region/resources", t.nav.resources],
 ];
 
-/** The workspace that the links of a tenant lead to, where the address names none. */
+/** That of a tenant that has none yet. */
 export const DEFAULT_WORKSPACE = "default";
+
+const lastIn = (tenant: string | undefined) => `workspace of ${tenant}`;
+
+/** The workspace that the links of a tenant lead to, where the address names none: the last one entered, unless it has gone. */
+export function usualWorkspace(tenant: string | undefined, names: readonly string[]): string {
+  const last = localStorage.getItem(lastIn(tenant));
+  return names.find((name) => name === last) ?? names[0] ?? last ?? DEFAULT_WORKSPACE;
+}
 
 /** Asked again on entering another one, which may be new. */
 function useWorkspaces(tenant: string | undefined, entered: string | undefined): string[] {
   const [names, setNames] = useState<{ of?: string; names: string[] }>({ names: [] });
+  const tick = useTick();
   useEffect(() => {
     if (!tenant) return;
     const found = someIfAny<Workspace>(collection("workspaces", { tenant }));
@@ -61,7 +71,7 @@ function useWorkspaces(tenant: string | undefined, entered: string | undefined):
       (all) => setNames({ of: tenant, names: all.map((one) => one.metadata.name) }),
       () => {},
     );
-  }, [tenant, entered]);
+  }, [tenant, entered, tick]);
   return names.of === tenant ? names.names : [];
 }
 
@@ -135,7 +145,9 @@ export function Frame({
   const operating = path.startsWith("/region") || (path === "/document" && !ofTenant);
   const tenant = params.tenant ?? (operating ? undefined : (ofTenant ?? session.tenants?.[0]));
   const workspaces = useWorkspaces(tenant, params.workspace);
-  const workspace = params.workspace ?? ofWorkspace ?? workspaces[0] ?? DEFAULT_WORKSPACE;
+  const entered = params.workspace ?? ofWorkspace;
+  useEffect(() => void (entered && localStorage.setItem(lastIn(tenant), entered)), [tenant, entered]);
+  const workspace = entered ?? usualWorkspace(tenant, workspaces);
   const entries = operating || !tenant ? (session.operator ? operatorEntries() : []) : tenantEntries(tenant, workspace);
   const at = path.replace("/new-machine", "/machines");
   const here = entries

@@ -5,6 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 import { Problem, get } from "../api/call";
 import { apiPath } from "../api/path";
 import type { Page, Resource, Status } from "../api/resource";
+import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { t } from "../words";
 import { Refused, words } from "./action";
@@ -40,7 +41,7 @@ export function Table<R>({ columns, rows, keyOf, caption, beside = NOTHING }: Ta
     return [wide && "wide", (number || (!title && column !== columns[0])) && "number"].filter(Boolean).join(" ") || undefined;
   };
   return (
-    <div class="scroll">
+    <div class="scroll" role="group" aria-label={caption} tabIndex={0}>
       <table>
         <caption class="unseen">{caption}</caption>
         <thead>
@@ -84,30 +85,36 @@ interface Listed<R> {
 }
 
 function useListed<R extends Any>(collection: string, search: string, after: string, beside: Beside<R> | undefined): Listed<R> {
-  const [page, setPage] = useState<Page<R>>();
+  const query = new URLSearchParams({ limit: String(ROWS) });
+  if (search) query.set(isSelector(search) ? "labels" : "name", isSelector(search) ? search : search.toLowerCase());
+  if (after) query.set("skipToken", after);
+  const path = `${apiPath(collection)}?${query}`;
+  const [page, setPage] = useState<Page<R> & { path: string; whole: boolean }>();
   const [problem, setProblem] = useState<string>();
+  const tick = useTick();
   useEffect(() => {
     const ending = new AbortController();
-    const query = new URLSearchParams({ limit: String(ROWS) });
-    if (search) query.set(isSelector(search) ? "labels" : "name", isSelector(search) ? search : search.toLowerCase());
-    if (after) query.set("skipToken", after);
-    get<Page<R>>(`${apiPath(collection)}?${query}`, ending.signal).then(
-      (page) => (setPage(page), setProblem(undefined)),
-      (error: unknown) => {
-        if (ending.signal.aborted) return;
-        if (error instanceof Problem && error.status === 404) setPage({ items: [], metadata: {} });
-        else setProblem(words(error));
-      },
-    );
+    const show = (page: Page<R>) => {
+      setPage({ ...page, path, whole: !page.metadata.skipToken && !search && !after });
+      setProblem(undefined);
+    };
+    get<Page<R>>(path, ending.signal).then(show, (error: unknown) => {
+      if (ending.signal.aborted) return;
+      if (error instanceof Problem && error.status === 404) return show({ items: [], metadata: {} });
+      // The rows of another search would pass for those of this one.
+      setPage((before) => (before?.path === path ? before : undefined));
+      setProblem(words(error));
+    });
     return () => ending.abort();
-  }, [collection, search, after]);
-  const whole = page && !page.metadata.skipToken && !search && !after;
+  }, [path, tick]);
   const [others, setOthers] = useState<string[]>([]);
-  const { items, current } = useWatch(
-    !page ? [] : [...(whole ? [collection] : page.items.map((view) => view.metadata.ref)), ...others],
+  const { items, refs } = useWatch(
+    !page ? [] : [...(page.whole ? [collection] : page.items.map((view) => view.metadata.ref)), ...others],
   );
   const inside = (view: Any) => view.metadata.ref.startsWith(`${collection}/`);
-  const now = current && page ? ([...items.values()].filter(inside) as unknown as R[]) : page?.items;
+  const newest = (view: Any) => (refs.has(view.metadata.ref) ? (items.get(view.metadata.ref) ?? []) : view);
+  const watchesAll = page?.whole && refs.has(collection);
+  const now = (watchesAll ? [...items.values()].filter(inside) : page?.items.flatMap(newest)) as R[] | undefined;
   const named = (view: R) => !search || isSelector(search) || view.metadata.name.includes(search.toLowerCase());
   const rows = now?.filter(named).sort((one, other) => (one.metadata.name < other.metadata.name ? -1 : 1));
   const wanted =

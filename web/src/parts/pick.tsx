@@ -22,18 +22,24 @@ interface Props<R> {
 
 /** As many as one reads. */
 const SHOWN = 30;
+/** Looked through where only some are offered. */
+const SIFTED = 500;
 
 export function Pick<R extends Resource<unknown, unknown>>({ collection, fits, none, value, hint, ...field }: Props<R>) {
   const [names, setNames] = useState<string[]>();
   const list = useId();
   useEffect(() => {
     const ending = new AbortController();
-    const query = new URLSearchParams({ limit: String(SHOWN), ...(value && { name: value.toLowerCase() }) });
+    const query = new URLSearchParams({ limit: String(fits ? SIFTED : SHOWN), ...(value && { name: value.toLowerCase() }) });
     // Who types on asks for something else.
     const timer = setTimeout(
       () =>
         void get<Page<R>>(`${apiPath(collection)}?${query}`, ending.signal).then(
-          ({ items }) => setNames(items.filter((view) => !fits || fits(view)).map((view) => view.metadata.name)),
+          ({ items, metadata }) => {
+            const fitting = items.filter((view) => !fits || fits(view)).slice(0, SHOWN);
+            // Nothing is known of those that were not sent.
+            setNames(!fitting.length && metadata.skipToken ? undefined : fitting.map((view) => view.metadata.name));
+          },
           () => {},
         ),
       value ? 120 : 0,

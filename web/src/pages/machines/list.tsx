@@ -7,7 +7,7 @@ import { command } from "../../parts/commands";
 import { ago } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
-import { State } from "../../parts/state";
+import { Explanation, State } from "../../parts/state";
 import { t } from "../../words";
 import { at, forms, order, removeWhole, whyNot } from "./deeds";
 
@@ -38,6 +38,8 @@ function ForAll({ rows }: { rows: Instance[] }) {
     label: t.delete,
     means: t.allDeleted,
     danger: true,
+    also: ({ spec }: Instance) =>
+      t.withVolumes([spec.bootVolume, ...(spec.dataVolumes ?? [])].map((one) => nameOf(one.deviceRef.resource)).join(", ")),
     why: (view: Instance) => (view.metadata.deletedAt ? t.why.deleting : undefined),
     forms: ({ metadata }: Instance) => ({ rempart: command("rempart", "remove", metadata.name, ...at(metadata)), requests: [] }),
     task: removeWhole,
@@ -51,7 +53,15 @@ export function Machines({ params }: { params: Params }) {
   const place = { tenant, workspace };
   const columns: Column<Instance>[] = [
     { title: t.name, cell: ({ metadata }) => <a href={`${inside}/machines/${metadata.name}`}>{metadata.name}</a> },
-    { title: t.state, cell: (view) => <State view={view} /> },
+    {
+      title: t.state,
+      cell: (view) => (
+        <>
+          <State view={view} />
+          <Explanation view={view} />
+        </>
+      ),
+    },
     { title: t.addresses, cell: (view, known) => <Addresses view={view} known={known} place={place} />, wide: true },
     { title: t.size, cell: ({ spec }) => nameOf(spec.skuRef.resource).replace(/^seca\./, ""), wide: true },
     { title: t.zone, cell: ({ spec }) => spec.zone, wide: true },

@@ -120,7 +120,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   }, [JSON.stringify(wanted)]);
   const submit = (event: Event) => {
     event.preventDefault();
-    if (!wanted || busy) return;
+    if (!wanted || busy || missing) return;
     void run(async () => {
       await carryOut(await plan(place, offer.isNew, wanted), made);
       // Only what the server took for public keys: people paste private ones by mistake.
@@ -130,7 +130,9 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   };
   const taken = offer.skus.find((one) => one.metadata.name === sku);
   const diskClass = offer.storageSkus.find((one) => one.metadata.name === storageSku);
-  const missing = !chosen ? t.why.noImage : taken && over(taken, offer.usage) ? t.why.quota : undefined;
+  // The password is user data itself, and a machine has one.
+  const clash = password && userData ? t.why.passwordOrUserData : undefined;
+  const missing = !chosen ? t.why.noImage : taken && over(taken, offer.usage) ? t.why.quota : clash;
   const forms: Forms = {
     rempart: command(
       "rempart",
@@ -183,7 +185,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
       <div class="columns">
         <div>
           <Lines label={t.sshKeys} value={keys} onValue={setKeys} placeholder="ssh-ed25519 AAAA…" hint={t.sshKeysHint} />
-          {chosen && !userData && (
+          {chosen && (
             <Check
               label={t.password}
               checked={Boolean(password)}
@@ -249,7 +251,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
         />
       </details>
       <Cost price={sum(priceOf(taken, "machine"), priceOf(diskClass, "gigabyte", wanted?.sizeGB))} covers={t.machineCosts} />
-      <Refused>{problem}</Refused>
+      <Refused>{clash ?? problem}</Refused>
       <Button type="submit" kind="main" busy={busy} why={missing}>
         {t.create}
       </Button>

@@ -6,6 +6,7 @@ import { collection, nameOf, resolve } from "../../api/path";
 import type { Instance, Nic, PublicIp, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { Refused } from "../../parts/action";
+import { Commands } from "../../parts/commands";
 import { ago, gigabytes, moment, plainSize } from "../../parts/format";
 import { Table } from "../../parts/listing";
 import { Named } from "../../parts/resource";
@@ -16,6 +17,8 @@ import { Trail } from "../activity";
 import { Attach, Detach } from "../attach";
 import { TakeBackup } from "../backups";
 import { TakeSnapshot } from "../snapshots";
+import { forms } from "./deeds";
+import { GroupsOf } from "./groups";
 import { Delete, Interrupts, Start } from "./power";
 import { Resize } from "./resize";
 
@@ -76,6 +79,7 @@ export function Machine({ params }: { params: Params }) {
         </span>
       </div>
       <Explanation view={view} />
+      {!on && <Commands of={t.deeds.start} forms={forms("start", view)} />}
       <Facts
         view={view}
         nics={nics}
@@ -171,7 +175,8 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
       <div>
         <dt>{t.size}</dt>
         <dd>
-          {size ? `${size.spec.vCPU} vCPU · ${plainSize(size.spec.ram)}` : nameOf(spec.skuRef.resource)} <Resize view={view} />
+          {size ? `${size.spec.vCPU} vCPU · ${plainSize(size.spec.ram)}` : nameOf(spec.skuRef.resource)}{" "}
+          <Resize view={view} size={size} />
         </dd>
       </div>
       <div>
@@ -187,11 +192,9 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
       {nics.length > 0 && (
         <div>
           <dt>{t.group}</dt>
-          <dd>
-            {[...new Set(nics.flatMap((nic) => (nic.spec.securityGroupRefs ?? []).map((one) => nameOf(one.resource))))].join(
-              ", ",
-            )}
-          </dd>
+          {nics.map((nic) => (
+            <GroupsOf key={nic.metadata.ref} nic={nic} />
+          ))}
         </div>
       )}
       <div>

@@ -1,10 +1,10 @@
 // Starting, stopping, restarting and deleting a machine: from its row and from its page alike.
 
 import { useEffect, useState } from "preact/hooks";
-import { apiPath, nameOf } from "../../api/path";
+import { nameOf } from "../../api/path";
 import type { Instance, Resource } from "../../api/resource";
 import { Asks, Button, Refused, useTask } from "../../parts/action";
-import { command, destroyed } from "../../parts/commands";
+import { command, deleted } from "../../parts/commands";
 import { t } from "../../words";
 import { at, belongings, forms, order, removeAll, whyNot } from "./deeds";
 
@@ -42,8 +42,8 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
   const [kept, setKept] = useState<ReadonlySet<string>>(new Set());
   const { name, ref, resourceVersion } = view.metadata;
   useEffect(() => void belongings(view).then(setParts, () => setParts([])), [ref, resourceVersion]);
-  const going = (parts ?? []).map((part) => part.metadata.ref).filter((part) => !kept.has(part));
-  const requests = [ref, ...going].map((one) => ({ method: "DELETE" as const, path: apiPath(one) }));
+  const going = (parts ?? []).map((part) => part.metadata).filter((part) => !kept.has(part.ref));
+  const refs = going.map((part) => part.ref);
   const toggle = (part: string) => {
     const next = new Set(kept);
     if (!next.delete(part)) next.add(part);
@@ -60,13 +60,10 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
       typed={name}
       why={parts ? undefined : t.loading}
       forms={{
-        rempart: kept.size
-          ? command("rempart", "delete", "vm", name, ...at(view.metadata))
-          : command("rempart", "remove", name, ...at(view.metadata)),
-        requests,
-        terraform: destroyed(...[view, ...(parts ?? [])].map((one) => one.metadata).filter((one) => !kept.has(one.ref))),
+        ...deleted(view.metadata, ...going),
+        ...(!kept.size && { rempart: command("rempart", "remove", name, ...at(view.metadata)) }),
       }}
-      task={() => removeAll(view, going)}
+      task={() => removeAll(view, refs)}
       onDone={onDone}
     >
       <p>{t.goesWithIt}</p>

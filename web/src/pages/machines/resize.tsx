@@ -10,10 +10,12 @@ import { t } from "../../words";
 import { at } from "./deeds";
 import { Sizes, smallestFirst } from "./sizes";
 
-export function Resize({ view }: { view: Instance }) {
+/** `size` is what its reference means, which may leave out `seca.` or be in capitals. */
+export function Resize({ view, size }: { view: Instance; size: Sku | undefined }) {
   const { name, ref, tenant = "", deletedAt } = view.metadata;
-  const now = nameOf(view.spec.skuRef.resource);
-  const [sku, setSku] = useState(now);
+  const now = size?.metadata.name ?? nameOf(view.spec.skuRef.resource);
+  const [chosen, setSku] = useState<string>();
+  const sku = chosen ?? now;
   const path = deedPath(ref, "resize");
   const body = { skuRef: `skus/${sku}` };
   const off = view.status?.powerState === "off";

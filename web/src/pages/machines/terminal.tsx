@@ -31,18 +31,35 @@ export function Terminal({ params }: { params: Params }) {
     terminal.focus();
     const resized = new ResizeObserver(() => fit.fit());
     resized.observe(room.current!);
+    // For screen readers xterm takes keys only. Dictation and keyboards on a screen bring text without any.
+    let byKey = false;
+    terminal.textarea?.addEventListener("blur", () => (byKey = false));
+    terminal.textarea?.addEventListener("beforeinput", ({ inputType, data }) => {
+      if (!byKey && inputType === "insertText" && data) terminal.input(data.replaceAll("\n", "\r"));
+    });
     terminal.attachCustomKeyEventHandler((event) => {
+      byKey = event.type !== "keyup";
       if (leaves(event) && event.type === "keydown") leave.current?.focus();
       return !leaves(event);
     });
     let socket: WebSocket | undefined;
     let closed = false;
     let attempts = 0;
+    // A connection begins with earlier output, and nothing marks its end. Answers to the questions in it (where is the cursor?)
+    // would be typed into whatever runs now. So output counts as old until somebody has seen some, and typed.
+    let stage: "opened" | "shown" | "typed" = "opened";
+    let oldPieces = 0;
+    const show = (bytes: Uint8Array) => {
+      if (stage === "typed") return terminal.write(bytes);
+      stage = "shown";
+      oldPieces++;
+      terminal.write(bytes, () => oldPieces--);
+    };
     const connect = async () => {
       socket = await open("serial", { tenant, workspace }, name);
       if (closed) return socket.close();
-      socket.onopen = () => (attempts = 0);
-      socket.onmessage = ({ data }) => terminal.write(new Uint8Array(data as ArrayBuffer));
+      socket.onopen = () => ((attempts = 0), (stage = "opened"));
+      socket.onmessage = ({ data }) => show(new Uint8Array(data as ArrayBuffer));
       socket.onclose = ({ code, reason }) => {
         if (closed) return;
         if (goesOn(code) && attempts < 8) setTimeout(() => void connect().catch(failed), 300 * 2 ** attempts++);
@@ -57,7 +74,11 @@ export function Terminal({ params }: { params: Params }) {
       setEnded(words(error));
     };
     const sent = (bytes: Uint8Array) => socket?.readyState === WebSocket.OPEN && socket.send(bytes as Uint8Array<ArrayBuffer>);
-    terminal.onData((text) => void sent(new TextEncoder().encode(text)));
+    terminal.onData((text) => {
+      if (oldPieces && text.startsWith("\x1b")) return;
+      if (stage === "shown") stage = "typed";
+      sent(new TextEncoder().encode(text));
+    });
     terminal.onBinary((text) => void sent(Uint8Array.from(text, (one) => one.charCodeAt(0))));
     void connect().catch(failed);
     return () => {

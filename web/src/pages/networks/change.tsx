@@ -9,11 +9,18 @@ import { command, terraformInOrder } from "../../parts/commands";
 import { Name } from "../../parts/field";
 import { Deletes } from "../../parts/resource";
 import { t } from "../../words";
-import { make, networkParts, removeNetwork, type Step } from "./parts";
+import { make, networkParts, removeNetwork, type Made, type Step } from "./parts";
 
 export function NewNetwork({ place }: { place: Place }) {
   const [name, setName] = useState("");
   const [steps, setSteps] = useState<Step[]>([]);
+  const [made] = useState<Made>(() => new Map());
+  // The network itself has to be new.
+  const task = async () => {
+    const [network, ...parts] = await networkParts(place, name);
+    await make([{ ...network!, shared: false }, ...parts], made);
+    made.clear();
+  };
   useEffect(() => {
     let stale = false;
     if (name)
@@ -33,7 +40,7 @@ export function NewNetwork({ place }: { place: Place }) {
         requests: steps.map(({ ref, body }) => creation(ref, body)),
         terraform: terraformInOrder(steps),
       }}
-      task={async () => make(await networkParts(place, name))}
+      task={task}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.newNetworkHint} />
     </Asks>

@@ -2,11 +2,11 @@
 
 import { useState } from "preact/hooks";
 import { create, creation } from "../../api/call";
-import { apiPath, collection, nameOf } from "../../api/path";
+import { collection, nameOf } from "../../api/path";
 import type { Body, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraform } from "../../parts/commands";
-import { Choice, Name, Text } from "../../parts/field";
+import { command, terraform, written } from "../../parts/commands";
+import { Check, Choice, Name, Text } from "../../parts/field";
 import { Listing, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
 import { Deletes, Named } from "../../parts/resource";
@@ -88,24 +88,19 @@ function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["dire
   );
 }
 
-function forms(view: SecurityGroup, body: Body) {
-  const { name, ref, tenant, workspace } = view.metadata;
-  return {
-    rempart: command("rempart", "edit", "security-group", name, "-t", tenant, "-w", workspace),
-    requests: [{ method: "PUT" as const, path: apiPath(ref), body }],
-    terraform: terraform("security_group", ref, body),
-  };
-}
+const forms = (view: SecurityGroup, body: Body) => written("security-group", view.metadata.ref, body);
 
 function AddRule({ view }: { view: SecurityGroup }) {
   const [direction, setDirection] = useState<Rule["direction"]>("ingress");
   const [protocol, setProtocol] = useState("tcp");
   const [port, setPort] = useState("443");
+  const [allPorts, setAllPorts] = useState(false);
   const [source, setSource] = useState("");
+  const hasPorts = ["tcp", "udp"].includes(protocol);
   const rule: Rule = {
     direction,
     ...(protocol && { protocol }),
-    ...(port && ["tcp", "udp"].includes(protocol) && { ports: { from: Number(port) } }),
+    ...(hasPorts && !allPorts && { ports: { from: Number(port) } }),
     ...(source && { sourceRef: [{ resource: source }] }),
   };
   const added = (now: SecurityGroup) => bodyOf({ ...now, spec: { ...now.spec, rules: [...(now.spec.rules ?? []), rule] } });
@@ -114,6 +109,7 @@ function AddRule({ view }: { view: SecurityGroup }) {
       label={t.addRule}
       title={t.addRuleTo(view.metadata.name)}
       confirm={t.addRule}
+      onOpen={() => setAllPorts(false)}
       forms={forms(view, added(view))}
       task={() => change<SecurityGroup>(view.metadata.ref, added)}
     >
@@ -137,9 +133,10 @@ function AddRule({ view }: { view: SecurityGroup }) {
           ["", t.any],
         ]}
       />
-      {["tcp", "udp"].includes(protocol) && (
-        <Text label={t.port} type="number" min={1} max={65535} value={port} onValue={setPort} hint={t.portHint} />
+      {hasPorts && !allPorts && (
+        <Text label={t.port} type="number" required min={1} max={65535} value={port} onValue={setPort} hint={t.portHint} />
       )}
+      {hasPorts && <Check label={t.openAllPorts} checked={allPorts} onValue={setAllPorts} />}
       <Text label={t.peer} value={source} onValue={setSource} placeholder={t.anybody} hint={t.peerHint} />
     </Asks>
   );

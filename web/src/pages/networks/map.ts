@@ -11,6 +11,7 @@ import type {
   SecurityGroup,
   Subnet,
 } from "../../api/resource";
+import { t } from "../../words";
 
 export interface Node {
   name: string;
@@ -47,7 +48,9 @@ export function ruleText({ protocol, ports }: Rule): string {
     ports?.list?.join(" "),
     ports && (ports.from ?? ports.to) && [...new Set([ports.from ?? ports.to, ports.to ?? ports.from])].join("–"),
   ];
-  return [protocol ?? (ports ? "tcp+udp" : "*"), ...numbers].filter(Boolean).join(" ");
+  if (!protocol && !ports) return t.everything;
+  const which = numbers.filter(Boolean).join(" ") || (protocol !== "icmp" && t.allPorts);
+  return [protocol ?? "tcp+udp", which].filter(Boolean).join(" ");
 }
 
 const anywhere = ({ direction, sourceRef }: Rule) =>

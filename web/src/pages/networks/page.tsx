@@ -2,11 +2,12 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { find, get } from "../../api/call";
-import { collection, explainPath, type Place } from "../../api/path";
-import type { Instance, Network, Resource, Trace, Workspace } from "../../api/resource";
+import { collection, type Place } from "../../api/path";
+import type { Network, Resource, Trace, Workspace } from "../../api/resource";
+import { useTick } from "../../api/tick";
 import { useWatch } from "../../api/watch";
-import { Refused } from "../../parts/action";
-import { Commands, command } from "../../parts/commands";
+import { Refused, words } from "../../parts/action";
+import { Commands } from "../../parts/commands";
 import { Choice, Text } from "../../parts/field";
 import { Listing, Table, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
@@ -15,6 +16,7 @@ import { Named } from "../../parts/resource";
 import { Said } from "../../said";
 import { t } from "../../words";
 import { NewNetwork, RemoveNetwork } from "./change";
+import { ANYBODY, tracePath, traced, type Connection } from "./connection";
 import { draw } from "./map";
 import { INTERNET, Picture } from "./picture";
 import { Question } from "./question";
@@ -24,25 +26,32 @@ const MOST = 40;
 /** An address that is nobody's, for everything outside (RFC 5737). */
 const OUTSIDE = "192.0.2.1";
 
-function useTraces(from: Instance | undefined, to: string[], protocol: string, port: string) {
+/** Stands for the way from the internet to the chosen machine; no machine has such a name. */
+const INBOUND = "from the internet";
+
+/** `state` is another one whenever an answer may be. */
+function useTraces(place: Place, ways: ReadonlyMap<string, Connection>, state: string) {
   const [traces, setTraces] = useState<ReadonlyMap<string, Trace>>(new Map());
+  const [problem, setProblem] = useState<string>();
+  const asked = JSON.stringify([...ways]);
+  const tick = useTick();
+  useEffect(() => setTraces(new Map()), [asked]);
   useEffect(() => {
-    setTraces(new Map());
-    if (!from || (protocol !== "icmp" && !port)) return;
     const ending = new AbortController();
-    const ask = async (name: string) => {
-      const query = new URLSearchParams({
-        to: name === INTERNET ? OUTSIDE : name,
-        protocol,
-        ...(protocol !== "icmp" && { port }),
-      });
-      const trace = await get<Trace>(`${explainPath(from.metadata.ref)}?${query}`, ending.signal);
-      setTraces((known) => new Map(known).set(name, trace));
-    };
-    for (const name of [INTERNET, ...to.slice(0, MOST)]) void ask(name).catch(() => {});
+    setProblem(undefined);
+    for (const [name, way] of ways) {
+      get<Trace>(tracePath(place, way), ending.signal).then(
+        (trace) => setTraces((known) => new Map(known).set(name, trace)),
+        (error: unknown) => {
+          if (ending.signal.aborted) return;
+          setTraces((known) => new Map([...known].filter(([other]) => other !== name)));
+          setProblem(words(error));
+        },
+      );
+    }
     return () => ending.abort();
-  }, [from?.metadata.ref, to.join(), protocol, port]);
-  return traces;
+  }, [asked, state, tick]);
+  return { traces, failure: problem };
 }
 
 /** Resources of a workspace that a page still holds and draws. */
@@ -104,10 +113,15 @@ function Drawn({ place }: { place: Place }) {
   const [port, setPort] = useState("22");
   const names = [...new Set(map.nodes.map((node) => node.name))].sort();
   const from = chosen || (names[0] ?? "");
-  const source = all.get(`${collection("instances", place)}/${from}`) as unknown as Instance | undefined;
-  const others = names.filter((name) => name !== from);
-  const traces = useTraces(source, others, protocol, port);
-  const rows = [INTERNET, ...others].filter((name) => traces.has(name));
+  const others = names.filter((name) => name !== from).slice(0, MOST);
+  const ways = new Map<string, Connection>();
+  if (names.includes(from) && (protocol === "icmp" || port)) {
+    ways.set(INBOUND, { from: ANYBODY, to: from, protocol, port });
+    ways.set(INTERNET, { from, to: OUTSIDE, protocol, port });
+    for (const to of others) ways.set(to, { from, to, protocol, port });
+  }
+  const { traces, failure } = useTraces(place, ways, [...all.values()].map((one) => one.metadata.resourceVersion).join());
+  const rows = [...ways.keys()].filter((name) => traces.has(name));
   return (
     <>
       <Refused>{problem?.message}</Refused>
@@ -132,6 +146,7 @@ function Drawn({ place }: { place: Place }) {
               {protocol !== "icmp" && <Text label={t.port} type="number" min={1} max={65535} value={port} onValue={setPort} />}
             </div>
           )}
+          <Refused>{failure}</Refused>
           <Picture map={map} from={from} traces={traces} onFrom={choose} />
           {rows.length > 0 && (
             <Table
@@ -139,7 +154,8 @@ function Drawn({ place }: { place: Place }) {
               rows={rows}
               keyOf={(name) => name}
               columns={[
-                { title: t.to, cell: (name) => (name === INTERNET ? t.internet : name) },
+                { title: t.from, cell: (name) => (name === INBOUND ? t.internet : from) },
+                { title: t.to, cell: (name) => (name === INBOUND ? from : name === INTERNET ? t.internet : name) },
                 {
                   title: t.result,
                   cell: (name) =>
@@ -149,30 +165,7 @@ function Drawn({ place }: { place: Place }) {
               ]}
             />
           )}
-          {source && (
-            <Commands
-              forms={{
-                rempart: command(
-                  "rempart",
-                  "net",
-                  "trace",
-                  from,
-                  others[0] ?? OUTSIDE,
-                  protocol === "icmp" ? undefined : port,
-                  "-t",
-                  place.tenant,
-                  "-w",
-                  place.workspace,
-                ),
-                requests: [
-                  {
-                    method: "GET",
-                    path: `${explainPath(source.metadata.ref)}?to=${others[0] ?? OUTSIDE}&protocol=${protocol}${protocol === "icmp" ? "" : `&port=${port}`}`,
-                  },
-                ],
-              }}
-            />
-          )}
+          {ways.size > 0 && <Commands forms={traced(place, [...ways.values()].slice(0, 3))} />}
           <div class="row">
             <h2>{t.nav.networks}</h2>
             <span class="end">

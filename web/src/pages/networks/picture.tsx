@@ -55,7 +55,7 @@ export function Picture({ map, from, traces, onFrom }: Props) {
     return trace && <path key={name} class={`way ${trace.passes ? "good" : "bad"}`} d={path} />;
   };
   return (
-    <div class="scroll">
+    <div class="scroll" tabIndex={0}>
       <svg
         class="picture"
         width={width}

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { get } from "../../api/call";
-import { collection, explainPath, type Place } from "../../api/path";
+import type { Place } from "../../api/path";
 import type { Trace } from "../../api/resource";
 import { Button, Refused, useTask } from "../../parts/action";
 import { Choice, Text } from "../../parts/field";
@@ -10,6 +10,7 @@ import { Table } from "../../parts/listing";
 import { Badge } from "../../parts/state";
 import { Said } from "../../said";
 import { t } from "../../words";
+import { tracePath } from "./connection";
 
 export function Question({ place }: { place: Place }) {
   const [from, setFrom] = useState("");
@@ -20,14 +21,13 @@ export function Question({ place }: { place: Place }) {
   const { busy, problem, run } = useTask();
   const submit = (event: Event) => {
     event.preventDefault();
-    const query = new URLSearchParams({ to, protocol, ...(protocol !== "icmp" && { port }) });
     setTrace(undefined);
-    void run(async () => setTrace(await get<Trace>(`${explainPath(`${collection("instances", place)}/${from}`)}?${query}`)));
+    void run(async () => setTrace(await get<Trace>(tracePath(place, { from, to, protocol, port }))));
   };
   return (
     <form onSubmit={submit}>
       <div class="row tools">
-        <Text label={t.from} required value={from} onValue={setFrom} placeholder="web-1" />
+        <Text label={t.from} required value={from} onValue={setFrom} placeholder="web-1, 0.0.0.0" />
         <Text label={t.to} required value={to} onValue={setTo} placeholder="db-1, 192.0.2.7" />
         <Choice
           label={t.protocol}
