@@ -223,6 +223,12 @@ impl Browser {
         self.ask("/actions", &keys).await.expect("it types");
     }
 
+    /// Brings text without keys, as dictation and keyboards on a screen do.
+    pub(crate) async fn dictates(&self, text: &str) {
+        let body = json!({ "cmd": "Input.insertText", "params": { "text": text } });
+        self.ask("/goog/cdp/execute", &body).await.expect("the browser takes text");
+    }
+
     /// A picture of the page, for people who look into a failure.
     async fn keep_picture(&self, name: &str) -> PathBuf {
         let name: String = name.chars().map(|one| if one.is_alphanumeric() { one } else { '-' }).collect();

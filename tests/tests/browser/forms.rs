@@ -6,11 +6,12 @@ use serde_json::json;
 
 use super::Stage;
 
-const CLOSED: &str = "return !document.querySelector('dialog[open]')";
+pub(super) const CLOSED: &str = "return !document.querySelector('dialog[open]')";
+pub(super) const REFUSED: &str = "return Boolean(document.querySelector('form [role=alert]'))";
 
 impl Stage {
     /// Clicks a button in the row of a table that has this name.
-    async fn click_in_row(&self, name: &str, button: &str) {
+    pub(super) async fn click_in_row(&self, name: &str, button: &str) {
         let script = format!(
             "const row = [...document.querySelectorAll('tr')].find((row) => row.cells[0].textContent === '{name}');
             [...row.querySelectorAll('button')].find((one) => one.textContent === '{button}').click(); return true"
@@ -65,7 +66,7 @@ pub(super) async fn a_refused_machine_leaves_nothing(stage: &Stage) {
 
     browser.fill("SSH keys", &"secret".repeat(1000)).await;
     browser.click("Create").await;
-    browser.until("a refusal", "return Boolean(document.querySelector('form [role=alert]'))").await;
+    browser.until("a refusal", REFUSED).await;
     stage.gone(&volume("refused-boot")).await;
     browser.until("no key to be kept", "return !localStorage.getItem('ssh-keys')").await;
 }
@@ -77,13 +78,28 @@ pub(super) async fn a_machine_counts_once_when_it_is_resized(stage: &Stage) {
     stage.go("/t/acme/w/w/machines/off").await;
     browser.click("Resize").await;
     browser.sees("Your quota has 2 GB left.").await;
+}
 
-    // The report of a deletion outlasts the rows.
+pub(super) async fn only_what_is_found_and_confirmed_is_deleted(stage: &Stage) {
+    let browser = &stage.browser;
     stage.go("/t/acme/w/w/machines").await;
+    browser.sees("d2xs").await;
+    // It comes by an event, so the list is watched from here on.
+    stage.lab.create("other", json!({})).await;
+    browser.sees("other").await;
+    for (text, shown) in [("tier=none", "Nothing found."), ("", "other")] {
+        let search = "const field = document.querySelector('main [type=search]');
+            field.value = arguments[0];
+            field.dispatchEvent(new Event('input'))";
+        browser.run(search, json!([text])).await.expect("a search");
+        browser.sees(shown).await;
+    }
     browser.until("all to be chosen", "document.querySelector('th input').click(); return true").await;
     browser.click("Delete").await;
     browser.sees("All data on them is lost.").await;
+    browser.fill("This cannot be undone", "delete").await;
     browser.click("Delete").await;
+    // The report outlasts the rows.
     browser.sees("There are no machines yet.").await;
     browser.click("Close").await;
 }

@@ -16,6 +16,7 @@ mod chromium;
 mod connection;
 mod forms;
 mod long_list;
+mod surprises;
 mod vocabulary;
 
 use chromium::Browser;
@@ -103,6 +104,7 @@ async fn a_person_lives_in_the_pages() {
     long_list::typing_stays_quick(&stage).await;
     story("a long list");
     a_machine_is_made_and_entered(&stage).await;
+    surprises::a_guest_gets_what_is_typed_and_no_more(&stage).await;
     story("in the machine");
     stage.lab.cluster.kill(leader);
     a_volume_is_attached(&stage).await;
@@ -129,9 +131,15 @@ async fn a_person_lives_in_the_pages() {
     // Her first token was called back.
     stage.lab.alice = stage.client("alice");
     forms::a_machine_counts_once_when_it_is_resized(&stage).await;
+    forms::only_what_is_found_and_confirmed_is_deleted(&stage).await;
     forms::people_with_like_names_keep_their_roles(&stage).await;
     forms::an_upload_takes_no_volume_that_is_there(&stage).await;
     story("forms");
+    surprises::the_chosen_workspace_stays(&stage).await;
+    surprises::user_data_drops_no_password(&stage).await;
+    surprises::a_workspace_goes_whole_or_not_at_all(&stage).await;
+    surprises::rules_and_traces_say_what_is_open(&stage).await;
+    story("no surprises");
     connection::what_fails_is_said(&stage).await;
     connection::a_slow_one_is_enough(&stage, bytes).await;
     story("slow");

@@ -1,0 +1,124 @@
+//! Pages do nothing that nobody asked for, and show nothing that is no longer so.
+
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+
+use super::Stage;
+use super::forms::{CLOSED, REFUSED};
+
+impl Stage {
+    async fn has(&self, kind: Kind, workspace: &str, name: &str, body: Value) -> Urn {
+        let urn = Urn::in_workspace(kind, "acme", workspace, name);
+        self.lab.alice.put(&urn, &body).await.unwrap_or_else(|error| panic!("{urn}: {error}"));
+        urn
+    }
+}
+
+/// In the terminal of a guest that runs.
+pub(super) async fn a_guest_gets_what_is_typed_and_no_more(stage: &Stage) {
+    let browser = &stage.browser;
+    // Where is the cursor, and what terminal is this? `read` takes the answers.
+    browser.types("printf '\\033[6n\\033[c'; read x; echo asked-$((40+1))\n").await;
+    browser.sees("[?1;2c").await;
+    browser.types("\n").await;
+    browser.sees("asked-41").await;
+    let note = "const send = WebSocket.prototype.send;
+        window.sent = '';
+        WebSocket.prototype.send = function (bytes) { window.sent += new TextDecoder().decode(bytes); send.call(this, bytes) }";
+    browser.with_script(note, stage.go("/t/acme/w/w/machines/web-1/terminal")).await;
+    browser.sees("asked-41").await;
+    browser.dictates("echo no-keys-$((40+3))").await;
+    assert_eq!(browser.run("return window.sent", json!([])).await, Ok(json!("echo no-keys-$((40+3))")));
+    browser.types("\n").await;
+    browser.sees("no-keys-43").await;
+}
+
+pub(super) async fn the_chosen_workspace_stays(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/t/acme/w/w/machines").await;
+    browser.click("Overview").await;
+    // It comes before `w`.
+    browser.until("the workspace late", "return document.querySelector('td')?.textContent === 'late'").await;
+    browser.click("New machine").await;
+    browser.until("a form of w", "return location.pathname === '/t/acme/w/w/new-machine'").await;
+}
+
+pub(super) async fn user_data_drops_no_password(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/t/acme/w/w/new-machine").await;
+    browser.fill("Password for the terminal", "").await;
+    browser.click("More").await;
+    browser.fill("User data", "#cloud-config").await;
+    browser.sees("would replace the password").await;
+    let held = "return document.querySelector('[type=submit]').ariaDisabled === 'true'";
+    browser.until("Create to be held back", held).await;
+}
+
+pub(super) async fn a_workspace_goes_whole_or_not_at_all(stage: &Stage) {
+    let (browser, alice) = (&stage.browser, &stage.lab.alice);
+    let workspace = Urn::in_tenant(Kind::Workspace, "acme", "old");
+    alice.put(&workspace, &json!({ "spec": {} })).await.expect("a workspace");
+    let left = json!({ "annotations": { "rempart.run.made-for": "old" }, "spec": {} });
+    let group = stage.has(Kind::SecurityGroup, "old", "default", left).await;
+    let daily = json!({ "spec": { "everyHours": 24, "keep": 1 } });
+    let schedule = stage.has(Kind::BackupSchedule, "old", "daily", daily).await;
+    stage.go("/t/acme").await;
+    stage.click_in_row("old", "Delete").await;
+    browser.fill("This cannot be undone", "old").await;
+    browser.click("Delete").await;
+    browser.until("a refusal", REFUSED).await;
+    assert!(alice.get(&group).await.expect("it is still there").metadata.deleted_at.is_none());
+
+    browser.click("Cancel").await;
+    alice.delete(&schedule).await.expect("it is deleted");
+    stage.gone(&schedule).await;
+    stage.click_in_row("old", "Delete").await;
+    browser.sees("security group default").await;
+    browser.fill("This cannot be undone", "old").await;
+    browser.click("Delete").await;
+    stage.gone(&workspace).await;
+}
+
+/// In the workspace `late`, with a machine that stays off.
+pub(super) async fn rules_and_traces_say_what_is_open(stage: &Stage) {
+    let browser = &stage.browser;
+    stage.go("/t/acme/w/late/networks").await;
+    for outcome in [CLOSED, REFUSED] {
+        browser.click("New network").await;
+        browser.fill("Name", "back").await;
+        browser.click("Create").await;
+        browser.until("a new network, and then its name to be taken", outcome).await;
+        browser.sees("IPv4").await;
+    }
+
+    let outgoing = json!({ "spec": { "rules": [{ "direction": "egress" }] } });
+    stage.has(Kind::SecurityGroup, "late", "web", outgoing).await;
+    stage.go("/t/acme/w/late/groups").await;
+    browser.click("Allow more").await;
+    browser.fill("Port", "").await;
+    browser
+        .until("a port to be asked for", "return !document.querySelector('dialog form').checkValidity()")
+        .await;
+    browser.fill("Open all ports", "").await;
+    browser.click("Allow more").await;
+    browser.sees("tcp all ports").await;
+
+    let nic =
+        json!({ "subnetRef": "networks/back/subnets/back", "securityGroupRefs": ["security-groups/web"] });
+    stage.has(Kind::Nic, "late", "one", json!({ "spec": nic })).await;
+    let disk = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500" } });
+    stage.has(Kind::BlockStorage, "late", "one", disk).await;
+    stage
+        .has(Kind::Instance, "late", "one", stage.lab.body("one", json!({ "primaryNicRef": "nics/one" })))
+        .await;
+    stage.go("/t/acme/w/late/networks").await;
+    browser.sees("one has no public IPv4 address").await;
+    // Its group lets it out, and the lab's host is in the way.
+    browser.sees("no way to the outside").await;
+    stage.has(Kind::SecurityGroup, "late", "web", json!({ "spec": {} })).await;
+    browser.sees("no rule of security group web").await;
+    browser.blocks(&["*/rempart.explain/*"]).await;
+    browser.fill("Port", "80").await;
+    browser.sees("No controller answers.").await;
+    browser.blocks(&[]).await;
+}
