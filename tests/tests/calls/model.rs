@@ -282,7 +282,9 @@ impl Model {
         };
         let reads = matches!(call.deed, Deed::Get | Deed::List { .. });
         let operates = who == OPERATOR;
-        let holds = state.may(who, urn, verbs);
+        // A list is of the collection, whichever name the dice gave.
+        let asked = if verbs == VerbSet::LIST { urn.with_name("") } else { urn.clone() };
+        let holds = state.may(who, &asked, verbs);
         let is_catalogue = urn.kind().info().catalogue || urn.kind() == Kind::Image;
         let may = match urn.kind() {
             Kind::Region => reads,
