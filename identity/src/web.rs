@@ -217,7 +217,7 @@ mod tests {
         let ((crt, key), (_, other)) = (made("a"), made("b"));
         check(&crt, &key, 0o600, "");
         check(&crt, &key, 0o640, "others may read it");
-        check(&crt, &other, 0o600, "api.crt with the key");
+        check(&crt, &other, 0o600, "api.key: is not the key of");
         check("", &key, 0o600, "api.crt: holds no certificate");
         check(&crt, &crt, 0o600, "api.key: holds no private key");
         check(
