@@ -81,9 +81,9 @@ go-client: new-enough-go as-root setup build ## Let the released Go client of SE
 	    echo "tests/go-client: gofmt would write these otherwise:" $$others >&2; exit 1; }
 	GO=$(GO) GOTOOLCHAIN=local $(CARGO) test --locked -p rempart-tests --test go_client -- --ignored --nocapture --test-threads=1
 
-# Not part of `make test`: guests in guests, all emulated, take hours.
+# Not part of `make test`: guests in emulated servers take an hour.
 .PHONY: installed
-installed: as-root setup build ## Install the packages on emulated servers as Debian ships them, and start a guest there (hours)
+installed: as-root setup build ## Install the packages on emulated servers as Debian ships them, and start a guest there (an hour)
 	scripts/packages $(TARGET)/debug $(TARGET)/packages-debug
 	REMPART_PACKAGES=$(abspath $(TARGET)/packages-debug) \
 	    $(CARGO) test --locked -p rempart-tests --test installed -- --ignored --nocapture --test-threads=1

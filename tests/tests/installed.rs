@@ -1,7 +1,7 @@
 //! The packages on a server as Debian ships it: an emulated Debian with systemd, AppArmor and libvirt in their own settings, in
 //! which Rempart is installed, set up, and starts a guest. Then the server is rebooted.
 //!
-//! A guest in a guest, both emulated, takes its time: `make installed`. The server has no way out, and nobody has a way in.
+//! A guest in an emulated server takes its time: `make installed`. The server has no way out, and nobody has a way in.
 
 use std::fs;
 use std::path::Path;
@@ -23,19 +23,19 @@ write_files:
       sh /mnt/on-the-server >/dev/ttyS0 2>&1
 ";
 
-const PATIENCE: Duration = Duration::from_secs(4 * 3600);
+const PATIENCE: Duration = Duration::from_secs(2 * 3600);
 
 /// What install.md wants on each server.
 const PACKAGES: [&str; 3] = ["rempart_", "rempart-controller_", "rempart-agent_"];
 
 #[tokio::test]
-#[ignore = "an emulated server with an emulated guest, for an hour or more: make installed"]
+#[ignore = "an emulated server with a guest, for half an hour: make installed"]
 async fn debian_12_runs_a_guest_as_it_is() {
     runs_a_guest("host").await;
 }
 
 #[tokio::test]
-#[ignore = "an emulated server with an emulated guest, for an hour or more: make installed"]
+#[ignore = "an emulated server with a guest, for half an hour: make installed"]
 async fn debian_13_runs_a_guest_as_it_is() {
     runs_a_guest("host-13").await;
 }
@@ -108,15 +108,15 @@ fn make(command: &mut Command) {
     run(command).expect("it is made");
 }
 
-/// The server: disk, seed and stage on virtio; a network that ends at QEMU. Its processor is an old one, because QEMU 7.2 emulates newer
-/// ones with faults: Debian 13 does not get through its start, and QEMU ends itself when a guest uses their virtualisation.
+/// The server: disk, seed and stage on virtio; a network that ends at QEMU. Its processor has AMD's virtualisation, so the guest runs under
+/// KVM and is emulated once, not twice. Otherwise it is an old one: Debian 13 does not start on QEMU 7.2's newer ones.
 fn emulator(dir: &Path) -> Command {
     let mut command = Command::new("qemu-system-x86_64");
     command.args([
         "-machine",
         "q35,accel=tcg",
         "-cpu",
-        "Westmere",
+        "Westmere,vendor=AuthenticAMD,+svm,+npt",
         "-smp",
         "2",
         "-m",
