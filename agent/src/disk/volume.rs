@@ -29,6 +29,9 @@ mod tests;
 
 const TOOL_ADDRESS_SPACE_BYTES: u64 = 2 << 30;
 const TOOL_WORDS_BYTES: u64 = 4096;
+/// QEMU measures the CPU before it writes a LUKS header, and gives up if the kernel has counted no time for that. It happens by chance.
+const LUKS_TOO_QUICK: &str = "Unable to get accurate CPU usage";
+const LUKS_TRIES: u32 = 8;
 const POLL_FIRST: Duration = Duration::from_millis(2);
 const POLL_SLOWEST: Duration = Duration::from_millis(50);
 
@@ -152,6 +155,16 @@ pub(super) fn tool(verb: &str) -> Command {
 
 /// Runs qemu-img with bounds on time, CPU and memory; what it says on failure is for operators.
 pub(super) fn run(verb: &'static str, command: &mut Command, bounds: Bounds) -> Result<(), DiskError> {
+    for _ in 1..LUKS_TRIES {
+        match run_once(verb, command, bounds) {
+            Err(DiskError::Tool { cause, .. }) if cause.contains(LUKS_TOO_QUICK) => {}
+            done => return done,
+        }
+    }
+    run_once(verb, command, bounds)
+}
+
+fn run_once(verb: &'static str, command: &mut Command, bounds: Bounds) -> Result<(), DiskError> {
     let failed = |cause: String| DiskError::Tool { verb, cause };
     let mut child = command
         .current_dir("/")

@@ -139,3 +139,14 @@ fn what_a_guest_writes_on_its_disk_is_never_taken_for_a_header() {
         assert_eq!(std::fs::read(&secret).unwrap(), vec![b'S'; 64 << 10]);
     }
 }
+
+#[test]
+fn the_tool_runs_again_when_it_could_not_measure_the_cpu_and_only_then() {
+    for (words, works) in [(LUKS_TOO_QUICK, true), ("No space left on device", false)] {
+        let temp = tempfile::tempdir().unwrap();
+        let mut fails_once = Command::new("sh");
+        fails_once.args(["-c", r#"[ -e "$0" ] || { touch "$0"; echo "$1" >&2; exit 1; }"#]);
+        fails_once.arg(temp.path().join("ran")).arg(words);
+        assert_eq!(run("create", &mut fails_once, Bounds::SHORT).is_ok(), works, "{words}");
+    }
+}
