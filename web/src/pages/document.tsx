@@ -6,7 +6,7 @@ import { Problem, create, creation, get, put } from "../api/call";
 import { apiPath, nameOf } from "../api/path";
 import type { Resource, Status } from "../api/resource";
 import { Button, Refused, useTask, words } from "../parts/action";
-import { Commands, Copies, written as writing, type Forms } from "../parts/commands";
+import { Commands, Copies, Folded, written as writing, type Forms } from "../parts/commands";
 import { Editor, type Mark } from "../parts/editor";
 import { Deletes } from "../parts/resource";
 import { useAddress } from "../parts/router";
@@ -148,18 +148,5 @@ function saving(ref: string, text: string, known: Resource | undefined): Forms |
 
 /** With what only the API writes. */
 function Whole({ view }: { view: Resource }) {
-  const text = wholeYaml(view);
-  return (
-    <details class="commands">
-      <summary>{t.wholeDocument}</summary>
-      <div class="row">
-        <span class="end">
-          <Copies text={text} />
-        </span>
-      </div>
-      <pre tabIndex={0}>
-        <code>{text}</code>
-      </pre>
-    </details>
-  );
+  return <Folded summary={t.wholeDocument} text={wholeYaml(view)} />;
 }

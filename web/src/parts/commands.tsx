@@ -1,5 +1,6 @@
 // What a button does, as a command, as requests, and as code: nobody has to learn it twice.
 
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Request } from "../api/call";
 import { apiPath, nameOf } from "../api/path";
@@ -125,14 +126,23 @@ export function Commands({ forms, of }: { forms: Forms; of?: string }) {
   const [chosen, choose] = useState(given[0]?.[0]);
   const text = (given.find(([name]) => name === chosen) ?? given[0])?.[1] ?? "";
   return (
+    <Folded summary={of ? `${of} · ${t.asCommand}` : t.asCommand} text={text}>
+      {given.map(([name]) => (
+        <button key={name} type="button" class="tab" aria-pressed={name === chosen} onClick={() => choose(name)}>
+          {name}
+        </button>
+      ))}
+    </Folded>
+  );
+}
+
+/** A text to copy, folded away under its summary. The children stand beside the button that copies it. */
+export function Folded({ summary, text, children }: { summary: string; text: string; children?: ComponentChildren }) {
+  return (
     <details class="commands">
-      <summary>{of ? `${of} · ${t.asCommand}` : t.asCommand}</summary>
+      <summary>{summary}</summary>
       <div class="row">
-        {given.map(([name]) => (
-          <button key={name} type="button" class="tab" aria-pressed={name === chosen} onClick={() => choose(name)}>
-            {name}
-          </button>
-        ))}
+        {children}
         <span class="end">
           <Copies text={text} />
         </span>
