@@ -53,7 +53,7 @@ bench: ## Measure release builds: requests, simulated hosts, memory, start of a 
 SEEDS ?= 50
 .PHONY: sim
 sim: ## Simulate controllers, disks, databases, clients and hosts under faults: SEEDS=n fresh seeds, and every planted bug
-	REMPART_SIM_SEEDS=$(SEEDS) $(CARGO) test --locked -p rempart-controller --lib simulation:: -- --include-ignored --nocapture
+	REMPART_SIM_SEEDS=$(SEEDS) $(CARGO) test --locked --profile sim -p rempart-controller --lib simulation:: -- --include-ignored --nocapture
 
 RUNS ?= 5
 .PHONY: soak
