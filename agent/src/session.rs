@@ -140,13 +140,13 @@ impl Session {
                 news = observations.changed(), if may_report => match news {
                     Ok(()) => {
                         let now = observations.borrow_and_update().clone();
-                        self.tell_in_time(now).await
+                        self.send_observation_in_time(now).await
                     }
                     Err(_) => Err(End::Stopped),
                 },
                 () = at(self.tell_at), if may_report => {
                     let now = observations.borrow_and_update().clone();
-                    self.tell(now).await
+                    self.send_observation(now).await
                 },
                 _ = heartbeats.tick() => self.beat().await,
             };
@@ -215,18 +215,18 @@ impl Session {
         }
     }
 
-    /// Tells `now`, or lets it wait for what is about to follow.
-    async fn tell_in_time(&mut self, now: Option<Arc<Observation>>) -> Result<(), End> {
+    /// Sends `now`, or lets it wait for what is about to follow.
+    async fn send_observation_in_time(&mut self, now: Option<Arc<Observation>>) -> Result<(), End> {
         if let (Some(told), Some(now)) = (&self.told, &now)
             && report::can_wait(told, now)
         {
             self.tell_at.get_or_insert_with(|| Instant::now() + TOGETHER_WITHIN);
             return Ok(());
         }
-        self.tell(now).await
+        self.send_observation(now).await
     }
 
-    async fn tell(&mut self, now: Option<Arc<Observation>>) -> Result<(), End> {
+    async fn send_observation(&mut self, now: Option<Arc<Observation>>) -> Result<(), End> {
         let Some(mut now) = now else { return Ok(()) };
         if now.hypervisor.available && !self.introduced_hypervisor {
             // No guest is placed on a host that does not say what it offers: operators hear why.

@@ -329,8 +329,8 @@ async fn take(
     if let Some(unexpected) = &observed.unexpected {
         report.unexpected_domains = wire::unexpected(unexpected);
     }
-    if let Some(leftovers) = observed.orphans.clone() {
-        report.leftovers = wire::leftovers(leftovers);
+    if let Some(orphans) = observed.orphans.clone() {
+        report.leftovers = wire::orphans(orphans);
     }
     if let Some(disk) = &observed.disk {
         (report.disk, report.disk_mib) = (Some(wire::disk_usage(disk)), disk.offered_mib);

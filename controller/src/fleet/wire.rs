@@ -113,8 +113,8 @@ pub(super) fn unexpected(unexpected: &proto::UnexpectedDomains) -> Vec<Unexpecte
     unexpected.domains.iter().take(100).map(domain).collect()
 }
 
-/// What is no uid is no leftover of ours; words are bounded before they are kept.
-pub(super) fn leftovers(orphans: proto::Orphans) -> Vec<Leftover> {
+/// What is no uid is no orphan of ours; words are bounded before they are kept.
+pub(super) fn orphans(orphans: proto::Orphans) -> Vec<Leftover> {
     let part = |part: proto::OrphanPart| match part {
         proto::OrphanPart::Unspecified => None,
         proto::OrphanPart::Domain => Some(LeftoverPart::Domain),
