@@ -3,6 +3,7 @@
 //! An instance names its volumes: what changes is its list of them.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rempart_api::storage::Unlock;
 use rempart_api::{Kind, Urn};
@@ -95,9 +96,32 @@ async fn unlock(session: &Session<'_>, volumes: &[String], key_file: &Path) -> R
     for name in volumes {
         let urn = session.urn(Kind::BlockStorage, name)?;
         session.client.unlock(&urn, &key).await.map_err(|error| session.failure("unlock", &urn, &error))?;
+        until_heard(session, &urn).await;
         session.screen.note(&format!("{} has its key; what waited for it goes on.", full_name(&urn)));
     }
     Ok(())
+}
+
+/// Until the host has confirmed the key: a `start` that came sooner would be told to give it.
+async fn until_heard(session: &Session<'_>, volume: &Urn) {
+    let status =
+        async |urn: &Urn| session.client.get(urn).await.ok().and_then(|view| view.status).unwrap_or_default();
+    let asks = |status: Value| {
+        let newest = &status["conditions"][0];
+        let request = format!("unlock {} ", volume.name());
+        newest["reason"] == "VolumeLocked"
+            && newest["message"].as_str().is_some_and(|said| said.contains(&request))
+    };
+    let user = referred(&status(volume).await["attachedTo"], Kind::Instance, volume);
+    let heard = async {
+        for urn in user.iter().chain([volume]) {
+            while asks(status(urn).await) {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    };
+    // The key is given, whether or not its host says so in time.
+    _ = tokio::time::timeout(Duration::from_secs(10), heard).await;
 }
 
 /// Adds `wanted` to the data volumes of an instance, or takes them away.

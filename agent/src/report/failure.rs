@@ -13,6 +13,12 @@ use uuid::Uuid;
 /// Reason of a guest that is paused because the disk is full. Controllers know it.
 pub const PAUSED_FOR_SPACE: &str = "PausedForDiskSpace";
 
+/// Reason of what waits for its tenant's key.
+pub const LOCKED: &str = "VolumeLocked";
+
+/// Reason of what has that key now, and is not done yet. Controllers know it: it is no failure.
+pub const KEY_GIVEN: &str = "VolumeKeyGiven";
+
 fn failure(reason: &str, message: &str, detail: impl ToString) -> Failure {
     Failure { reason: reason.to_owned(), message: message.to_owned(), detail: detail.to_string() }
 }
@@ -62,7 +68,7 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
             "the leader gives keys when this agent's session begins",
         ),
         Obstacle::Locked(name) => failure(
-            "VolumeLocked",
+            LOCKED,
             &format!(
                 "Volume {name} waits for your key. Give it: rempart volume unlock {name} --key-file FILE"
             ),
@@ -187,8 +193,16 @@ pub fn paused_for_space(disks: &[String], usage: Option<&DiskUsage>) -> Failure 
     )
 }
 
+/// Takes the place of a request for a key, which would otherwise stand until the work is done.
+pub fn key_given() -> Failure {
+    failure(KEY_GIVEN, "The key is there, and the volume is being prepared.", "")
+}
+
 /// A volume of the instance failed.
 pub fn volume_unavailable(cause: &Failure) -> Failure {
+    if [LOCKED, KEY_GIVEN].contains(&cause.reason.as_str()) {
+        return cause.clone();
+    }
     Failure {
         reason: "VolumeUnavailable".into(),
         message: format!("A volume of the instance is not available: {}", cause.message),

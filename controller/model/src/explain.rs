@@ -250,7 +250,7 @@ const TRIED_AGAIN: &str = " It is tried again by itself.";
 /// What a host says of what it failed to do.
 fn failing(host: &str, failure: &Failure, what_next: &str) -> Explanation {
     // Hosts say it of some things themselves.
-    let what_next = if failure.message.ends_with("again.") { "" } else { what_next };
+    let what_next = if failure.message.ends_with("again.") || failure.is_progress() { "" } else { what_next };
     Explanation::new(
         &failure.reason,
         format!("{}.{what_next}", failure.message.trim_end_matches('.')),

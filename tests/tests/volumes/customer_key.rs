@@ -26,7 +26,13 @@ async fn a_machine_waits_for_its_tenants_key() {
     let asks =
         |status: &Value| status["conditions"][0]["message"].to_string().contains("rempart volume unlock");
     lab.status(&instance("vm"), "to ask for the key", asks).await;
-    good(&lab, home, "volume unlock vm-boot data -w w --key-file key");
+    good(&lab, home, "volume unlock vm-boot -w w --key-file key");
+    let asks_for_data =
+        |status: &Value| status["conditions"][0]["message"].to_string().contains("unlock data");
+    lab.status(&instance("vm"), "to ask for the other one", asks_for_data).await;
+    good(&lab, home, "volume unlock data -w w --key-file key");
+    // While its volumes are still being made.
+    good(&lab, home, "start vm -w w --timeout 120");
     let (uid, data) = (booted(&lab, "vm", 1).await, volume_uid(&lab, "data").await);
     Shell::open(&lab, &uid).write(&data, "mine-alone").await;
     good(&lab, home, "backup create b -w w --volume data --timeout 120");
@@ -39,6 +45,7 @@ async fn a_machine_waits_for_its_tenants_key() {
     good(&lab, home, "volume unlock vm-boot data -w w --key-file key");
     booted(&lab, "vm", 2).await;
 
+    fails(&lab, home, "backup restore b back -w w --public-ip", "restores one volume");
     good(&lab, home, "backup restore b back -w w");
     good(&lab, home, "volume attach vm back -w w --no-wait");
     lab.status(&volume("back"), "to ask, too", asks).await;

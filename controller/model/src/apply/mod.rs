@@ -143,7 +143,7 @@ impl State {
             actor: String::new(),
             only_asked: true,
         };
-        tx.report(report).is_err() || !tx.written.is_empty()
+        tx.apply_report(report).is_err() || !tx.written.is_empty()
     }
 
     /// An entry without a command passed (a leader's first, or a change of membership).
@@ -269,7 +269,7 @@ impl Tx {
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),
-            Command::Report(report) => self.report(report),
+            Command::Report(report) => self.apply_report(report),
             Command::Enrol(enrol) => self.enrol(enrol),
             Command::Redeem(redeem) => self.redeem(redeem),
             Command::Capture(capture) => self.capture(capture),

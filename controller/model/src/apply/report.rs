@@ -34,7 +34,7 @@ fn observe_disks(instance: &mut InstanceDetail, report: &InstanceReport) {
 }
 
 impl Tx {
-    pub(super) fn report(&mut self, report: &ReportCommand) -> Outcome {
+    pub(super) fn apply_report(&mut self, report: &ReportCommand) -> Outcome {
         if self.state.host_identity(&report.host).is_some_and(|identity| identity.revoked_at.is_some()) {
             return Err(Refusal::conflict(format!(
                 "host {:?} was revoked; what it says counts no more",
@@ -188,7 +188,7 @@ impl Tx {
     pub(super) fn transition(&self, object: &mut Object) {
         let Detail::Instance(instance) = &object.detail else { return };
         let settled = is_settled(instance);
-        let failed = instance.work.realised().failure.is_some();
+        let failed = instance.work.realised().failure.as_ref().is_some_and(|failure| !failure.is_progress());
         let status = &mut object.status;
         // What failed by its deadline has failed until it is done after all; what its host said to fail, until it says no more.
         let expired = object.overdue.as_ref().is_some_and(|overdue| overdue.step.has_failed());

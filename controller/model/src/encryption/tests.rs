@@ -56,6 +56,21 @@ fn an_image_of_an_encrypted_volume_is_refused() {
 }
 
 #[test]
+fn an_instance_has_not_failed_while_its_unlocked_volume_is_made() {
+    let mut world = World::with_active_instance();
+    world.upgrade(3);
+    world.created(&volume("data"), volume_spec(1));
+    world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
+    for (reason, state) in [("VolumeLocked", "error"), ("VolumeKeyGiven", "updating")] {
+        world.say_of(&instance("vm"), |report| (report.present, report.failure) = (false, failure(reason)));
+        let status = world.status(&instance("vm"));
+        assert_eq!((&status["state"], &status["conditions"][0]["reason"]), (&json!(state), &json!(reason)));
+    }
+    world.report("h1");
+    assert_eq!(world.status(&instance("vm"))["state"], "active");
+}
+
+#[test]
 fn a_volume_keeps_the_first_key_of_its_tenant_and_can_go_without_it() {
     use crate::{CustomerKey, RefusalClass, UnlockCommand};
     let unlock = |world: &mut World, name: &str, recipient: &str| {

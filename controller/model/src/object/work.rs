@@ -125,3 +125,10 @@ pub struct Failure {
     #[serde(skip_serializing_if = "String::is_empty", default)]
     pub detail: String,
 }
+
+impl Failure {
+    /// Whether it only takes back a request for a tenant's key: the host is at work again.
+    pub(crate) fn is_progress(&self) -> bool {
+        self.reason == "VolumeKeyGiven"
+    }
+}
