@@ -30,7 +30,7 @@ Without --quiesce it shows what a power cut would leave. Unlike a snapshot, it o
 Examples: rempart backup restore monday db-2
           rempart backup restore monday old-data --volume db-1-data
 
-A new instance is off, and in the network and security group \"default\" unless you name others. A new volume gets its data with the first instance that uses it.")]
+A new instance is off, and, if it had a network, in the network and security group \"default\" unless you name others. A new volume gets its data with the first instance that uses it.")]
     Restore(Restore),
 }
 
@@ -133,6 +133,10 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
         let view = restore_instance(session, &backup, instance, &status.volumes, &to, restore).await?;
         return show(session, format, Kind::Instance, &view);
     }
+    if restore.sku.is_some() || restore.network.need_nic() {
+        let why = "--sku, --public-ip and --security-group are for an instance, and this restores one volume";
+        return Err(Failure::usage(why).next("Leave them out; --volume-sku chooses its storage class"));
+    }
     let found =
         status.volumes.iter().find(|volume| restore.volume.as_ref().is_none_or(|name| volume.name == *name));
     let found = found.ok_or_else(|| which(format!("{} has no such volume", full_name(&backup))))?;
@@ -171,7 +175,8 @@ async fn restore_instance(
         devices.push(json!({ "deviceRef": { "resource": format!("block-storages/{}", urn.name()) } }));
     }
     let spec = json!({ "skuRef": sku(restore.sku.as_deref(), &was.sku_ref), "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": was.ssh_keys });
-    make_instance(session, to, spec, was.connected.then_some(&restore.network)).await?;
+    let is_connected = was.connected || restore.network.need_nic() || session.settings.network.is_some();
+    make_instance(session, to, spec, is_connected.then_some(&restore.network)).await?;
     session.screen.note(&format!(
         "{} is being restored. To start it: rempart start {}",
         full_name(to),

@@ -26,6 +26,13 @@ pub(crate) struct Options {
     no_network: bool,
 }
 
+impl Options {
+    /// Whether any of them needs a NIC.
+    pub(crate) fn need_nic(&self) -> bool {
+        self.public_ip || !self.security_groups.is_empty()
+    }
+}
+
 /// What is to be made, as far as the command line says.
 pub(super) struct Connection<'a> {
     options: &'a Options,

@@ -35,7 +35,7 @@ fn samples() -> Vec<Sample> {
     });
     let bucket = |region: &str, key: &str, secret: &str| {
         let endpoint = format!("https://{region}.example");
-        json!({ "place": "s3://b/p", "endpoint": endpoint, "region": region, "accessKeyId": key, "secretAccessKey": secret })
+        json!({ "place": "s3://bucket/p", "endpoint": endpoint, "region": region, "accessKeyId": key, "secretAccessKey": secret })
     };
     let sku = |kind| Urn::in_tenant(kind, "public", "item");
     vec![

@@ -188,7 +188,7 @@ async fn a_secret_reaches_the_server_and_no_plan_and_no_state() {
     let (target, urn) = ("rempart_backup_target", Urn::global(Kind::BackupTarget, "bucket"));
     let config = |secret: &str, version: u32, region: &str| {
         object(json!({
-            "name": "bucket", "place": "s3://b/p", "region": region, "access_key_id": "a", "secret_access_key_wo": secret,
+            "name": "bucket", "place": "s3://bucket/p", "region": region, "access_key_id": "a", "secret_access_key_wo": secret,
             "secret_access_key_wo_version": version,
         }))
     };

@@ -18,6 +18,11 @@ impl Rules for BackupTargetSpec {
                 "must be s3://BUCKET/PREFIX, or the absolute path of a directory that every host has mounted";
             faults.push(FieldError::new("/spec/place", why));
         }
+        if self.place.strip_prefix("s3://").is_some_and(|rest| !names_bucket(rest)) {
+            let why =
+                "must name a bucket of 3 to 63 small letters, digits, hyphens and dots: s3://BUCKET/PREFIX";
+            faults.push(FieldError::new("/spec/place", why));
+        }
         if self.place.split('/').any(|part| part == "..") || self.place.chars().any(char::is_control) {
             faults.push(FieldError::new("/spec/place", "must have neither .. nor control characters"));
         }
@@ -57,6 +62,13 @@ impl Rules for BackupTargetSpec {
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
     }
+}
+
+/// Whether `BUCKET/PREFIX` begins with a name that S3 takes.
+fn names_bucket(place: &str) -> bool {
+    let name = place.split_once('/').map_or(place, |(name, _)| name);
+    (3..=63).contains(&name.len())
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
 }
 
 /// Where its endpoint leads is judged by hosts, at each connection.

@@ -87,7 +87,7 @@ fn furnished() -> (World, Vec<Urn>) {
     let bucket = here(Kind::BackupBucket, "mine");
     world.created(
         &bucket,
-        json!({"place": "s3://b", "endpoint": "https://e", "accessKeyId": "a", "secretAccessKey": "s"}),
+        json!({"place": "s3://bucket", "endpoint": "https://e", "accessKeyId": "a", "secretAccessKey": "s"}),
     );
     urns.extend([bucket, pool, nic, public, group, rule, snapshot, target, backup, schedule]);
     urns.extend([
