@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use schemars::generate::SchemaSettings;
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::Kind;
@@ -48,11 +49,12 @@ pub fn schema(kind: Kind, generator: &mut SchemaGenerator) -> Schema {
 }
 
 /// A field that no spec of the kind has.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UnknownField {
     /// JSON Pointer to it from the spec: `/rules/0/sourceRefs`.
     pub pointer: String,
     /// The field that is probably meant.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub nearest: Option<String>,
 }
 

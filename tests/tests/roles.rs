@@ -127,3 +127,51 @@ async fn rights_hold_everywhere_from_the_answer_on_and_end_so() {
     assert_eq!(status(operator.list(&tenant(Kind::Role, "")).await), 403);
     assert_eq!(status(operator.put(&given, &all).await), 403);
 }
+
+#[tokio::test]
+async fn a_caller_learns_their_rights_before_they_ask() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = Cluster::start(&dir.path().join("c"), 1).await.expect("a cluster");
+    let [operator, alice] = ["operator", "alice"].map(|name| cluster.client(1, name).expect("a client"));
+    let acme = Urn::global(Kind::Tenant, "acme");
+    operator.put(&acme, &json!({ "spec": { "owners": ["alice"] } })).await.expect("a tenant");
+    alice.put(&tenant(Kind::Workspace, "w"), &json!({})).await.expect("a workspace");
+    let web = json!({ "provider": "seca.compute", "resources": ["instances/web-*"], "verb": ["put", "post.start"] });
+    alice
+        .put(&tenant(Kind::Role, "web"), &json!({ "spec": { "permissions": [web] } }))
+        .await
+        .expect("a role");
+    let given = assigned("web", "bob", &json!({ "workspaces": ["w"] }));
+    alice.put(&tenant(Kind::RoleAssignment, "bob"), &given).await.expect("given");
+
+    let inside = "/providers/seca.compute/v1/tenants/acme/workspaces";
+    let requests = [
+        ("PUT", "w/instances"),
+        ("put", "w/instances/web-1"),
+        ("POST", "w/instances/web-1/start"),
+        ("PUT", "w/instances/db"),
+        ("DELETE", "w/instances/web-1"),
+        ("PUT", "other/instances"),
+        ("PUT", "w/nothing"),
+        ("NO METHOD", "w/instances"),
+    ];
+    let requests =
+        requests.map(|(method, path)| json!({ "method": method, "path": format!("{inside}/{path}") }));
+    let statuses = async |subject: &str| -> Vec<u64> {
+        let http = reqwest::Client::builder().no_proxy().build().expect("a client");
+        let token = cluster.layout.token(subject).expect("a token");
+        let request = http.post(format!("{}{}", cluster.layout.url(1), rempart_api::dry_run::RIGHTS));
+        let answer = request.bearer_auth(token.trim()).json(&json!({ "requests": requests })).send().await;
+        let said: Value = answer.expect("an answer").json().await.expect("JSON");
+        let answers = said["answers"].as_array().unwrap_or_else(|| panic!("{said}"));
+        answers.iter().map(|answer| answer["problem"]["status"].as_u64().unwrap_or(200)).collect()
+    };
+    assert_eq!(statuses("alice").await, [200, 200, 200, 200, 200, 200, 404, 405]);
+    assert_eq!(statuses("bob").await, [200, 200, 200, 403, 403, 403, 404, 405]);
+    assert_eq!(statuses("mallory").await, [403, 403, 403, 403, 403, 403, 404, 405]);
+    operator
+        .put(&acme, &json!({ "spec": { "owners": ["alice"], "suspended": true } }))
+        .await
+        .expect("suspended");
+    assert_eq!(statuses("alice").await, [403, 403, 403, 403, 403, 403, 404, 405]);
+}

@@ -5,6 +5,7 @@
 //! `*`) and never at a role as it was written. `docs/design/0006-roles.md` says why.
 
 mod assigned;
+mod some_name;
 mod system;
 
 use std::collections::{BTreeMap, BTreeSet};

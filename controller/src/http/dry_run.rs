@@ -1,4 +1,4 @@
-//! `rempart.dry-run`: reads and judges each write of a list as a PUT of its own.
+//! `rempart.dry-run`: reads and judges each write of a list as a PUT of its own, and the right to each request of a list.
 
 use std::sync::Arc;
 
@@ -7,33 +7,43 @@ use axum::extract::State as Shared;
 use axum::http::{HeaderMap, Method, Request as HttpRequest};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, post};
-use rempart_api::dry_run::{DryRun, DryRunAnswer, MAX_WRITES, Verdict, Write};
+use rempart_api::dry_run::{DryRun, DryRunAnswer, MAX_WRITES, PlannedRequest, RightsQuery, Verdict, Write};
+use rempart_api::fields::UnknownField;
 use rempart_api::json;
+use serde::de::DeserializeOwned;
 
 use super::cluster::no_method;
 use super::middleware::with_context;
 use super::problem::Failure;
-use super::route::{Route, no_route};
+use super::route::{Place, Route, no_route};
 use super::{Settings, body, caller, headers, read};
 use crate::service::{self, Call, Caller, ServiceError};
 
 pub(super) fn writes() -> MethodRouter<Arc<Settings>> {
-    post(answer).fallback(|request| no_method(request, "POST"))
+    post(answer_writes).fallback(|request| no_method(request, "POST"))
 }
 
-async fn answer(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Body>) -> Response {
+pub(super) fn rights() -> MethodRouter<Arc<Settings>> {
+    post(answer_rights).fallback(|request| no_method(request, "POST"))
+}
+
+async fn answer_writes(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Body>) -> Response {
     let settings = &*settings;
     with_context(settings, settings.statuses, None, request, |asked, request| async move {
         let (head, body) = request.into_parts();
         let caller = caller(settings, &asked, &head.headers).await?;
-        let writes = parse(&read(&head.headers, body).await?)?.writes;
+        let shape = r#"{"writes": [{"path": "/providers/...", "body": {...}}]}"#;
+        let DryRun { writes } = parse(&read(&head.headers, body).await?, shape)?;
+        check_count(writes.len(), "writes")?;
         let mut run = settings.service.dry_run().await.map_err(Failure::Service)?;
         let region = settings.service.region();
         let mut answers = Vec::with_capacity(writes.len());
         for write in writes {
-            let refused = judge(&mut run, &region, (&caller, &head.headers), &write).err();
+            let mut unknown_fields = Vec::new();
+            let refused =
+                judge(&mut run, &region, (&caller, &head.headers), &write, &mut unknown_fields).err();
             let problem = refused.map(|failure| failure.into_problem(&write.path, settings.statuses));
-            answers.push(Verdict { path: write.path, problem });
+            answers.push(Verdict { path: write.path, problem, unknown_fields });
             // Others are to be answered meanwhile.
             tokio::task::consume_budget().await;
         }
@@ -42,22 +52,62 @@ async fn answer(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Bo
     .await
 }
 
-fn parse(bytes: &[u8]) -> Result<DryRun, Failure> {
+async fn answer_rights(Shared(settings): Shared<Arc<Settings>>, request: HttpRequest<Body>) -> Response {
+    let settings = &*settings;
+    with_context(settings, settings.statuses, None, request, |asked, request| async move {
+        let (head, body) = request.into_parts();
+        let caller = caller(settings, &asked, &head.headers).await?;
+        let shape = r#"{"requests": [{"method": "DELETE", "path": "/providers/..."}]}"#;
+        let RightsQuery { requests } = parse(&read(&head.headers, body).await?, shape)?;
+        check_count(requests.len(), "requests")?;
+        let run = settings.service.dry_run().await.map_err(Failure::Service)?;
+        let mut answers = Vec::with_capacity(requests.len());
+        for request in requests {
+            let refused = check_right(&run, &caller, &request).err();
+            let problem = refused.map(|failure| failure.into_problem(&request.path, settings.statuses));
+            answers.push(Verdict { path: request.path, problem, unknown_fields: Vec::new() });
+            tokio::task::consume_budget().await;
+        }
+        Ok(axum::Json(DryRunAnswer { answers }).into_response())
+    })
+    .await
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Failure> {
     let read = json::read(bytes).map_err(|error| error.to_string());
-    let run: DryRun = read
-        .and_then(|json| serde_json::from_value(json).map_err(|error| error.to_string()))
-        .map_err(|error| {
-        Failure::BadRequest(format!(
-            "the body must be {{\"writes\": [{{\"path\": \"/providers/...\", \"body\": {{...}}}}]}}: {error}"
-        ))
-    })?;
-    if run.writes.len() > MAX_WRITES {
-        let count = run.writes.len();
-        return Err(Failure::BadRequest(format!(
-            "a dry run takes at most {MAX_WRITES} writes, not {count}; ask about fewer at a time"
-        )));
+    read.and_then(|json| serde_json::from_value(json).map_err(|error| error.to_string()))
+        .map_err(|error| Failure::BadRequest(format!("the body must be {shape}: {error}")))
+}
+
+fn check_count(count: usize, what: &str) -> Result<(), Failure> {
+    if count <= MAX_WRITES {
+        return Ok(());
     }
-    Ok(run)
+    Err(Failure::BadRequest(format!(
+        "a dry run takes at most {MAX_WRITES} {what}, not {count}; ask about fewer at a time"
+    )))
+}
+
+/// What a path names, if the caller comes there at all.
+fn route(caller: &Caller, path: &str) -> Result<Route, Failure> {
+    let route = Route::parse(path).ok_or_else(no_route)?;
+    if route.is_operators() && !caller.operates {
+        return Err(Failure::Service(ServiceError::Forbidden));
+    }
+    Ok(route)
+}
+
+fn check_right(run: &service::DryRun, caller: &Caller, request: &PlannedRequest) -> Result<(), Failure> {
+    let method =
+        request.method.to_ascii_uppercase().parse().map_err(|_| Failure::Method("GET, PUT, POST, DELETE"))?;
+    let place = match route(caller, &request.path)?.place {
+        Place::Collection(all) if method == Method::PUT => Place::Item(run.writable_in(caller, &all)),
+        Place::Kept(all) if method == Method::PUT && all.name().is_empty() => {
+            Place::Kept(run.writable_in(caller, &all))
+        }
+        place => place,
+    };
+    run.check_right(caller, &place.call(&method)?).map_err(Failure::Service)
 }
 
 fn judge(
@@ -65,11 +115,9 @@ fn judge(
     region: &str,
     (caller, sent): (&Caller, &HeaderMap),
     write: &Write,
+    unknown_fields: &mut Vec<UnknownField>,
 ) -> Result<(), Failure> {
-    let route = Route::parse(&write.path).ok_or_else(no_route)?;
-    if route.is_operators() && !caller.operates {
-        return Err(Failure::Service(ServiceError::Forbidden));
-    }
+    let route = route(caller, &write.path)?;
     let meant =
         if route.is_shared_tenant_by_alias { headers::check_shared_tenant_is_meant(sent) } else { Ok(()) };
     let mut call = route.place.call(&Method::PUT)?;
@@ -77,7 +125,10 @@ fn judge(
         return Err(Failure::BadRequest("a dry run takes writes of resources, and this is none".to_owned()));
     };
     match meant.and_then(|()| body::read_put(urn, region, &write.body)) {
-        Ok((parsed, _)) => call.set_body(parsed),
+        Ok((parsed, unknown)) => {
+            call.set_body(parsed);
+            *unknown_fields = unknown;
+        }
         // Rights come before the content, as in a real write.
         Err(failure) => {
             run.check_right(caller, &call).map_err(Failure::Service)?;

@@ -131,6 +131,11 @@ pub(super) const TABLE: &[StaticRoute] = &[
         handler: dry_run::writes,
     },
     StaticRoute {
+        path: rempart_api::dry_run::RIGHTS,
+        methods: &[("post", Access::Subjects)],
+        handler: dry_run::rights,
+    },
+    StaticRoute {
         path: cluster::REPLICAS,
         methods: &[("get", Access::Operators)],
         handler: cluster::replicas,

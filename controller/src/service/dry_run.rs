@@ -1,5 +1,6 @@
 //! Writes that follow one another on a throw-away copy of the State: they are judged as real ones are, and nobody sees them.
 
+use rempart_api::Urn;
 use rempart_model::State;
 
 use super::authorise;
@@ -31,6 +32,11 @@ impl DryRun {
     /// [`ServiceError::Forbidden`], or [`ServiceError::Revoked`].
     pub fn check_right(&self, caller: &Caller, call: &Call) -> Result<(), ServiceError> {
         authorise::authorise(&self.state, caller, call).map(drop)
+    }
+
+    /// A resource of `collection` that `caller` may write, if they may write any.
+    pub fn writable_in(&self, caller: &Caller, collection: &Urn) -> Urn {
+        self.state.writable_in(&caller.subject, collection)
     }
 
     /// Writes to the copy.

@@ -102,8 +102,8 @@ fn class(operation: &Operation) -> Option<Class> {
         ("rempart.events", false, "events", "") => Class::Subjects,
         // Each tool is a call of its own.
         ("rempart.assistant", false, "mcp", "") => Class::Subjects,
-        // Each write is judged by itself.
-        ("rempart.dry-run", false, "writes", "") => Class::Subjects,
+        // Each write or request is judged by itself.
+        ("rempart.dry-run", false, "writes" | "rights", "") => Class::Subjects,
         ("rempart.fleet", false, "hosts", "" | "/cordon" | "/uncordon" | "/revoke") => Class::Operators,
         ("rempart.fleet", false, "orphans", "" | "{id}/{repair}") => Class::Operators,
         ("rempart.cluster", false, "replicas", "" | "{id}" | "{id}/lead") => Class::Operators,

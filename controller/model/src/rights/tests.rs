@@ -55,6 +55,23 @@ fn a_star_stands_for_any_run() {
 }
 
 #[test]
+fn who_may_write_one_name_may_make_something_in_its_collection() {
+    for (resource, verb, expected) in [
+        ("instances/web-*", "put", true),
+        ("instances/db", "put", true),
+        ("*", "put", true),
+        ("instances/web-*", "get", false),
+        ("instances", "put", false),
+        ("skus/*", "put", false),
+    ] {
+        let mut world = World::hostless();
+        give(&mut world, "r", on("seca.compute", &["skus/a", resource], &[verb]), "bob", json!({}));
+        let some = world.state.writable_in("bob", &all_of(&instance("vm")));
+        assert_eq!(world.state.may("bob", &some, VerbSet::PUT), expected, "{verb} {resource}");
+    }
+}
+
+#[test]
 fn a_resource_goes_by_each_of_its_names() {
     let subnet = in_net(Kind::Subnet, "s");
     for resource in

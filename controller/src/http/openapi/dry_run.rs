@@ -1,23 +1,28 @@
 //! Dry runs, in the document.
 
-use rempart_api::dry_run::{DryRun, DryRunAnswer, PATH, PROVIDER};
+use rempart_api::dry_run::{DryRun, DryRunAnswer, PATH, PROVIDER, RIGHTS, RightsQuery};
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
 use super::responses;
 
-/// Adds their path.
+/// Adds their paths.
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     // For its name.
     let _ = schemas.subschema_for::<DryRunAnswer>();
-    let body = schemas.subschema_for::<DryRun>().to_value();
     let answers = responses(&[("200", "Nothing was written", Some("DryRunAnswer".to_owned()))]);
-    let operation = json!({
-        "operationId": "dryRun",
-        "tags": [PROVIDER],
-        "summary": "What writes that follow one another would be answered",
-        "requestBody": { "required": true, "content": { "application/json": { "schema": body } } },
-        "responses": answers,
-    });
-    paths.insert(PATH.to_owned(), json!({ "post": operation }));
+    let (writes, rights) = (schemas.subschema_for::<DryRun>(), schemas.subschema_for::<RightsQuery>());
+    for (path, id, summary, body) in [
+        (PATH, "dryRun", "What writes that follow one another would be answered", writes),
+        (RIGHTS, "checkRights", "Which of these requests the caller has the right to", rights),
+    ] {
+        let operation = json!({
+            "operationId": id,
+            "tags": [PROVIDER],
+            "summary": summary,
+            "requestBody": { "required": true, "content": { "application/json": { "schema": body.to_value() } } },
+            "responses": answers,
+        });
+        paths.insert(path.to_owned(), json!({ "post": operation }));
+    }
 }
