@@ -42,3 +42,37 @@ export function bodyOf<Spec>({
     spec: spec as Body["spec"],
   };
 }
+
+export type Difference = readonly [path: string, was: unknown, is: unknown];
+
+const same = (one: unknown, other: unknown) => JSON.stringify(one) === JSON.stringify(other);
+const hasMembers = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
+
+/** Where two documents differ, down to single values. */
+export function differences(was: unknown, is: unknown, path = ""): Difference[] {
+  if (same(was, is)) return [];
+  if (!hasMembers(was) || !hasMembers(is)) return [[path || "/", was, is]];
+  const members = [...new Set([...Object.keys(was), ...Object.keys(is)])];
+  return members.flatMap((member) => differences(was[member], is[member], path ? `${path}.${member}` : member));
+}
+
+/** Items go and come; one that both sides have changed is known by its position. */
+function mergedList(was: unknown[], mine: unknown[], is: unknown[]): unknown[] {
+  const has = (list: unknown[], one: unknown) => list.some((other) => same(one, other));
+  const gone = was.filter((one) => !has(is, one));
+  if (gone.some((one) => !has(mine, one)) && was.length === mine.length && was.length === is.length)
+    return is.map((one, at) => merged(was[at], mine[at], one));
+  const kept = mine.filter((one) => !has(gone, one));
+  const all = [...kept, ...is.filter((one) => !has(was, one) && !has(kept, one))];
+  return all.length === is.length && all.every((one) => has(is, one)) ? is : all;
+}
+
+/** `mine`, with what has changed from `was` to `is`. */
+export function merged<T>(was: T, mine: T, is: T): T {
+  if (same(was, is)) return mine;
+  if (Array.isArray(is)) return (Array.isArray(was) && Array.isArray(mine) ? mergedList(was, mine, is) : is) as T;
+  if (!hasMembers(was) || !hasMembers(mine) || !hasMembers(is)) return is;
+  const members = [...new Set([...Object.keys(mine), ...Object.keys(is)])];
+  const all = members.map((member) => [member, merged<unknown>(was[member], mine[member], is[member])]);
+  return Object.fromEntries(all.filter(([, value]) => value !== undefined)) as T;
+}

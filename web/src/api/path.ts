@@ -1,7 +1,7 @@
 // Where resources are. A `ref` (`seca.compute/v1/tenants/acme/workspaces/demo/instances/web-1`) names one everywhere: in the API's
 // paths, in events and in references.
 
-import type { Reference } from "./resource";
+import type { Manifest, Reference } from "./resource";
 
 const PROVIDERS = {
   workspaces: "seca.workspace",
@@ -59,6 +59,17 @@ export const deedPath = (instance: string, deed: string) => `${apiPath(instance)
 export const explainPath = (ref: string) => `/providers/rempart.explain/v1/${ref.replace("/v1/", "/")}`;
 export const nameOf = (ref: string) => ref.slice(ref.lastIndexOf("/") + 1);
 export const siblings = (ref: string) => ref.slice(0, ref.lastIndexOf("/"));
+
+const SKUS: Record<string, string> = { "seca.compute": "instance", "seca.storage": "storage", "seca.network": "network" };
+
+/** What a `ref` says of its resource. */
+export function metadataOf(ref: string): Manifest["metadata"] {
+  const [provider = "", , ...path] = ref.split("/");
+  const [collection = "", name = ""] = path.slice(-2);
+  const kind = collection === "skus" ? `${SKUS[provider]}-sku` : collection.replace("route-", "routing-").slice(0, -1);
+  const [, tenant, , workspace, , network] = path.slice(0, -2);
+  return { kind, name, ...(tenant && { tenant }), ...(workspace && { workspace }), ...(network && { network }) };
+}
 
 /** What people call something, as a name that the API takes. */
 export const asName = (text: string) =>

@@ -43,6 +43,21 @@ export type Resource<Spec = Record<string, unknown>, Observed = Status> = {
 /** What a PUT sends. */
 export type Body = Pick<Resource, "spec"> & Partial<Pick<Resource, "labels" | "annotations" | "extensions">>;
 
+/** A PUT: where, and what. */
+export type Written = { ref: string; body: Body };
+
+/** A resource as `rempart apply` takes it. */
+export type Manifest = Body & { metadata: Pick<Metadata, "kind" | "name" | "tenant" | "workspace" | "network"> };
+
+export interface UnknownField {
+  pointer: string;
+  nearest?: string;
+}
+export interface Verdict {
+  problem?: { status: number; detail: string };
+  unknownFields?: UnknownField[];
+}
+
 export type Page<R> = { items: R[]; metadata: ListMetadata };
 export interface ListMetadata {
   skipToken?: string;

@@ -1,12 +1,13 @@
 // Attaching and detaching volumes. An instance names its volumes: its list is read, changed, and written if nobody else has meanwhile.
 
 import { useEffect, useState } from "preact/hooks";
-import { create, creation, find, remove } from "../api/call";
+import { create, find, remove } from "../api/call";
 import { bodyOf, change } from "../api/change";
-import { apiPath, collection, nameOf, resolve, type Place } from "../api/path";
-import type { Body, Instance, InstanceSpec, Volume } from "../api/resource";
+import { apiPath, collection, metadataOf, nameOf, resolve, type Place } from "../api/path";
+import type { Body, Instance, InstanceSpec, Volume, Written } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform, terraformInOrder, type Forms } from "../parts/commands";
+import { command, created, terraform, type Forms } from "../parts/commands";
+import { useDraft } from "../parts/draft";
 import { Pick } from "../parts/pick";
 import { t } from "../words";
 
@@ -30,41 +31,43 @@ function forms(view: Instance, deed: "attach" | "detach", volume: string, edit: 
 const attach = (instance: string, volume: string) =>
   change<Instance>(instance, (view) => withVolumes(view, (volumes) => [...volumes, { deviceRef: { resource: volume } }]));
 
-/** A new volume, for a machine if one is named; there is none when that machine cannot take it. */
-export async function makeVolume(place: Place, name: string, body: Body, machine: string): Promise<void> {
-  const ref = `${collection("block-storages", place)}/${name}`;
+/** A new volume, for an instance if one is named; there is none when that instance cannot take it. */
+async function makeVolume({ ref, body }: Written, instance: string): Promise<void> {
   await create(ref, body);
-  if (!machine) return;
+  if (!instance) return;
   try {
-    await attach(`${collection("instances", place)}/${machine}`, ref);
+    await attach(instance, ref);
   } catch (error) {
     await remove(ref);
     throw error;
   }
 }
 
-/** All forms of `makeVolume`; `making` is the command that makes the volume. */
-export function useVolumeForms(making: string, place: Place, name: string, body: Body, machine: string): Forms {
+/** What a form needs that makes a volume, perhaps for a machine. `making` is the command that makes what its fields say. */
+export function useNewVolume(making: string, made: Written, machine: string, read: (name: string, spec: Body["spec"]) => void) {
+  const { tenant = "", workspace } = metadataOf(made.ref);
+  const instance = machine && `${collection("instances", { tenant, workspace })}/${machine}`;
   const [found, setFound] = useState<Instance>();
   useEffect(() => {
     let stale = false;
-    if (machine)
-      void find<Instance>(`${collection("instances", place)}/${machine}`).then(
+    if (instance)
+      void find<Instance>(instance).then(
         (view) => stale || setFound(view),
         () => {},
       );
     return () => void (stale = true);
-  }, [machine]);
-  const volume = { kind: "block_storage", ref: `${collection("block-storages", place)}/${name}`, body };
-  const made = { rempart: making, requests: [creation(volume.ref, body)], terraform: terraformInOrder([volume]) };
-  if (found?.metadata.name !== machine) return made;
-  const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];
-  const attached = forms(found, "attach", name, more);
-  return {
-    rempart: `${making}\n${attached.rempart}`,
-    requests: [...made.requests, ...attached.requests],
-    terraform: terraformInOrder([volume, { kind: "instance", ref: found.metadata.ref, body: withVolumes(found, more) }]),
-  };
+  }, [instance]);
+  const draft = useDraft([made], (written) => Object.values(written).forEach(({ metadata, spec }) => read(metadata.name, spec)));
+  const volume = draft.onto(made);
+  const all = { ...created(volume), ...(!draft.extras.length && { rempart: making }) };
+  if (found?.metadata.name === machine) {
+    const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];
+    const attached = forms(found, "attach", nameOf(volume.ref), more);
+    all.rempart += `\n${attached.rempart}`;
+    all.requests = [...all.requests, ...attached.requests];
+    all.terraform = created(volume, { ref: instance, body: withVolumes(found, more) }).terraform;
+  }
+  return { draft, forms: all, task: () => makeVolume(volume, instance) };
 }
 
 const isFree = (volume: Volume) => !volume.status?.attachedTo && !volume.metadata.deletedAt;

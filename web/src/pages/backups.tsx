@@ -1,11 +1,12 @@
 // Backups of volumes and of machines: what is there, new ones, and a new volume from one.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../api/call";
 import { collection, nameOf } from "../api/path";
 import type { BackedUpVolume, Backup, Instance, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform } from "../parts/commands";
+import { command } from "../parts/commands";
+import { Creates } from "../parts/creates";
+import { asTarget, asText } from "../parts/draft";
 import { Choice, Name, Text } from "../parts/field";
 import { ago, gigabytes, mebibytes, moment } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
@@ -14,8 +15,9 @@ import { Deletes, Explained } from "../parts/resource";
 import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { t } from "../words";
-import { makeVolume, useVolumeForms } from "./attach";
+import { useNewVolume } from "./attach";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
+import { Room } from "./quota";
 import { Schedules } from "./schedules";
 import { VolumeCost } from "./storage-class";
 import { stamp } from "./snapshots";
@@ -37,7 +39,9 @@ const columns: () => Column<Backup>[] = () => [
     title: "",
     cell: (view) => (
       <div class="row end">
-        {view.status?.volumes?.map((was) => <Restore key={was.name} view={view} was={was} />)}
+        {view.status?.volumes?.map((was) => (
+          <Restore key={was.name} view={view} was={was} />
+        ))}
         <Deletes view={view} kind="backup" blocked={view.metadata.deletedAt ? t.why.deleting : false}>
           {t.backupIsLost}
         </Deletes>
@@ -91,39 +95,43 @@ export function TakeBackup({ place, of }: { place: Place; of?: Volume | Instance
   const [now, setNow] = useState(stamp);
   const [typed, setName] = useState<string>();
   const name = typed ?? (source && `${source.slice(0, 100)}-${now}`);
-  const ref = `${collection("backups", place)}/${name}`;
+  const ref = `${collection("backups", place)}/${name || "monday"}`;
   const machine = kind === "instance";
   const sources = machine ? "instances" : "block-storages";
   const body = {
     spec: { [machine ? "instanceRef" : "blockStorageRef"]: { resource: `${sources}/${source}` }, ...optionsOf(quiesce, bucket) },
   };
   return (
-    <Asks
+    <Creates
       label={of ? t.backUp : t.newBackup}
       kind={!of ? "main" : machine ? undefined : "quiet"}
       blocked={of?.metadata.deletedAt ? t.why.deleting : false}
       title={of ? t.backupOf(source) : t.newBackup}
       confirm={t.backUp}
       onOpen={() => (setNow(stamp()), setName(undefined))}
-      forms={{
-        rempart: command(
-          "rempart",
-          "backup",
-          "create",
-          name || "monday",
-          machine ? "--instance" : "--volume",
-          source || "data",
-          quiesce && "--quiesce",
-          bucket !== "" && `--bucket=${bucket}`,
-          "-t",
-          place.tenant,
-          "-w",
-          place.workspace,
-        ),
-        requests: [creation(ref, body)],
-        terraform: terraform("backup", ref, body),
+      made={{ ref, body }}
+      read={(name, spec) => {
+        setName(name);
+        setQuiesce(spec.quiesce === true);
+        setBucket(asTarget(spec.bucketRef));
+        if (of) return;
+        setKind(spec.instanceRef ? "instance" : "block-storage");
+        setSource(asTarget(spec.instanceRef ?? spec.blockStorageRef));
       }}
-      task={() => create(ref, body)}
+      rempart={command(
+        "rempart",
+        "backup",
+        "create",
+        name || "monday",
+        machine ? "--instance" : "--volume",
+        source || "data",
+        quiesce && "--quiesce",
+        bucket !== "" && `--bucket=${bucket}`,
+        "-t",
+        place.tenant,
+        "-w",
+        place.workspace,
+      )}
     >
       {!of && (
         <>
@@ -148,7 +156,7 @@ export function TakeBackup({ place, of }: { place: Place; of?: Volume | Instance
       <Name label={t.name} value={name} onValue={setName} hint={t.guestRunsOn} />
       <Bucket place={place} value={bucket} onValue={setBucket} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
-    </Asks>
+    </Creates>
   );
 }
 
@@ -164,7 +172,9 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
     spec: { sizeGB: Number(size), skuRef: was.skuRef },
   };
   const options = [`--volume=${was.name}`, Number(size) > least && `--size=${size}`, "-t", tenant, "-w", workspace];
-  const forms = useVolumeForms(command("rempart", "backup", "restore", name, to, ...options), place, to, body, machine);
+  const making = command("rempart", "backup", "restore", name, to, ...options);
+  const ref = `${collection("block-storages", place)}/${to}`;
+  const volume = useNewVolume(making, { ref, body }, machine, (name, spec) => (setTo(name), setSize(asText(spec.sizeGB))));
   return (
     <Asks
       label={view.spec.instanceRef ? `${t.restore} ${was.name}` : t.restore}
@@ -172,8 +182,7 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
       blocked={view.metadata.deletedAt ? t.why.deleting : view.status?.storedMB === undefined ? t.why.notReady : false}
       title={t.copyOf(name)}
       confirm={t.restore}
-      forms={forms}
-      task={() => makeVolume(place, to, body, machine)}
+      {...volume}
     >
       <Name label={t.name} value={to} onValue={setTo} />
       <Text label={t.sizeGB} type="number" min={least} max={1_000_000} required value={size} onValue={setSize} />
@@ -185,6 +194,7 @@ function Restore({ view, was }: { view: Backup; was: BackedUpVolume }) {
         onValue={setMachine}
         hint={t.restoreHint}
       />
+      <Room tenant={tenant} wanted={{ volumes: 1, storageGB: Number(size) }} />
       <VolumeCost tenant={tenant} sku={nameOf(body.spec.skuRef.resource)} sizeGB={Number(size)} />
     </Asks>
   );

@@ -2,29 +2,20 @@
 // has changed meanwhile before anything is written over it.
 
 import { useEffect, useState } from "preact/hooks";
-import { Problem, create, creation, get, put } from "../api/call";
+import { Problem, create, get, put } from "../api/call";
+import { checkFields } from "../api/dry-run";
 import { apiPath, nameOf } from "../api/path";
 import type { Resource, Status } from "../api/resource";
-import { Button, Refused, useTask, words } from "../parts/action";
-import { Commands, Copies, Folded, written as writing, type Forms } from "../parts/commands";
+import { useTask, words } from "../parts/action";
+import { Button, Refused } from "../parts/button";
+import { Commands, Copies, Folded, created, written as writing, type Forms } from "../parts/commands";
 import { Editor, type Mark } from "../parts/editor";
 import { Deletes } from "../parts/resource";
 import { useAddress } from "../parts/router";
 import { Explanation } from "../parts/state";
 import { t } from "../words";
-import { bodyOf } from "../api/change";
-import { WrongLine, blankYaml, fromYaml, toYaml, wholeYaml, type Read } from "./yaml";
-
-type Difference = readonly [path: string, was: unknown, is: unknown];
-
-/** Where two documents differ, down to single values. */
-export function differences(was: unknown, is: unknown, path = ""): Difference[] {
-  if (JSON.stringify(was) === JSON.stringify(is)) return [];
-  const open = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
-  if (!open(was) || !open(is)) return [[path || "/", was, is]];
-  const members = [...new Set([...Object.keys(was), ...Object.keys(is)])];
-  return members.flatMap((member) => differences(was[member], is[member], path ? `${path}.${member}` : member));
-}
+import { bodyOf, differences, type Difference } from "../api/change";
+import { WrongLine, blankYaml, fromYaml, toYaml, wholeYaml, type Read } from "../parts/yaml";
 
 const written = (value: unknown) => (value === undefined ? "–" : JSON.stringify(value));
 
@@ -54,6 +45,7 @@ export function Document() {
     let written: Read | undefined;
     try {
       written = fromYaml(text ?? "");
+      await checkFields([{ ref, body: written.body }]);
       if (known) return show(await put(ref, written.body, version));
       await create(ref, written.body);
       show(await get<Resource>(apiPath(ref)));
@@ -110,7 +102,7 @@ export function Document() {
             </div>
           )}
           <div class="row">
-            <Button type="submit" kind="main" busy={busy}>
+            <Button type="submit" kind="main" busy={busy} need={{ method: "PUT", path: apiPath(ref) }}>
               {known ? t.save : t.create}
             </Button>
             {known && (
@@ -139,8 +131,7 @@ export function Document() {
 function saving(ref: string, text: string, known: Resource | undefined): Forms | undefined {
   try {
     const { body } = fromYaml(text);
-    // Only the API knows what the kind of a new one is called.
-    return known ? writing(known.metadata.kind, ref, body) : { requests: [creation(ref, body)] };
+    return known ? writing(known.metadata.kind, ref, body) : created({ ref, body });
   } catch {
     return undefined;
   }

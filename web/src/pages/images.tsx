@@ -1,11 +1,12 @@
 // Disks that machines begin with: the tenant's own, and those that all tenants share. A disk file becomes one here.
 
 import { useState } from "preact/hooks";
-import { create, find, problemOf, remove, some } from "../api/call";
+import { create, creation, find, problemOf, remove, some } from "../api/call";
+import { toMake } from "../api/dry-run";
 import { apiPath, asName, collection, skusOf } from "../api/path";
-import type { Image, StorageSku, Workspace } from "../api/resource";
+import type { Body, Image, StorageSku, Workspace, Written } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform } from "../parts/commands";
+import { command, created, terraform, type Forms } from "../parts/commands";
 import { Choice, Name } from "../parts/field";
 import { ago, mebibytes } from "../parts/format";
 import { DEFAULT_WORKSPACE } from "../parts/frame";
@@ -71,46 +72,85 @@ function send(path: string, file: File, onShare: (share: number) => void): Promi
   });
 }
 
-async function upload(tenant: string, name: string, architecture: string, file: File, onShare: (share: number) => void) {
-  const image = `${collection("images", { tenant })}/${name}`;
-  if (await find(image)) throw new Error(t.why.nameTaken(name));
-  if (!crypto.subtle) throw new Error(t.why.noDigest);
+/** What a file is, by its beginning and its name. */
+async function inspect(file: File): Promise<{ format: string; sizeGB: number }> {
   const head = new Uint8Array(await file.slice(0, 32).arrayBuffer());
-  const isQcow = String.fromCharCode(...head.slice(0, 4)) === QCOW;
+  const isQcow = String.fromCharCode(...head.slice(0, 4)) === QCOW && head.length === 32;
   const format = isQcow ? "qcow2" : (FORMATS[file.name.split(".").at(-1)?.toLowerCase() ?? ""] ?? "raw");
   const bytes = isQcow ? Number(new DataView(head.buffer).getBigUint64(24)) : file.size;
-  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
-  const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+  return { format, sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)) };
+}
+
+/** The bytes pass through a volume that is new, and nobody else's. */
+interface Passage {
+  /** Where the tenant has none yet. */
+  workspace: Written[];
+  volume: Written;
+  /** Lacks the digest. */
+  content: string;
+}
+
+async function passage(tenant: string, file: File | undefined): Promise<Passage> {
+  const { format, sizeGB } = file ? await inspect(file) : { format: "qcow2", sizeGB: 10 };
   const [sku] = await some<StorageSku>(skusOf("block-storages", { tenant }));
   const workspaces = collection("workspaces", { tenant });
   const there = (await some<Workspace>(workspaces)).find(({ metadata }) => !metadata.deletedAt);
   const workspace = there?.metadata.name ?? DEFAULT_WORKSPACE;
-  if (!there) await create(`${workspaces}/${workspace}`, { spec: {} });
-  // The bytes pass through a volume that is new, and nobody else's.
-  const volume = `${collection("block-storages", { tenant, workspace })}/upload-${crypto.randomUUID()}`;
-  await create(volume, {
-    spec: { sizeGB: Math.max(1, Math.ceil(bytes / 2 ** 30)), skuRef: { resource: `skus/${sku?.metadata.name}` } },
-  });
+  const ref = `${collection("block-storages", { tenant, workspace })}/upload-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
+  return {
+    workspace: there ? [] : [{ ref: `${workspaces}/${workspace}`, body: { spec: {} } }],
+    volume: { ref, body: { spec: { sizeGB, skuRef: { resource: `skus/${sku?.metadata.name}` } } } },
+    content: `${apiPath(ref)}/content?format=${format}&sha256=`,
+  };
+}
+
+const imageOf = (volume: string, cpuArchitecture: string): Body => ({
+  spec: { blockStorageRef: { resource: volume }, cpuArchitecture, initializer: "cloudinit-22" },
+});
+
+async function upload(tenant: string, name: string, architecture: string, file: File, onShare: (share: number) => void) {
+  const image = `${collection("images", { tenant })}/${name}`;
+  if (await find(image)) throw new Error(t.why.nameTaken(name));
+  if (!crypto.subtle) throw new Error(t.why.noDigest);
+  const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
+  const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
+  const { workspace, volume, content } = await passage(tenant, file);
+  for (const { ref, body } of [...workspace, volume]) await create(ref, body);
   try {
-    await send(`${apiPath(volume)}/content?format=${format}&sha256=${sha256}`, file, onShare);
-    await create(image, {
-      spec: { blockStorageRef: { resource: volume }, cpuArchitecture: architecture, initializer: "cloudinit-22" },
-    });
+    await send(content + sha256, file, onShare);
+    await create(image, imageOf(volume.ref, architecture));
   } catch (error) {
-    await remove(volume).catch(() => {});
+    await remove(volume.ref).catch(() => {});
     throw error;
   }
-  await remove(volume);
+  await remove(volume.ref);
 }
+
+/** What `upload` asks, for a shell. */
+const requests = (
+  { workspace, volume, content }: Passage,
+  image: string,
+  architecture: string,
+  file: string,
+): Forms["requests"] => [
+  ...created(...workspace, volume).requests,
+  { method: "PUT", path: `${content}$(sha256sum < ${command(file)} | cut -c-64)`, file },
+  creation(image, imageOf(volume.ref, architecture)),
+  { method: "DELETE", path: apiPath(volume.ref) },
+];
 
 export function Upload({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
   const [file, setFile] = useState<File>();
   const [architecture, setArchitecture] = useState("amd64");
   const [share, setShare] = useState<number>();
+  const [way, setWay] = useState<Passage>();
+  const look = (file: File | undefined) => void passage(tenant, file).then(setWay, () => {});
+  const images = collection("images", { tenant });
   const chosen = (input: HTMLInputElement) => {
     const file = input.files?.[0];
     setFile(file);
+    look(file);
     if (file && !name) setName(asName(file.name.replace(/\.(qcow2|raw|img)$/i, "")));
   };
   const why = !file ? t.why.noFile : file.size > MOST_BYTES ? t.why.largeFile : undefined;
@@ -121,6 +161,8 @@ export function Upload({ tenant }: { tenant: string }) {
       title={t.upload}
       confirm={t.upload}
       why={why}
+      need={toMake(images)}
+      onOpen={() => look(file)}
       forms={{
         rempart: command(
           "rempart",
@@ -134,8 +176,8 @@ export function Upload({ tenant }: { tenant: string }) {
           "-t",
           tenant,
         ),
-        requests: [],
-        terraform: terraform("image", `${collection("images", { tenant })}/${name || "debian"}`, {
+        requests: way ? requests(way, `${images}/${name || "debian"}`, architecture, file?.name ?? "debian.qcow2") : [],
+        terraform: terraform("image", `${images}/${name || "debian"}`, {
           spec: { sourceFile: file?.name ?? "debian.qcow2", cpuArchitecture: architecture, initializer: "cloudinit-22" },
         }),
       }}

@@ -1,12 +1,12 @@
 // Who may do what in a tenant: its owners, roles given to people, and programs with keys of their own.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../api/call";
 import { asName, collection, tenantRef } from "../api/path";
 import type { Role, RoleAssignment, ServiceAccount, Tenant } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
-import { Asks, Refused } from "../parts/action";
-import { applied, terraform } from "../parts/commands";
+import { Refused } from "../parts/button";
+import { Creates } from "../parts/creates";
+import { asList, asText } from "../parts/draft";
 import { Choice, Text } from "../parts/field";
 import { listed } from "../parts/format";
 import { Table } from "../parts/listing";
@@ -14,9 +14,10 @@ import type { Params } from "../parts/router";
 import { Deletes, Named } from "../parts/resource";
 import { t } from "../words";
 import { AddKey, Keys, NewAccount } from "./account";
+import { NewRole } from "./role";
 
-/** A role taken back, or an account closed. */
-const taken = (view: RoleAssignment | ServiceAccount) => (
+/** A role deleted or taken back, or an account closed. */
+const taken = (view: Role | RoleAssignment | ServiceAccount) => (
   <Deletes view={view} kind={view.metadata.kind}>
     {t.rightsEnd}
   </Deletes>
@@ -31,6 +32,7 @@ export function Members({ params }: { params: Params }) {
   const assignments = of<RoleAssignment>("role-assignment");
   const accounts = of<ServiceAccount>("service-account");
   const roles = of<Role>("role").map((role) => role.metadata.name);
+  const own = of<Role>("role").filter((role) => !role.metadata.name.startsWith("seca."));
   const workspaces = of<Role>("workspace").map((one) => one.metadata.name);
   return (
     <>
@@ -67,6 +69,27 @@ export function Members({ params }: { params: Params }) {
           />
         ) : (
           <div class="empty">{current ? t.noRoles : t.loading}</div>
+        )}
+      </section>
+      <section>
+        <div class="row">
+          <h2>{t.ownRoles}</h2>
+          <span class="end">
+            <NewRole tenant={tenant} />
+          </span>
+        </div>
+        {own.length ? (
+          <Table
+            caption={t.ownRoles}
+            rows={own}
+            keyOf={(one) => one.metadata.ref}
+            columns={[
+              { title: t.name, cell: (view) => <Named view={view} /> },
+              { title: "", cell: taken },
+            ]}
+          />
+        ) : (
+          <div class="empty">{current ? t.noOwnRoles : t.loading}</div>
         )}
       </section>
       <section>
@@ -134,18 +157,18 @@ function Give({ tenant, roles, workspaces, given }: GiveProps) {
   const ref = `${collection("role-assignments", { tenant })}/${name}`;
   const body = { spec: { roles: [role], subs: [subject.trim()], scopes: [workspace ? { workspaces: [workspace] } : {}] } };
   return (
-    <Asks
+    <Creates
       label={t.giveRole}
       kind="main"
       title={t.giveRole}
       confirm={t.giveRole}
-      forms={{
-        rempart: applied("role-assignment", ref, body),
-        requests: [creation(ref, body)],
-        terraform: terraform("role_assignment", ref, body),
+      made={{ ref, body }}
+      read={(_, { subs, roles, scopes }) => {
+        setSubject(asText(asList(subs)[0]));
+        setRole(asText(asList(roles)[0]));
+        setWorkspace(asText(asList((asList(scopes)[0] as { workspaces?: unknown } | null)?.workspaces)[0]));
       }}
       why={given.some(isSame) ? t.why.hasRole : undefined}
-      task={() => create(ref, body)}
     >
       <Text label={t.subject} required maxLength={288} value={subject} onValue={setSubject} hint={t.subjectHint} />
       <Choice
@@ -160,6 +183,6 @@ function Give({ tenant, roles, workspaces, given }: GiveProps) {
         onValue={setWorkspace}
         options={[["", t.wholeTenant], ...workspaces.map((one) => [one, one] as const)]}
       />
-    </Asks>
+    </Creates>
   );
 }

@@ -1,13 +1,14 @@
 // A tenant at a glance: what runs, what it uses, what is wrong.
 
 import { useEffect, useState } from "preact/hooks";
-import { create, creation, find } from "../api/call";
-import { collection, tenantRef } from "../api/path";
+import { find } from "../api/call";
+import { collection, nameOf, tenantRef } from "../api/path";
 import type { Countable, Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
 import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
-import { Asks, Refused } from "../parts/action";
-import { command, terraform } from "../parts/commands";
+import { Link, Refused } from "../parts/button";
+import { command } from "../parts/commands";
+import { Creates } from "../parts/creates";
 import { Name } from "../parts/field";
 import { usualWorkspace } from "../parts/frame";
 import { number } from "../parts/format";
@@ -17,6 +18,7 @@ import { Named } from "../parts/resource";
 import { go, type Params } from "../parts/router";
 import { Explanation, State, isTroubled } from "../parts/state";
 import { t } from "../words";
+import { toMakeMachine } from "./machines/deeds";
 import { RemoveWorkspace } from "./workspace";
 
 /** Workspaces that are watched whole here: their number, and resources of all of them. */
@@ -52,17 +54,21 @@ export function Overview({ params }: { params: Params }) {
   const found = [...inside.items.values()];
   const machines = found.filter((one) => one.metadata.kind === "instance") as unknown as Instance[];
   const names = workspaces.map((one) => one.metadata.name);
-  const newMachine = `/t/${tenant}/w/${usualWorkspace(tenant, names)}/new-machine`;
+  const workspace = usualWorkspace(tenant, names);
+  const newMachine = { href: `/t/${tenant}/w/${workspace}/new-machine`, need: toMakeMachine({ tenant, workspace }) };
   return (
     <>
       <div class="row">
         <h1>{tenant}</h1>
-        <a class="main end" href={newMachine}>
-          {t.newMachine}
-        </a>
+        <span class="end">
+          <Link class="main" {...newMachine}>
+            {t.newMachine}
+          </Link>
+        </span>
       </div>
       <Refused>{problem?.message}</Refused>
       <Troubles among={found} />
+      {small.length < workspaces.length && <p class="note">{t.notWatched(number(workspaces.length - small.length))}</p>}
       <Amounts tenant={tenant} changed={found.length} />
       <section>
         <div class="row">
@@ -106,9 +112,9 @@ export function Overview({ params }: { params: Params }) {
           <div class="empty">
             <p>{t.noMachines}</p>
             <p>
-              <a class="main" href={newMachine}>
+              <Link class="main" {...newMachine}>
                 {t.firstMachine}
-              </a>
+              </Link>
             </p>
           </div>
         )}
@@ -173,21 +179,16 @@ function Amounts({ tenant, changed }: { tenant: string; changed: number }) {
 
 function NewWorkspace({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
-  const ref = `${collection("workspaces", { tenant })}/${name}`;
   return (
-    <Asks
+    <Creates
       label={t.newWorkspace}
       title={t.newWorkspace}
-      confirm={t.create}
-      forms={{
-        rempart: command("rempart", "create", "workspace", name || "shop", "-t", tenant),
-        requests: [creation(ref, { spec: {} })],
-        terraform: terraform("workspace", ref, { spec: {} }),
-      }}
-      task={() => create(ref, { spec: {} })}
-      onDone={() => go(`/t/${tenant}/w/${name}/machines`)}
+      made={{ ref: `${collection("workspaces", { tenant })}/${name || "shop"}`, body: { spec: {} } }}
+      read={setName}
+      rempart={command("rempart", "create", "workspace", name || "shop", "-t", tenant)}
+      onMade={(ref) => go(`/t/${tenant}/w/${nameOf(ref)}/machines`)}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.workspaceHint} />
-    </Asks>
+    </Creates>
   );
 }

@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { someIfAny } from "../api/call";
+import { toMake } from "../api/dry-run";
 import { COLLECTIONS_OF_REGION, collection, nameOf, skusOf, type Collection } from "../api/path";
 import type { Network, Resource, Status } from "../api/resource";
 import { Asks } from "../parts/action";
@@ -125,6 +126,7 @@ function New({ inside, kind }: { inside: string; kind: string }) {
       kind="main"
       title={`${t.newDocument}: ${kind}`}
       confirm={t.write}
+      need={toMake(inside)}
       task={async () => go(`/document?new=&ref=${encodeURIComponent(`${inside}/${name}`)}`)}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.newDocumentHint} />

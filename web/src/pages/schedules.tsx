@@ -1,11 +1,11 @@
 // When volumes are backed up by themselves, and how many backups stay.
 
 import { useEffect, useState } from "preact/hooks";
-import { create, creation, some } from "../api/call";
+import { some } from "../api/call";
 import { collection, nameOf } from "../api/path";
 import type { BackupSchedule, Volume } from "../api/resource";
-import { Asks } from "../parts/action";
-import { applied, terraform } from "../parts/commands";
+import { Creates } from "../parts/creates";
+import { asList, asTarget, asText } from "../parts/draft";
 import { Check, Choice, Name, Text } from "../parts/field";
 import { duration, listed, number } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
@@ -94,17 +94,20 @@ function NewSchedule({ place }: { place: Place }) {
     choose(next);
   };
   return (
-    <Asks
+    <Creates
       label={t.newSchedule}
       title={t.newSchedule}
-      confirm={t.create}
       why={chosen && !chosen.size ? t.why.noVolume : undefined}
-      forms={{
-        rempart: applied("backup-schedule", ref, body),
-        requests: [creation(ref, body)],
-        terraform: terraform("backup_schedule", ref, body),
+      made={{ ref, body }}
+      read={(name, spec) => {
+        const named = asList(spec.blockStorageRefs).map(asTarget);
+        setName(name);
+        setHours(asText(spec.everyHours));
+        setKeep(asText(spec.keep));
+        setQuiesce(spec.quiesce === true);
+        setBucket(asTarget(spec.bucketRef));
+        choose(named.length ? new Set(named) : undefined);
       }}
-      task={() => create(ref, body)}
     >
       <Name label={t.name} value={name} onValue={setName} placeholder="nightly" />
       <Choice label={t.every} value={hours} onValue={setHours} options={USUAL.map((one) => [String(one), duration(one)])} />
@@ -120,6 +123,6 @@ function NewSchedule({ place }: { place: Place }) {
       )}
       <Bucket place={place} value={bucket} onValue={setBucket} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
-    </Asks>
+    </Creates>
   );
 }

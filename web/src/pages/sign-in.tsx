@@ -2,7 +2,8 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { redeem, signInAddress, whoAmI, type Issuer, type Session } from "../api/session";
-import { Button, Refused, useTask } from "../parts/action";
+import { useTask } from "../parts/action";
+import { Button, Refused } from "../parts/button";
 import { Text } from "../parts/field";
 import { Logo } from "../parts/logo";
 import { t } from "../words";

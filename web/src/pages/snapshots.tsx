@@ -1,11 +1,13 @@
 // What volumes held at a moment: kept, returned to, copied.
 
-import { useState } from "preact/hooks";
-import { act, create, creation, find } from "../api/call";
+import { useEffect, useState } from "preact/hooks";
+import { act, find } from "../api/call";
 import { apiPath, collection, nameOf } from "../api/path";
 import type { Instance, Snapshot, Volume } from "../api/resource";
 import { Asks } from "../parts/action";
-import { command, terraform } from "../parts/commands";
+import { command } from "../parts/commands";
+import { Creates } from "../parts/creates";
+import { asTarget } from "../parts/draft";
 import { Choice, Name } from "../parts/field";
 import { ago, gigabytes } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
@@ -14,6 +16,7 @@ import { State } from "../parts/state";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
 import { Quiesce, optionsOf } from "./backup-options";
+import { Room } from "./quota";
 import { StorageClass } from "./storage-class";
 
 export function Snapshots({ params }: { params: Params }) {
@@ -61,35 +64,31 @@ export function TakeSnapshot({ of }: { of: Volume | Instance }) {
   const machine = kind === "instance";
   const body = { spec: { [machine ? "instanceRef" : "blockStorageRef"]: { resource: what }, ...optionsOf(quiesce) } };
   return (
-    <Asks
+    <Creates
       label={t.snapshot}
       kind={machine ? undefined : "quiet"}
       blocked={deletedAt ? t.why.deleting : false}
       title={t.snapshotOf(source)}
-      confirm={t.create}
       onOpen={() => setName(`${source.slice(0, 100)}-${stamp()}`)}
-      forms={{
-        rempart: command(
-          "rempart",
-          "snapshot",
-          "create",
-          name,
-          machine ? "--instance" : "--volume",
-          source,
-          quiesce && "--quiesce",
-          "-t",
-          tenant,
-          "-w",
-          workspace,
-        ),
-        requests: [creation(ref, body)],
-        terraform: terraform("snapshot", ref, body),
-      }}
-      task={() => create(ref, body)}
+      made={{ ref, body }}
+      read={(name, spec) => (setName(name), setQuiesce(spec.quiesce === true))}
+      rempart={command(
+        "rempart",
+        "snapshot",
+        "create",
+        name,
+        machine ? "--instance" : "--volume",
+        source,
+        quiesce && "--quiesce",
+        "-t",
+        tenant,
+        "-w",
+        workspace,
+      )}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.snapshotsAre} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
-    </Asks>
+    </Creates>
   );
 }
 
@@ -123,48 +122,46 @@ function Copy({ view }: { view: Snapshot }) {
   const [to, setTo] = useState(`${name}-copy`.slice(0, 128));
   const target = `${collection("block-storages", { tenant, workspace })}/${to}`;
   const [sku, setSku] = useState("");
+  const original = `${collection("block-storages", { tenant, workspace })}/${from || volumes[0]}`;
+  const [source, setSource] = useState<Volume>();
+  const [opened, setOpened] = useState(0);
+  useEffect(() => void (opened && find<Volume>(original).then(setSource, () => {})), [original, opened]);
   // Its size, and its class where none is chosen, are those of the volume that it is a copy of.
-  const body = (source?: Volume) => ({
+  const body = {
     extensions: { "rempart.storage/snapshot": `${name}/${from || volumes[0]}` },
-    spec: {
-      sizeGB: source?.status?.sizeGB ?? view.status?.sizeGB ?? 1,
-      skuRef: sku ? { resource: `skus/${sku}` } : (source?.spec.skuRef ?? { resource: "skus/seca.le500" }),
-    },
-  });
-  const task = async () =>
-    create(target, body(await find<Volume>(`${collection("block-storages", { tenant, workspace })}/${from || volumes[0]}`)));
+    spec: { sizeGB: source?.status?.sizeGB ?? 1, skuRef: sku ? { resource: `skus/${sku}` } : source?.spec.skuRef },
+  };
   return (
-    <Asks
+    <Creates
       label={t.copyVolume}
       kind="quiet"
       blocked={view.status?.state !== "active" ? t.why.notReady : false}
       title={t.copyOf(name)}
-      confirm={t.create}
-      forms={{
-        rempart: command(
-          "rempart",
-          "snapshot",
-          "copy",
-          name,
-          to,
-          volumes.length > 1 && `--volume=${from}`,
-          Boolean(sku) && `--sku=${sku}`,
-          "-t",
-          tenant,
-          "-w",
-          workspace,
-        ),
-        requests: [creation(target, body())],
-        terraform: terraform("block_storage", target, body()),
-      }}
-      task={task}
+      why={source?.metadata.ref === original ? undefined : t.loading}
+      onOpen={() => setOpened(opened + 1)}
+      made={{ ref: target, body }}
+      read={(name, spec) => (setTo(name), setSku(asTarget(spec.skuRef)))}
+      rempart={command(
+        "rempart",
+        "snapshot",
+        "copy",
+        name,
+        to,
+        volumes.length > 1 && `--volume=${from}`,
+        Boolean(sku) && `--sku=${sku}`,
+        "-t",
+        tenant,
+        "-w",
+        workspace,
+      )}
     >
       {volumes.length > 1 && (
         <Choice label={t.volume} value={from} onValue={setFrom} options={volumes.map((one) => [one, one])} />
       )}
       <Name label={t.name} value={to} onValue={setTo} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} unchanged={t.asBefore} />
-    </Asks>
+      <Room tenant={tenant} wanted={{ volumes: 1, storageGB: body.spec.sizeGB }} />
+    </Creates>
   );
 }
 

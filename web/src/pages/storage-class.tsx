@@ -46,7 +46,7 @@ export function StorageClass({ tenant, value, onValue, unchanged }: Props) {
     void some<StorageSku>(skusOf("block-storages", { tenant })).then(
       (all) => {
         setSkus(all);
-        if (!unchanged) onValue(all[0]?.metadata.name ?? "");
+        if (!unchanged && !value) onValue(all[0]?.metadata.name ?? "");
       },
       () => {},
     );

@@ -6,6 +6,7 @@ import { apiPath, collection, nameOf, resolve } from "../api/path";
 import type { Volume } from "../api/resource";
 import { Asks } from "../parts/action";
 import { command } from "../parts/commands";
+import { asTarget, asText } from "../parts/draft";
 import { Name, Text } from "../parts/field";
 import { gigabytes } from "../parts/format";
 import { Listing, type Column } from "../parts/listing";
@@ -14,8 +15,9 @@ import type { Params } from "../parts/router";
 import { State } from "../parts/state";
 import { Deletes, Explained } from "../parts/resource";
 import { t } from "../words";
-import { makeVolume, useVolumeForms } from "./attach";
+import { useNewVolume } from "./attach";
 import { TakeBackup, When } from "./backups";
+import { Room } from "./quota";
 import { TakeSnapshot } from "./snapshots";
 import { StorageClass, VolumeCost, speed } from "./storage-class";
 
@@ -79,16 +81,14 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
   const body = { spec: { sizeGB: Number(size), skuRef: { resource: `skus/${sku}` } } };
   const shown = name || "data";
   const making = command("rempart", "create", "volume", shown, "--size-gb", size, "--sku", sku, "-t", tenant, "-w", workspace);
-  const forms = useVolumeForms(making, place, shown, body, machine);
+  const ref = `${collection("block-storages", place)}/${shown}`;
+  const volume = useNewVolume(making, { ref, body }, machine, (name, spec) => {
+    setName(name);
+    setSize(asText(spec.sizeGB));
+    setSku(asTarget(spec.skuRef));
+  });
   return (
-    <Asks
-      label={t.newVolume}
-      kind="main"
-      title={t.newVolume}
-      confirm={t.create}
-      forms={forms}
-      task={() => makeVolume(place, name, body, machine)}
-    >
+    <Asks label={t.newVolume} kind="main" title={t.newVolume} confirm={t.create} {...volume}>
       <Name label={t.name} value={name} onValue={setName} />
       <Text label={t.sizeGB} type="number" min={1} max={1_000_000} required value={size} onValue={setSize} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} />
@@ -99,6 +99,7 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
         value={machine}
         onValue={setMachine}
       />
+      <Room tenant={tenant} wanted={{ volumes: 1, storageGB: Number(size) }} />
       <VolumeCost tenant={tenant} sku={sku} sizeGB={Number(size)} />
     </Asks>
   );
@@ -134,6 +135,7 @@ function Grow({ view }: { view: Volume }) {
         onValue={setSize}
         hint={t.growHint}
       />
+      <Room tenant={tenant} wanted={{ storageGB: Number(size) - now }} />
       <VolumeCost tenant={tenant} sku={nameOf(view.spec.skuRef.resource)} sizeGB={Number(size)} />
     </Asks>
   );

@@ -51,6 +51,7 @@ export function RemoveWorkspace({ view: { metadata } }: { view: Workspace }) {
       danger
       typed={metadata.name}
       why={going ? undefined : t.loading}
+      need={deleted(metadata).requests[0]}
       onOpen={look}
       forms={deleted(...(going ?? []), metadata)}
       task={() => removeAll(metadata, going ?? [])}

@@ -1,12 +1,15 @@
-// Buttons that do something: they say why they cannot, that they are at it, and what was refused.
+// Actions that ask first: they say that they are at it, and what was refused.
 
 import type { ComponentChildren } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { Problem } from "../api/call";
+import type { Need } from "../api/dry-run";
+import { siblings } from "../api/path";
 import { tick } from "../api/tick";
-import { languageOf } from "../said";
 import { t } from "../words";
+import { Button, Refused, type ButtonProps } from "./button";
 import { Commands, type Forms } from "./commands";
+import { Views, type Draft } from "./draft";
 
 export function words(error: unknown): string {
   if (error instanceof Problem && error.status === 0) return t.unreachable;
@@ -37,65 +40,14 @@ export function useTask(): {
   return { busy, problem, run };
 }
 
-export function Refused({ children }: { children: string | undefined }) {
-  return children ? (
-    <p class="notice bad" role="alert" lang={languageOf(children)}>
-      {children}
-    </p>
-  ) : null;
-}
-
-interface Button {
-  children: ComponentChildren;
-  /** Why it does nothing now. */
-  why?: string | false | undefined;
-  kind?: "main" | "danger" | "quiet" | undefined;
-  busy?: boolean;
-  type?: "button" | "submit";
-  onClick?: () => void;
-}
-
-/** One that is disabled can still be reached, and says why. */
-export function Button({ children, why, kind, busy, type = "button", onClick }: Button) {
-  const id = useId();
-  const click = (event: Event) => {
-    if (why || busy) event.preventDefault();
-    else onClick?.();
-  };
-  // Escape takes the reason away, which may hide something, until one comes back.
-  const [read, setRead] = useState(false);
-  return (
-    <span
-      class="button"
-      onKeyDown={(event) => event.key === "Escape" && setRead(true)}
-      onMouseLeave={() => setRead(false)}
-      onBlur={() => setRead(false)}
-    >
-      <button
-        type={type}
-        class={kind}
-        aria-disabled={Boolean(why || busy)}
-        aria-describedby={why ? id : undefined}
-        aria-busy={busy}
-        onClick={click}
-      >
-        {children}
-      </button>
-      {why && (
-        <span role="tooltip" id={id} hidden={read}>
-          {why}
-        </span>
-      )}
-    </span>
-  );
-}
-
 interface Ask {
   title: string;
   children?: ComponentChildren;
   confirm: string;
   danger?: boolean;
   forms?: Forms | undefined;
+  /** Of a form that makes something: it can be written as YAML, too. */
+  draft?: Draft;
   /** Typed before it is done, where nothing brings it back. */
   typed?: string | undefined;
   why?: string | undefined;
@@ -106,7 +58,7 @@ interface Ask {
 }
 
 /** A question in front of the page, with all that follows from the answer. */
-export function Dialog({ title, children, confirm, danger, forms, typed, why, staysOpen, task, onClose }: Ask) {
+export function Dialog({ title, children, confirm, danger, forms, draft, typed, why, staysOpen, task, onClose }: Ask) {
   const dialog = useRef<HTMLDialogElement>(null);
   const { busy, problem, run } = useTask();
   const [text, setText] = useState("");
@@ -125,16 +77,17 @@ export function Dialog({ title, children, confirm, danger, forms, typed, why, st
   const submit = async (event: Event) => {
     event.preventDefault();
     if (missing || busy) return;
-    if (!(await run(task))) return;
+    if (!(await run(async () => (await draft?.check(), task())))) return;
+    draft?.forget();
     tick();
     if (!staysOpen) onClose(true);
   };
-  const missing = why ?? (typed && text !== typed ? t.typeFirst(typed) : undefined);
+  const missing = draft?.wrong ?? why ?? (typed && text !== typed ? t.typeFirst(typed) : undefined);
   return (
     <dialog ref={dialog} aria-labelledby={heading} onCancel={() => onClose(false)} onClose={() => onClose(false)}>
       <form onSubmit={submit}>
         <h2 id={heading}>{title}</h2>
-        {children}
+        {draft ? <Views draft={draft}>{children}</Views> : children}
         {typed && (
           <label>
             {t.typeToConfirm(typed)}
@@ -154,28 +107,39 @@ export function Dialog({ title, children, confirm, danger, forms, typed, why, st
   );
 }
 
+/** The right to the first request of an action. What is new has no name yet. */
+export function needOf(forms: Forms | undefined): Need | undefined {
+  const first = forms?.requests[0];
+  return first?.headers?.["if-none-match"] ? { method: "PUT", path: siblings(first.path) } : first;
+}
+
 /** A button that asks first. */
 export function Asks({
   label,
   kind,
   blocked,
+  need,
   ...ask
 }: Omit<Ask, "onClose"> & {
   label: ComponentChildren;
-  kind?: Button["kind"];
+  kind?: ButtonProps["kind"];
+  /** Where that is not the first of its requests. */
+  need?: Need | undefined;
   blocked?: string | false | undefined;
   /** Where a form begins with what is so now. */
-  onOpen?: () => void;
+  onOpen?: (() => void) | undefined;
   onDone?: () => void;
 }) {
   const [open, setOpen] = useState(false);
   const closed = (done: boolean) => {
     setOpen(false);
     if (done) ask.onDone?.();
+    // Text that is no document goes with its editor.
+    else if (ask.draft?.wrong) ask.draft.forget();
   };
   return (
     <>
-      <Button why={blocked} kind={kind} onClick={() => (ask.onOpen?.(), setOpen(true))}>
+      <Button opens why={blocked} need={need ?? needOf(ask.forms)} kind={kind} onClick={() => (ask.onOpen?.(), setOpen(true))}>
         {label}
       </Button>
       {open && <Dialog {...ask} onClose={closed} />}

@@ -1,8 +1,10 @@
 // One deed for many: it says for each what came of it.
 
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
+import { type Need } from "../api/dry-run";
 import { t } from "../words";
-import { Button, Dialog, words } from "./action";
+import { Dialog, words } from "./action";
+import { Button } from "./button";
 import type { Forms } from "./commands";
 import { Badge } from "./state";
 
@@ -15,7 +17,8 @@ export interface Deed<R> {
   also?: (row: R) => string;
   /** Why it is not for this one. */
   why: (row: R) => string | undefined;
-  forms: (row: R) => Forms;
+  need: (row: R) => Need;
+  forms: (row: R) => Forms | Promise<Forms>;
   task: (row: R) => Promise<unknown>;
 }
 
@@ -37,6 +40,17 @@ const together = (all: Forms[]): Forms => ({
 export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
   const [chosen, choose] = useState<{ deed: Deed<R>; rows: readonly R[] }>();
   const [results, setResults] = useState<ReadonlyMap<string, string | true>>(new Map());
+  const [forms, setForms] = useState<Forms>();
+  useEffect(() => {
+    let stale = false;
+    setForms(undefined);
+    if (chosen)
+      void Promise.all(chosen.rows.map(chosen.deed.forms)).then(
+        (all) => stale || setForms(together(all)),
+        () => {},
+      );
+    return () => void (stale = true);
+  }, [chosen]);
   const begin = (deed: Deed<R>) => {
     setResults(new Map());
     choose({ deed, rows });
@@ -63,7 +77,13 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
     <div class="row chosen" role="group" aria-label={t.chosen(rows.length)}>
       <b>{t.chosen(rows.length)}</b>
       {deeds.map((deed) => (
-        <Button key={deed.label} kind={deed.danger ? "danger" : undefined} onClick={() => begin(deed)}>
+        <Button
+          key={deed.label}
+          opens
+          kind={deed.danger ? "danger" : undefined}
+          need={rows.map(deed.need)}
+          onClick={() => begin(deed)}
+        >
           {deed.label}
         </Button>
       ))}
@@ -74,7 +94,7 @@ export function Bulk<R>({ rows, nameOf, deeds }: Props<R>) {
           danger={Boolean(chosen.deed.danger) && !results.size}
           typed={chosen.deed.danger && !results.size ? chosen.deed.label.toLowerCase() : undefined}
           staysOpen={!results.size}
-          forms={together(chosen.rows.map(chosen.deed.forms))}
+          forms={forms}
           task={run}
           onClose={() => choose(undefined)}
         >

@@ -2,15 +2,16 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { Request } from "../api/call";
-import { apiPath, nameOf } from "../api/path";
-import type { Body, Metadata } from "../api/resource";
+import { creation, type Request } from "../api/call";
+import { apiPath, metadataOf, nameOf } from "../api/path";
+import type { Body, Metadata, Written } from "../api/resource";
 import { t } from "../words";
 
 export interface Forms {
   /** Without tenant and workspace. */
   rempart?: string;
-  requests: readonly Request[];
+  /** With `file`, its bytes are the body. */
+  requests: readonly (Request & { file?: string })[];
   terraform?: string;
 }
 
@@ -25,15 +26,16 @@ export const command = (...words: (string | false | undefined)[]) =>
 
 /** For kinds that the command line has no command of their own for. */
 export function applied(kind: string, ref: string, body: Body): string {
-  const place = [...ref.matchAll(/\b(tenant|workspace)s\/([^/]+)\//g)].flatMap(([, kind, name]) => [`-${kind![0]}`, name]);
-  const document = { metadata: { kind, name: ref.slice(ref.lastIndexOf("/") + 1) }, ...body };
+  const { name, tenant, workspace, network } = metadataOf(ref);
+  const place = [tenant && ["-t", tenant], workspace && ["-w", workspace]].flatMap((one) => one || []);
+  const document = Object.assign({ metadata: {} }, body, { metadata: { kind, name, network } });
   return `${command("rempart", "apply", ...place, "-f", "-")} <<'END'\n${JSON.stringify(document)}\nEND`;
 }
 
-export function curl({ method, path, body, headers }: Request): string {
+export function curl({ method, path, body, headers, file }: Forms["requests"][number]): string {
   const named = Object.entries(headers ?? {}).map(([name, value]) => ` -H ${word(`${name}: ${value}`)}`);
   const data = body === undefined ? "" : ` \\\n  -H 'content-type: application/json' -d ${word(JSON.stringify(body))}`;
-  return `curl -X ${method} -H "authorization: Bearer $REMPART_TOKEN"${named.join("")} "$REMPART_SERVER${path}"${data}`;
+  return `curl -X ${method} -H "authorization: Bearer $REMPART_TOKEN"${named.join("")} "$REMPART_SERVER${path}"${data}${file ? ` -T ${word(file)}` : ""}`;
 }
 
 /** `sizeGB` as `size_gb`, `vCPU` as `vcpu`, `publicIpRefs` as `public_ip_refs`. */
@@ -83,14 +85,22 @@ export const deleted = (...all: Metadata[]): Forms => ({
 });
 
 /** Resources that are made in this order. Their references are paths, which tell Terraform no order. */
-export const terraformInOrder = (steps: readonly { kind: string; ref: string; body: Body }[]) =>
-  steps
-    .map(({ kind, ref, body }, at) => {
-      const before = steps[at - 1];
-      const block = terraform(kind, ref, body);
-      return before ? `${block.slice(0, -1)}  depends_on = [rempart_${before.kind}.${label(nameOf(before.ref))}]\n}` : block;
+const terraformInOrder = (all: readonly Written[]) =>
+  all
+    .map(({ ref, body }, at) => {
+      const before = all[at - 1]?.ref;
+      const block = terraform(typeOf(metadataOf(ref).kind), ref, body);
+      if (!before) return block;
+      return `${block.slice(0, -1)}  depends_on = [rempart_${typeOf(metadataOf(before).kind)}.${label(nameOf(before))}]\n}`;
     })
     .join("\n\n");
+
+/** All forms of making these, in this order. */
+export const created = (...all: Written[]): Required<Forms> => ({
+  rempart: all.map(({ ref, body }) => applied(metadataOf(ref).kind, ref, body)).join("\n"),
+  requests: all.map(({ ref, body }) => creation(ref, body)),
+  terraform: terraformInOrder(all),
+});
 
 /** All forms of writing a resource as a whole. */
 export const written = (kind: string, ref: string, body: Body): Forms => ({

@@ -90,11 +90,13 @@ export function Choice({
   options,
 }: Field & { value: string; onValue: (value: string) => void; options: readonly (readonly [value: string, label: string])[] }) {
   const id = useId();
+  // YAML can say what is not offered.
+  const shown = !value || options.some(([option]) => option === value) ? options : [...options, [value, value] as const];
   return (
     <label class="field">
       <span>{label}</span>
       <select value={value} aria-describedby={hint ? id : undefined} onChange={(event) => onValue(event.currentTarget.value)}>
-        {options.map(([option, text]) => (
+        {shown.map(([option, text]) => (
           <option key={option} value={option} selected={option === value}>
             {text}
           </option>

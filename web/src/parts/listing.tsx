@@ -8,7 +8,8 @@ import type { Page, Resource, Status } from "../api/resource";
 import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { t } from "../words";
-import { Refused, words } from "./action";
+import { words } from "./action";
+import { Refused } from "./button";
 import { setQuery, useAddress } from "./router";
 import { Search } from "./search";
 

@@ -1,7 +1,5 @@
 // English.
 
-import { region } from "./region/en";
-
 export const en = {
   // Everywhere
   name: "Name",
@@ -15,7 +13,6 @@ export const en = {
   version: "Version",
   address: "Address",
   kind: "Kind",
-  number: "Number",
   none: "none",
   nothing: "nothing",
   any: "any",
@@ -61,13 +58,26 @@ export const en = {
     "backup-targets": "Places for backups",
     "token-revocations": "Tokens called back",
   } as Record<string, string>,
+  sizes: "Sizes of machines",
+  storageClasses: "Storage classes",
+  networkClasses: "Network classes",
   wholeDocument: "All of it, with its state",
   line: (number: number) => `Line ${number}`,
-  yaml: {
+  view: "View",
+  form: "Form",
+  fromYaml: (fields: string) => `Also set, as YAML: ${fields}`,
+  unknownField: (nearest: string | undefined) => `is no field of this kind.${nearest ? ` Is ${nearest} meant?` : ""}`,
+  yamlErrors: {
     BAD_INDENT: "is indented otherwise than the lines that belong with it.",
     DUPLICATE_KEY: "has a key that stands there already.",
     MISSING_CHAR: "lacks a closing quote, bracket or brace, here or before.",
     TAB_AS_INDENT: "is indented with a tab; YAML takes spaces.",
+  } as Record<string, string>,
+  yaml: {
+    notOwn: "begins a resource that is not made here. Resources makes every kind.",
+    elsewhere: "names another place than this page. Make it there.",
+    name: "needs a name of small letters, digits, hyphens and dots; in quotes if it is a number.",
+    lacks: (kind: string) => `ends the text, which lacks its ${kind}.`,
     other: "is not YAML. Is a colon missing, a quote, or a space behind one of them?",
     noMap: "is not a document with metadata and spec.",
   },
@@ -79,7 +89,6 @@ export const en = {
   noPage: "There is no such page.",
   typeFirst: (name: string) => `Type ${name} first.`,
   typeToConfirm: (name: string) => `This cannot be undone. Type ${name} to confirm:`,
-  tickFirst: "Confirm above first.",
   sinceBy: (since: string, owner: string) => `${since} · ${owner}`,
   someOf: (some: string, all: string) => `${some} of ${all}`,
   andMore: (count: string) => `And ${count} more.`,
@@ -181,7 +190,8 @@ export const en = {
     isOff: "It is off.",
     stopFirst: "Stop it first.",
     sameSize: "It has this size already.",
-    quota: "The quota has not enough left for this size.",
+    quota: (what: string) => `The quota has not enough left: ${what}.`,
+    mendYaml: "Mend the YAML first.",
     noImage: "There is no image. Upload one first.",
     passwordOrUserData: "Your user data would replace the password. Untick the password, and set one in the user data.",
     noFreeVolume: "No volume of this workspace is free. Create one first.",
@@ -216,6 +226,7 @@ export const en = {
   workspaceHint: "Workspaces separate projects; roles can be given for one of them.",
   workspaceEmpty: "Only an empty workspace can be deleted. Resources lists all that it holds.",
   leftoversGo: "This is left from its machines, and goes with it:",
+  notWatched: (count: string) => `Workspaces that this page does not watch: ${count}. Open them to see what needs attention.`,
   machinesOn: "Machines on",
   resources: "Resources",
 
@@ -230,8 +241,8 @@ export const en = {
   own: "own",
   noImages: "There are no images yet.",
   quotaLeft: (amount: string) => `Your quota has ${amount} left.`,
+  roomLeft: (amounts: string) => `Left of the quota: ${amounts}.`,
   overQuota: (what: string) => `over quota: ${what}`,
-  price: "Price",
   aMonth: (price: string) => `${price} a month`,
   aGigabyteMonth: (price: string) => `${price} a month for each GB`,
   machineCosts: "For the machine and its disk; without addresses, traffic, snapshots and backups.",
@@ -341,22 +352,6 @@ export const en = {
   allVolumes: "All volumes",
   laterToo: "Of this workspace, also those that come later.",
   backupsStay: "The backups that it has made stay.",
-  targetsAre: "Hosts copy volumes to a bucket or a directory, encrypted. Tenants then make backups and schedules themselves.",
-  noTargets: "There is no place for backups yet, so no tenant can back up a volume.",
-  firstTarget: "Name a bucket, or a directory that every host has mounted.",
-  newTarget: "New place",
-  place: "Place",
-  server: "Server",
-  bucket: "Bucket (S3)",
-  directory: "Directory",
-  bucketHint: "Bucket and prefix.",
-  directoryHint: "Below /mnt or /srv, mounted on every host.",
-  accessKey: "Access key",
-  secretKey: "Secret key",
-  sameDisk: "On the disk that has the volumes",
-  sameDiskHint: "Only for trials: such a backup goes with that disk.",
-  targetGone: "Its files stay, but nobody can restore from it until it is back under the same name.",
-  rootKey: "Whoever loses the file root.key with all controllers loses all backups. Keep a copy elsewhere.",
 
   // Images
   ownImages: "Own images",
@@ -428,6 +423,18 @@ export const en = {
     "seca.workspace-editor": "Create and change, not delete",
     "seca.workspace-viewer": "Read only",
   },
+  ownRoles: "Own roles",
+  noOwnRoles: "There are only the roles that every tenant has.",
+  newRole: "New role",
+  newRoleHint: "It allows nothing until you give it to somebody.",
+  areas: { compute: "Machines", storage: "Volumes, snapshots, backups and images", network: "Networks and addresses" },
+  levels: {
+    none: "Nothing",
+    read: "See",
+    operate: "Operate: start, stop, log in, go back to a snapshot",
+    change: "Also create and change",
+    all: "Also delete",
+  },
   rightsEnd: "What it allows ends at once, open consoles too.",
   accounts: "Service accounts",
   noAccounts: "No program has an account here.",
@@ -454,6 +461,4 @@ export const en = {
   newest: "Newest",
   older: "Older",
   incomplete: "This controller still fetches a part of this time from the others.",
-
-  ...region,
 };

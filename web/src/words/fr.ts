@@ -1,9 +1,8 @@
 // Français.
 
-import type { Words } from ".";
-import { region } from "./region/fr";
+import type { en } from "./en";
 
-export const fr: Words = {
+export const fr: typeof en = {
   // Partout
   name: "Nom",
   actions: "Actions",
@@ -16,7 +15,6 @@ export const fr: Words = {
   version: "Version",
   address: "Adresse",
   kind: "Type",
-  number: "Numéro",
   none: "aucun",
   nothing: "rien",
   any: "tous",
@@ -62,13 +60,26 @@ export const fr: Words = {
     "backup-targets": "Emplacements de sauvegarde",
     "token-revocations": "Jetons révoqués",
   },
+  sizes: "Tailles de machines",
+  storageClasses: "Classes de stockage",
+  networkClasses: "Classes de réseau",
   wholeDocument: "En entier, avec son état",
   line: (number) => `Ligne ${number}`,
-  yaml: {
+  view: "Affichage",
+  form: "Formulaire",
+  fromYaml: (fields) => `Aussi défini, en YAML : ${fields}`,
+  unknownField: (nearest) => `n’est pas un champ de ce type.${nearest ? ` Vouliez-vous dire ${nearest} ?` : ""}`,
+  yamlErrors: {
     BAD_INDENT: "n’est pas alignée avec les lignes qui vont avec elle.",
     DUPLICATE_KEY: "a une clé qui s’y trouve déjà.",
     MISSING_CHAR: "n’a pas de guillemet, de crochet ou d’accolade de fin, ici ou avant.",
     TAB_AS_INDENT: "est décalée par une tabulation ; YAML veut des espaces.",
+  },
+  yaml: {
+    notOwn: "commence une ressource qui ne se crée pas ici. La page Ressources crée tous les types.",
+    elsewhere: "nomme un autre endroit que cette page. Créez la ressource là-bas.",
+    name: "doit donner un nom en minuscules, chiffres, tirets et points ; entre guillemets si c’est un nombre.",
+    lacks: (kind) => `termine le texte, où il manque sa ressource ${kind}.`,
     other: "n’est pas du YAML. Manque-t-il un deux-points, un guillemet, ou une espace après l’un d’eux ?",
     noMap: "n’est pas un document avec metadata et spec.",
   },
@@ -80,7 +91,6 @@ export const fr: Words = {
   noPage: "Cette page n’existe pas.",
   typeFirst: (name) => `Saisissez d’abord ${name}.`,
   typeToConfirm: (name) => `Cette action est irréversible. Saisissez ${name} pour confirmer :`,
-  tickFirst: "Confirmez d’abord ci-dessus.",
   sinceBy: (since, owner) => `${since} · ${owner}`,
   someOf: (some, all) => `${some} sur ${all}`,
   andMore: (count) => `Et ${count} de plus.`,
@@ -183,9 +193,11 @@ export const fr: Words = {
     isOff: "Elle est éteinte.",
     stopFirst: "Arrêtez-la d’abord.",
     sameSize: "Elle a déjà cette taille.",
-    quota: "Le quota restant ne suffit pas pour cette taille.",
+    quota: (what) => `Le quota ne suffit pas : ${what}.`,
+    mendYaml: "Corrigez d’abord le YAML.",
     noImage: "Il n’y a pas d’image. Envoyez-en une d’abord.",
-    passwordOrUserData: "Vos données utilisateur remplaceraient le mot de passe. Décochez-le, et définissez-en un dans ces données.",
+    passwordOrUserData:
+      "Vos données utilisateur remplaceraient le mot de passe. Décochez-le, et définissez-en un dans ces données.",
     noFreeVolume: "Aucun volume de cet espace n’est libre. Créez-en un d’abord.",
     noVolume: "Choisissez d’abord un volume.",
     onlyGrows: "Un volume ne peut que grandir.",
@@ -218,6 +230,7 @@ export const fr: Words = {
   workspaceHint: "Les espaces séparent les projets ; un rôle peut ne valoir que pour l’un d’eux.",
   workspaceEmpty: "Seul un espace vide peut être supprimé. La page Ressources montre tout ce qu’il contient.",
   leftoversGo: "Ceci reste de ses machines, et sera supprimé avec lui :",
+  notWatched: (count) => `Espaces que cette page ne surveille pas : ${count}. Ouvrez-les pour voir ce qui demande attention.`,
   machinesOn: "Machines allumées",
   resources: "Ressources",
 
@@ -232,8 +245,8 @@ export const fr: Words = {
   own: "à vous",
   noImages: "Il n’y a pas encore d’image.",
   quotaLeft: (amount) => `Il reste ${amount} dans votre quota.`,
+  roomLeft: (amounts) => `Reste du quota : ${amounts}.`,
   overQuota: (what) => `quota dépassé : ${what}`,
-  price: "Prix",
   aMonth: (price) => `${price} par mois`,
   aGigabyteMonth: (price) => `${price} par Go et par mois`,
   machineCosts: "Pour la machine et son disque, hors adresses, trafic, instantanés et sauvegardes.",
@@ -346,24 +359,6 @@ export const fr: Words = {
   allVolumes: "Tous les volumes",
   laterToo: "De cet espace, y compris ceux à venir.",
   backupsStay: "Les sauvegardes déjà faites restent.",
-  targetsAre:
-    "Les hôtes copient les volumes, chiffrés, vers un bucket ou un répertoire. Les organisations font ensuite elles-mêmes leurs sauvegardes et leurs calendriers.",
-  noTargets: "Il n’y a pas encore d’emplacement : aucune organisation ne peut sauvegarder de volume.",
-  firstTarget: "Indiquez un bucket, ou un répertoire que chaque hôte a monté.",
-  newTarget: "Nouvel emplacement",
-  place: "Emplacement",
-  server: "Serveur",
-  bucket: "Bucket (S3)",
-  directory: "Répertoire",
-  bucketHint: "Bucket et préfixe.",
-  directoryHint: "Sous /mnt ou /srv, monté sur chaque hôte.",
-  accessKey: "Clé d’accès",
-  secretKey: "Clé secrète",
-  sameDisk: "Sur le disque qui porte les volumes",
-  sameDiskHint: "Pour un essai seulement : une telle sauvegarde disparaît avec ce disque.",
-  targetGone: "Ses fichiers restent, mais rien ne peut en être restauré tant qu’il n’est pas revenu sous le même nom.",
-  rootKey:
-    "Perdre le fichier root.key avec tous les contrôleurs, c’est perdre toutes les sauvegardes. Gardez-en une copie ailleurs.",
 
   // Images
   ownImages: "Vos images",
@@ -435,6 +430,18 @@ export const fr: Words = {
     "seca.workspace-editor": "Créer et modifier, pas supprimer",
     "seca.workspace-viewer": "Lecture seule",
   },
+  ownRoles: "Rôles propres",
+  noOwnRoles: "Il n’y a que les rôles communs à toutes les organisations.",
+  newRole: "Nouveau rôle",
+  newRoleHint: "Il ne permet rien tant que vous ne le donnez à personne.",
+  areas: { compute: "Machines", storage: "Volumes, instantanés, sauvegardes et images", network: "Réseaux et adresses" },
+  levels: {
+    none: "Rien",
+    read: "Voir",
+    operate: "Exploiter : démarrer, arrêter, se connecter, revenir à un instantané",
+    change: "Aussi créer et modifier",
+    all: "Aussi supprimer",
+  },
   rightsEnd: "Les droits cessent aussitôt, consoles ouvertes comprises.",
   accounts: "Comptes de service",
   noAccounts: "Aucun programme n’a de compte ici.",
@@ -479,6 +486,4 @@ export const fr: Words = {
   newest: "Plus récentes",
   older: "Plus anciennes",
   incomplete: "Ce contrôleur reçoit encore des autres une partie de cette période.",
-
-  ...region,
 };

@@ -3,17 +3,15 @@
 import { en } from "./en";
 import { fr } from "./fr";
 
-/** Every language has all of it, or the types do not check. */
-export type Words = typeof en;
-
-const TABLES: Record<string, Words> = { en, fr };
+/** Every language has all that English has, or the types do not check. */
+const TABLES: Record<string, typeof en> = { en, fr };
 export const languages = [
   ["en", "English"],
   ["fr", "Français"],
 ] as const;
 
 export let language = "en";
-export let t: Words = en;
+export let t = en;
 
 export function setLanguage(chosen?: string): void {
   if (chosen) localStorage.setItem("language", chosen);

@@ -1,7 +1,8 @@
 // What is done to a machine, from wherever: turned on and off, and deleted with what is its own.
 
 import { act, find, remove } from "../../api/call";
-import { deedPath, resolve } from "../../api/path";
+import { toMake, type Need } from "../../api/dry-run";
+import { collection, deedPath, resolve, type Place } from "../../api/path";
 import type { Instance, Resource } from "../../api/resource";
 import { command, type Forms } from "../../parts/commands";
 import { t } from "../../words";
@@ -18,13 +19,18 @@ export function whyNot(deed: Deed, view: Instance): string | undefined {
 
 export const order = (deed: Deed, view: Instance) => act(deedPath(view.metadata.ref, deed));
 
+export const toOrder = (deed: Deed, view: Instance): Need => ({ method: "POST", path: deedPath(view.metadata.ref, deed) });
+/** Who may restart a machine may open its terminal and its screen. */
+export const toEnter = (view: Instance) => toOrder("restart", view);
+export const toMakeMachine = (place: Place) => toMake(collection("instances", place));
+
 export const at = ({ tenant, workspace }: { tenant?: string; workspace?: string }) => ["-t", tenant, "-w", workspace] as const;
 
 export function forms(deed: Deed, view: Instance): Forms {
-  const { name, ref } = view.metadata;
+  const { name } = view.metadata;
   return {
     rempart: command("rempart", deed, name, ...at(view.metadata)),
-    requests: [{ method: "POST", path: deedPath(ref, deed) }],
+    requests: [toOrder(deed, view)],
     ...(deed !== "restart" && { terraform: `power_state = "${deed === "start" ? "on" : "off"}"  # rempart_instance.${name}` }),
   };
 }

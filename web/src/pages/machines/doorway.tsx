@@ -4,7 +4,7 @@ import type { ComponentChildren, RefObject } from "preact";
 import { collection, type Place } from "../../api/path";
 import type { Instance } from "../../api/resource";
 import { useResource } from "../../api/watch";
-import { Button } from "../../parts/action";
+import { Button } from "../../parts/button";
 import { State } from "../../parts/state";
 import { languageOf } from "../../said";
 import { t } from "../../words";

@@ -3,13 +3,14 @@
 import { collection, nameOf, resolve, type Place } from "../../api/path";
 import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
 import { Bulk } from "../../parts/bulk";
-import { command } from "../../parts/commands";
+import { Link } from "../../parts/button";
+import { command, deleted } from "../../parts/commands";
 import { ago } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
 import { Explanation, State } from "../../parts/state";
 import { t } from "../../words";
-import { at, forms, order, removeWhole, whyNot } from "./deeds";
+import { at, belongings, forms, order, removeWhole, toEnter, toMakeMachine, toOrder, whyNot } from "./deeds";
 
 type Known = ReadonlyMap<string, Resource>;
 
@@ -31,6 +32,7 @@ function ForAll({ rows }: { rows: Instance[] }) {
     label: t.deeds[deed],
     means: deed === "start" ? t.startMeans : t.powerMeans[deed],
     why: (view: Instance) => whyNot(deed, view),
+    need: (view: Instance) => toOrder(deed, view),
     forms: (view: Instance) => forms(deed, view),
     task: (view: Instance) => order(deed, view),
   }));
@@ -41,7 +43,11 @@ function ForAll({ rows }: { rows: Instance[] }) {
     also: ({ spec }: Instance) =>
       t.withVolumes([spec.bootVolume, ...(spec.dataVolumes ?? [])].map((one) => nameOf(one.deviceRef.resource)).join(", ")),
     why: (view: Instance) => (view.metadata.deletedAt ? t.why.deleting : undefined),
-    forms: ({ metadata }: Instance) => ({ rempart: command("rempart", "remove", metadata.name, ...at(metadata)), requests: [] }),
+    need: ({ metadata }: Instance) => deleted(metadata).requests[0]!,
+    forms: async (view: Instance) => ({
+      ...deleted(view.metadata, ...(await belongings(view)).map((part) => part.metadata)),
+      rempart: command("rempart", "remove", view.metadata.name, ...at(view.metadata)),
+    }),
     task: removeWhole,
   };
   return <Bulk rows={rows} nameOf={(view) => view.metadata.name} deeds={[...power, deletion]} />;
@@ -68,11 +74,15 @@ export function Machines({ params }: { params: Params }) {
     { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
     {
       title: t.open,
-      cell: ({ metadata, status }) =>
-        status?.powerState === "on" && (
-          <a href={`${inside}/machines/${metadata.name}/terminal`} aria-label={t.terminalOf(metadata.name)}>
+      cell: (view) =>
+        view.status?.powerState === "on" && (
+          <Link
+            href={`${inside}/machines/${view.metadata.name}/terminal`}
+            need={toEnter(view)}
+            aria-label={t.terminalOf(view.metadata.name)}
+          >
             {t.terminal}
-          </a>
+          </Link>
         ),
     },
   ];
@@ -87,9 +97,9 @@ export function Machines({ params }: { params: Params }) {
         beside={(view, known) => (({ card, open }) => [card, ...open])(ways(view, known, place))}
         empty={<p>{t.noMachines}</p>}
       >
-        <a class="main" href={`${inside}/new-machine`}>
+        <Link class="main" href={`${inside}/new-machine`} need={toMakeMachine(place)}>
           {t.newMachine}
-        </a>
+        </Link>
       </Listing>
     </>
   );

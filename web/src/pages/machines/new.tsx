@@ -1,11 +1,13 @@
 // A new machine in one page: sensible without a single choice but its image.
 
 import { useEffect, useState } from "preact/hooks";
-import { creation, find, some, someIfAny } from "../../api/call";
-import { collection, deedPath, skusOf, tenantRef } from "../../api/path";
+import { find, some, someIfAny } from "../../api/call";
+import { collection, deedPath, nameOf, skusOf, tenantRef } from "../../api/path";
 import type { Image, Network, Region, SecurityGroup, Sku, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
-import { Button, Refused, useTask, words } from "../../parts/action";
-import { Commands, command, terraformInOrder, type Forms } from "../../parts/commands";
+import { useTask, words } from "../../parts/action";
+import { Button, Refused } from "../../parts/button";
+import { Commands, command, created, type Forms } from "../../parts/commands";
+import { Views, asList, asTarget, asText, useDraft } from "../../parts/draft";
 import { Check, Choice, Lines, Name, Text } from "../../parts/field";
 import { plainSize } from "../../parts/format";
 import { go, type Params } from "../../parts/router";
@@ -13,7 +15,9 @@ import { t } from "../../words";
 import { loginName, newPassword, withPassword } from "./login";
 import type { Made, Step } from "../networks/parts";
 import { Cost, priceOf, sum } from "../price";
+import { Room, lacking } from "../quota";
 import { classLabel } from "../storage-class";
+import { toMakeMachine } from "./deeds";
 import { DEFAULT, carryOut, plan, type Wanted } from "./plan";
 import { Sizes, over, smallestFirst } from "./sizes";
 
@@ -118,141 +122,171 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
       );
     return () => void (stale = true);
   }, [JSON.stringify(wanted)]);
+  // What other machines share is not this form's to write.
+  const draft = useDraft(
+    steps.filter((step) => !step.shared),
+    ({ instance, nic, "block-storage": disk }) => {
+      if (!instance || !disk) return;
+      const { metadata, spec } = instance;
+      setName(metadata.name);
+      setSku(asTarget(spec.skuRef));
+      setZone(asText(spec.zone));
+      setKeys(asList(spec.sshKeys).map(asText).join("\n"));
+      if (asText(spec.userData) !== wanted?.userData) {
+        setUserData(asText(spec.userData));
+        setPassword("");
+      }
+      setSize(asText(disk.spec.sizeGB));
+      setStorageSku(asTarget(disk.spec.skuRef));
+      const source = asTarget(disk.spec.sourceImageRef);
+      if (source !== nameOf(image)) setImage(offer.images.find((one) => one.metadata.name === source)?.metadata.ref ?? image);
+      setGroup(asTarget(asList(nic?.spec.securityGroupRefs)[0]) || group);
+    },
+  );
+  const drafted = (steps: Step[]) => steps.map((step) => (step.shared ? step : draft.onto(step)));
   const submit = (event: Event) => {
     event.preventDefault();
     if (!wanted || busy || missing) return;
     void run(async () => {
-      await carryOut(await plan(place, offer.isNew, wanted), made);
+      await draft.check();
+      const all = drafted(await plan(place, offer.isNew, wanted));
+      await carryOut(all, made);
       // Only what the server took for public keys: people paste private ones by mistake.
       localStorage.setItem(KEYS, keys);
-      go(`/t/${tenant}/w/${workspace}/machines/${name}`);
+      go(`/t/${tenant}/w/${workspace}/machines/${nameOf(all.at(-1)!.ref)}`);
     });
   };
   const taken = offer.skus.find((one) => one.metadata.name === sku);
   const diskClass = offer.storageSkus.find((one) => one.metadata.name === storageSku);
   // The password is user data itself, and a machine has one.
   const clash = password && userData ? t.why.passwordOrUserData : undefined;
-  const missing = !chosen ? t.why.noImage : taken && over(taken, offer.usage) ? t.why.quota : clash;
+  const besides = { volumes: 1, storageGB: wanted?.sizeGB ?? 0, publicIps: Number(wanted?.publicAddress ?? 0) };
+  const lacks = (taken && over(taken, offer.usage)) ?? lacking(offer.usage, besides);
+  const missing = !chosen ? t.why.noImage : (draft.wrong ?? (lacks ? t.why.quota(lacks) : clash));
+  const written = created(...drafted(steps));
+  const instance = drafted(steps).at(-1)?.ref ?? "";
   const forms: Forms = {
-    rempart: command(
-      "rempart",
-      "run",
-      wanted?.name,
-      "--image",
-      chosen?.metadata.name,
-      "--sku",
-      sku,
-      "--zone",
-      zone,
-      wanted && wanted.sizeGB > least && `--size-gb=${wanted.sizeGB}`,
-      diskClass !== offer.storageSkus[0] && `--volume-sku=${storageSku}`,
-      network === "" && "--no-network",
-      network !== "" && network !== DEFAULT && `--network=${network}`,
-      network !== "" && group !== DEFAULT && `--security-group=${group}`,
-      wanted?.publicAddress && "--public-ip",
-      sshKeys.length > 0 && "--ssh-key=id_ed25519.pub",
-      Boolean(wanted?.userData) && "--user-data=user-data",
-      offer.isNew && "--create-workspace",
-      "-t",
-      tenant,
-      "-w",
-      workspace,
-    ),
-    requests: [
-      ...steps.map(({ ref, body }) => creation(ref, body)),
-      { method: "POST", path: deedPath(steps.at(-1)?.ref ?? "", "start") },
-    ],
-    terraform: terraformInOrder(steps),
+    rempart: draft.extras.length
+      ? `${written.rempart}\n${command("rempart", "start", nameOf(instance), "-t", tenant, "-w", workspace)}`
+      : command(
+          "rempart",
+          "run",
+          wanted?.name,
+          "--image",
+          chosen?.metadata.name,
+          "--sku",
+          sku,
+          "--zone",
+          zone,
+          wanted && wanted.sizeGB > least && `--size-gb=${wanted.sizeGB}`,
+          diskClass !== offer.storageSkus[0] && `--volume-sku=${storageSku}`,
+          network === "" && "--no-network",
+          network !== "" && network !== DEFAULT && `--network=${network}`,
+          network !== "" && group !== DEFAULT && `--security-group=${group}`,
+          wanted?.publicAddress && "--public-ip",
+          sshKeys.length > 0 && "--ssh-key=id_ed25519.pub",
+          Boolean(wanted?.userData) && "--user-data=user-data",
+          offer.isNew && "--create-workspace",
+          "-t",
+          tenant,
+          "-w",
+          workspace,
+        ),
+    requests: [...written.requests, { method: "POST", path: deedPath(instance, "start") }],
+    terraform: written.terraform,
   };
   return (
     <form class="sheet" onSubmit={submit}>
-      <Name label={t.name} value={name} onValue={setName} hint={t.nameHint} />
-      <fieldset class="cards">
-        <legend>{t.image}</legend>
-        {offer.images.map(({ metadata, spec, status }) => (
-          <label key={metadata.ref}>
-            <input type="radio" name="image" checked={metadata.ref === image} onChange={() => setImage(metadata.ref)} />
-            <b>{metadata.name}</b>
-            <small>
-              {spec.cpuArchitecture} · {plainSize(toGigabytes({ status } as Image))}
-              {metadata.tenant === tenant && ` · ${t.own}`}
-            </small>
-          </label>
-        ))}
-        {!offer.images.length && <p>{t.noImages}</p>}
-      </fieldset>
-      <Sizes skus={offer.skus} usage={offer.usage} value={sku} onValue={setSku} />
-      <div class="columns">
-        <div>
-          <Lines label={t.sshKeys} value={keys} onValue={setKeys} placeholder="ssh-ed25519 AAAA…" hint={t.sshKeysHint} />
-          {chosen && (
-            <Check
-              label={t.password}
-              checked={Boolean(password)}
-              onValue={(wanted) => setPassword(wanted ? newPassword() : "")}
-              hint={
-                password ? (
-                  <>
-                    {t.passwordIs(loginName(chosen))} <code>{password}</code>
-                  </>
-                ) : (
-                  t.passwordHint
-                )
-              }
-            />
-          )}
-        </div>
-        <div>
-          <Choice
-            label={t.network}
-            value={network}
-            onValue={setNetwork}
-            options={[...offer.networks.map((one) => [one, one] as const), ["", t.noNetwork]]}
-          />
-          {network && (
-            <Check label={t.publicAddress} checked={publicAddress} onValue={setPublicAddress} hint={t.publicAddressHint} />
-          )}
-        </div>
-      </div>
-      <details>
-        <summary>{t.more}</summary>
+      <Views draft={draft}>
+        <Name label={t.name} value={name} onValue={setName} hint={t.nameHint} />
+        <fieldset class="cards">
+          <legend>{t.image}</legend>
+          {offer.images.map(({ metadata, spec, status }) => (
+            <label key={metadata.ref}>
+              <input type="radio" name="image" checked={metadata.ref === image} onChange={() => setImage(metadata.ref)} />
+              <b>{metadata.name}</b>
+              <small>
+                {spec.cpuArchitecture} · {plainSize(toGigabytes({ status } as Image))}
+                {metadata.tenant === tenant && ` · ${t.own}`}
+              </small>
+            </label>
+          ))}
+          {!offer.images.length && <p>{t.noImages}</p>}
+        </fieldset>
+        <Sizes skus={offer.skus} usage={offer.usage} value={sku} onValue={setSku} />
         <div class="columns">
-          <Choice label={t.zone} value={zone} onValue={setZone} options={offer.zones.map((one) => [one, one])} />
-          <Choice
-            label={t.group}
-            value={group}
-            onValue={setGroup}
-            options={offer.groups.map((one) => [one, one])}
-            hint={group === DEFAULT ? t.groupHint : undefined}
-          />
-          <Text
-            label={t.bootSize}
-            type="number"
-            min={least}
-            max={1_000_000}
-            placeholder={String(least)}
-            value={sizeGB}
-            onValue={setSize}
-          />
-          <Choice
-            label={t.storageClass}
-            value={storageSku}
-            onValue={setStorageSku}
-            options={offer.storageSkus.map((one) => [one.metadata.name, classLabel(one)])}
-          />
+          <div>
+            <Lines label={t.sshKeys} value={keys} onValue={setKeys} placeholder="ssh-ed25519 AAAA…" hint={t.sshKeysHint} />
+            {chosen && (
+              <Check
+                label={t.password}
+                checked={Boolean(password)}
+                onValue={(wanted) => setPassword(wanted ? newPassword() : "")}
+                hint={
+                  password ? (
+                    <>
+                      {t.passwordIs(loginName(chosen))} <code>{password}</code>
+                    </>
+                  ) : (
+                    t.passwordHint
+                  )
+                }
+              />
+            )}
+          </div>
+          <div>
+            <Choice
+              label={t.network}
+              value={network}
+              onValue={setNetwork}
+              options={[...offer.networks.map((one) => [one, one] as const), ["", t.noNetwork]]}
+            />
+            {network && (
+              <Check label={t.publicAddress} checked={publicAddress} onValue={setPublicAddress} hint={t.publicAddressHint} />
+            )}
+          </div>
         </div>
-        <Lines
-          label={t.userData}
-          value={userData}
-          onValue={setUserData}
-          rows={5}
-          placeholder="#cloud-config"
-          hint={t.userDataHint}
-        />
-      </details>
+        <details>
+          <summary>{t.more}</summary>
+          <div class="columns">
+            <Choice label={t.zone} value={zone} onValue={setZone} options={offer.zones.map((one) => [one, one])} />
+            <Choice
+              label={t.group}
+              value={group}
+              onValue={setGroup}
+              options={offer.groups.map((one) => [one, one])}
+              hint={group === DEFAULT ? t.groupHint : undefined}
+            />
+            <Text
+              label={t.bootSize}
+              type="number"
+              min={least}
+              max={1_000_000}
+              placeholder={String(least)}
+              value={sizeGB}
+              onValue={setSize}
+            />
+            <Choice
+              label={t.storageClass}
+              value={storageSku}
+              onValue={setStorageSku}
+              options={offer.storageSkus.map((one) => [one.metadata.name, classLabel(one)])}
+            />
+          </div>
+          <Lines
+            label={t.userData}
+            value={userData}
+            onValue={setUserData}
+            rows={5}
+            placeholder="#cloud-config"
+            hint={t.userDataHint}
+          />
+        </details>
+      </Views>
+      <Room tenant={tenant} wanted={besides} />
       <Cost price={sum(priceOf(taken, "machine"), priceOf(diskClass, "gigabyte", wanted?.sizeGB))} covers={t.machineCosts} />
       <Refused>{clash ?? problem}</Refused>
-      <Button type="submit" kind="main" busy={busy} why={missing}>
+      <Button type="submit" kind="main" busy={busy} need={toMakeMachine(place)} why={missing}>
         {t.create}
       </Button>
       <Commands forms={forms} />

@@ -5,7 +5,7 @@ import { find } from "../../api/call";
 import { collection, nameOf, resolve } from "../../api/path";
 import type { Instance, Nic, PublicIp, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
-import { Refused } from "../../parts/action";
+import { Link, Refused } from "../../parts/button";
 import { Commands } from "../../parts/commands";
 import { ago, gigabytes, moment, plainSize } from "../../parts/format";
 import { Table } from "../../parts/listing";
@@ -17,7 +17,7 @@ import { Trail } from "../activity";
 import { Attach, Detach } from "../attach";
 import { TakeBackup } from "../backups";
 import { TakeSnapshot } from "../snapshots";
-import { forms } from "./deeds";
+import { forms, toEnter } from "./deeds";
 import { GroupsOf } from "./groups";
 import { Delete, Interrupts, Start } from "./power";
 import { Resize } from "./resize";
@@ -63,14 +63,14 @@ export function Machine({ params }: { params: Params }) {
         <State view={view} />
         <span class="end row">
           {on && (
-            <a class="main" href={`${inside}/${name}/terminal`}>
+            <Link class="main" href={`${inside}/${name}/terminal`} need={toEnter(view)}>
               {t.terminal}
-            </a>
+            </Link>
           )}
           {on && (
-            <a class="plain" href={`${inside}/${name}/screen`}>
+            <Link class="plain" href={`${inside}/${name}/screen`} need={toEnter(view)}>
               {t.screen}
-            </a>
+            </Link>
           )}
           {!on && <Start view={view} />}
           {on && <Interrupts deed="restart" view={view} />}

@@ -51,13 +51,11 @@ export async function plan(place: Place, isNew: boolean, wanted: Wanted): Promis
   const steps: Step[] = [];
   if (isNew)
     steps.push({
-      kind: "workspace",
       ref: `${collection("workspaces", { tenant: place.tenant })}/${place.workspace}`,
       body: { spec: {} },
       shared: true,
     });
   steps.push({
-    kind: "block_storage",
     ref: ref("block-storages", `${name}-boot`),
     body: { spec: { sizeGB: wanted.sizeGB, skuRef: to(`skus/${wanted.storageSku}`), sourceImageRef: to(image.metadata.ref) } },
   });
@@ -67,16 +65,15 @@ export async function plan(place: Place, isNew: boolean, wanted: Wanted): Promis
     steps.push(...found.steps);
     if (wanted.groups.includes(DEFAULT)) {
       const body = { annotations: madeFor(place.workspace!), spec: { rules: RULES } };
-      steps.push({ kind: "security_group", ref: ref("security-groups", DEFAULT), body, shared: true });
+      steps.push({ ref: ref("security-groups", DEFAULT), body, shared: true });
     }
-    if (wanted.publicAddress)
-      steps.push({ kind: "public_ip", ref: ref("public-ips"), body: { annotations, spec: { version: "IPv4" } } });
+    if (wanted.publicAddress) steps.push({ ref: ref("public-ips"), body: { annotations, spec: { version: "IPv4" } } });
     const nic = {
       subnetRef: to(found.ref),
       securityGroupRefs: wanted.groups.map((group) => to(ref("security-groups", group))),
       ...(wanted.publicAddress && { publicIpRefs: [to(ref("public-ips"))] }),
     };
-    steps.push({ kind: "nic", ref: ref("nics"), body: { annotations, spec: nic } });
+    steps.push({ ref: ref("nics"), body: { annotations, spec: nic } });
   }
   const spec = {
     skuRef: to(`skus/${wanted.sku}`),
@@ -87,7 +84,6 @@ export async function plan(place: Place, isNew: boolean, wanted: Wanted): Promis
     ...(wanted.userData && { userData: wanted.userData }),
   };
   steps.push({
-    kind: "instance",
     ref: ref("instances"),
     body: { annotations: { "rempart.login-name": loginName(image) }, spec },
   });

@@ -3,16 +3,22 @@
 import { useEffect, useState } from "preact/hooks";
 import { nameOf } from "../../api/path";
 import type { Instance, Resource } from "../../api/resource";
-import { Asks, Button, Refused, useTask } from "../../parts/action";
+import { Asks, useTask } from "../../parts/action";
+import { Button, Refused } from "../../parts/button";
 import { command, deleted } from "../../parts/commands";
 import { t } from "../../words";
-import { at, belongings, forms, order, removeAll, whyNot } from "./deeds";
+import { at, belongings, forms, order, removeAll, toOrder, whyNot } from "./deeds";
 
 export function Start({ view }: { view: Instance }) {
   const { busy, problem, run } = useTask();
   return (
     <>
-      <Button busy={busy} why={whyNot("start", view)} onClick={() => void run(() => order("start", view))}>
+      <Button
+        busy={busy}
+        need={toOrder("start", view)}
+        why={whyNot("start", view)}
+        onClick={() => void run(() => order("start", view))}
+      >
         {t.deeds.start}
       </Button>
       <Refused>{problem}</Refused>

@@ -1,12 +1,13 @@
 // Another size for a machine that is off; everything else stays.
 
 import { useEffect, useState } from "preact/hooks";
-import { act, find, some } from "../../api/call";
-import { deedPath, nameOf, skusOf, tenantRef } from "../../api/path";
-import type { Instance, Sku, Tenant, Usages } from "../../api/resource";
+import { act, some } from "../../api/call";
+import { deedPath, nameOf, skusOf } from "../../api/path";
+import type { Instance, Sku, Usages } from "../../api/resource";
 import { Asks } from "../../parts/action";
 import { command } from "../../parts/commands";
 import { t } from "../../words";
+import { useUsage } from "../quota";
 import { at } from "./deeds";
 import { Sizes, smallestFirst } from "./sizes";
 
@@ -51,14 +52,10 @@ function Offered({
   onValue: (sku: string) => void;
 }) {
   const [skus, setSkus] = useState<Sku[]>([]);
-  const [usage, setUsage] = useState<Usages>({});
+  const usage = useUsage(tenant);
   useEffect(() => {
     void some<Sku>(skusOf("instances", { tenant })).then(
       (all) => setSkus(smallestFirst(all)),
-      () => {},
-    );
-    void find<Tenant>(tenantRef(tenant)).then(
-      (view) => setUsage(view?.status?.usage ?? {}),
       () => {},
     );
   }, [tenant]);

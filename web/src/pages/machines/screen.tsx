@@ -2,7 +2,8 @@
 
 import RFB from "@novnc/novnc";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Button, words } from "../../parts/action";
+import { words } from "../../parts/action";
+import { Button } from "../../parts/button";
 import type { Params } from "../../parts/router";
 import { retold } from "../../said";
 import { t } from "../../words";

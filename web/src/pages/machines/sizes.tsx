@@ -4,20 +4,13 @@ import type { Sku, Usages } from "../../api/resource";
 import { plainSize } from "../../parts/format";
 import { t } from "../../words";
 import { rate } from "../price";
+import { lacking, left } from "../quota";
 
 export const smallestFirst = (skus: Sku[]) =>
   [...skus].sort((one, other) => one.spec.ram - other.spec.ram || one.spec.vCPU - other.spec.vCPU);
 
-const left = (amount: { used: number; limit?: number } | undefined) =>
-  amount?.limit === undefined ? Infinity : Math.max(0, amount.limit - amount.used);
-
 /** What the quota lacks for one more machine of this size. */
-export function over({ spec }: Sku, usage: Usages): string | undefined {
-  if (left(usage.instances) < 1) return t.quotas.instances;
-  if (left(usage.vCPU) < spec.vCPU) return t.quotas.vCPU;
-  if (left(usage.ramGB) < spec.ram) return t.quotas.ramGB;
-  return undefined;
-}
+export const over = ({ spec }: Sku, usage: Usages) => lacking(usage, { instances: 1, vCPU: spec.vCPU, ramGB: spec.ram });
 
 interface Props {
   skus: readonly Sku[];
@@ -35,15 +28,15 @@ export function Sizes({ skus, usage, value, onValue }: Props) {
       {bounded && <p class="note">{t.quotaLeft(bounded)}</p>}
       {skus.map((sku) => {
         const { name } = sku.metadata;
-        const lacking = over(sku, usage);
+        const lacks = over(sku, usage);
         const price = rate(sku, "machine");
         return (
-          <label key={name} class={lacking && "off"}>
-            <input type="radio" name="size" checked={name === value} disabled={Boolean(lacking)} onChange={() => onValue(name)} />
+          <label key={name} class={lacks && "off"}>
+            <input type="radio" name="size" checked={name === value} disabled={Boolean(lacks)} onChange={() => onValue(name)} />
             <b>
               {sku.spec.vCPU} vCPU · {plainSize(sku.spec.ram)}
             </b>
-            <small>{lacking ? t.overQuota(lacking) : name.replace(/^seca\./, "")}</small>
+            <small>{lacks ? t.overQuota(lacks) : name.replace(/^seca\./, "")}</small>
             {price && <small>{price}</small>}
           </label>
         );

@@ -1,11 +1,14 @@
 // Public addresses, and the machines that they lead to.
 
 import { useState } from "preact/hooks";
-import { create, creation, someIfAny } from "../../api/call";
+import { someIfAny } from "../../api/call";
+import { toMake } from "../../api/dry-run";
 import { collection, resolve } from "../../api/path";
 import type { Instance, Nic, PublicIp } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraform, written } from "../../parts/commands";
+import { command, written } from "../../parts/commands";
+import { Creates } from "../../parts/creates";
+import { asText } from "../../parts/draft";
 import { Choice, Name } from "../../parts/field";
 import { ago } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
@@ -14,6 +17,7 @@ import { Explanation, State } from "../../parts/state";
 import { Deletes, Named } from "../../parts/resource";
 import { t } from "../../words";
 import { bodyOf, change } from "../../api/change";
+import { Room } from "../quota";
 import { User } from "../volumes";
 
 export function Addresses({ params }: { params: Params }) {
@@ -60,30 +64,26 @@ export function Addresses({ params }: { params: Params }) {
 function NewAddress({ tenant, workspace }: { tenant: string; workspace: string | undefined }) {
   const [name, setName] = useState("");
   const [version, setVersion] = useState("IPv4");
-  const ref = `${collection("public-ips", { tenant, workspace })}/${name}`;
+  const ref = `${collection("public-ips", { tenant, workspace })}/${name || "web"}`;
   const body = { spec: { version } };
   return (
-    <Asks
+    <Creates
       label={t.newAddress}
       kind="main"
       title={t.newAddress}
-      confirm={t.create}
-      forms={{
-        rempart: command(
-          "rempart",
-          "create",
-          "public-ip",
-          name || "web",
-          version === "IPv6" && "--ipv6",
-          "-t",
-          tenant,
-          "-w",
-          workspace,
-        ),
-        requests: [creation(ref, body)],
-        terraform: terraform("public_ip", ref, body),
-      }}
-      task={() => create(ref, body)}
+      made={{ ref, body }}
+      read={(name, spec) => (setName(name), setVersion(asText(spec.version)))}
+      rempart={command(
+        "rempart",
+        "create",
+        "public-ip",
+        name || "web",
+        version === "IPv6" && "--ipv6",
+        "-t",
+        tenant,
+        "-w",
+        workspace,
+      )}
     >
       <Name label={t.name} value={name} onValue={setName} />
       <Choice
@@ -95,7 +95,8 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
           ["IPv6", "IPv6"],
         ]}
       />
-    </Asks>
+      <Room tenant={tenant} wanted={{ publicIps: 1 }} />
+    </Creates>
   );
 }
 
@@ -132,6 +133,7 @@ function Lead({ view }: { view: PublicIp }) {
       kind="quiet"
       blocked={deletedAt ? t.why.deleting : false}
       why={target ? undefined : t.why.noMachine}
+      need={toMake(collection("nics", place))}
       title={name}
       confirm={attached ? t.detach : t.attach}
       forms={changed && written("nic", changed.metadata.ref, edit(changed))}

@@ -1,45 +1,47 @@
 // Making and removing networks.
 
 import { useEffect, useState } from "preact/hooks";
-import { creation } from "../../api/call";
-import type { Place } from "../../api/path";
+import { toMake } from "../../api/dry-run";
+import { collection, type Place } from "../../api/path";
 import type { Network } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraformInOrder } from "../../parts/commands";
+import { command, created } from "../../parts/commands";
+import { useDraft } from "../../parts/draft";
 import { Name } from "../../parts/field";
 import { Deletes } from "../../parts/resource";
 import { t } from "../../words";
 import { make, networkParts, removeNetwork, type Made, type Step } from "./parts";
 
+/** The network itself has to be new. */
+const planned = async (place: Place, name: string) =>
+  (await networkParts(place, name || "back")).map((step, at) => ({ ...step, shared: at > 0 }));
+
 export function NewNetwork({ place }: { place: Place }) {
   const [name, setName] = useState("");
   const [steps, setSteps] = useState<Step[]>([]);
   const [made] = useState<Made>(() => new Map());
-  // The network itself has to be new.
+  const draft = useDraft(steps, ({ network }) => setName(network?.metadata.name ?? name));
   const task = async () => {
-    const [network, ...parts] = await networkParts(place, name);
-    await make([{ ...network!, shared: false }, ...parts], made);
+    await make((await planned(place, name)).map(draft.onto), made);
     made.clear();
   };
   useEffect(() => {
     let stale = false;
-    if (name)
-      void networkParts(place, name).then(
-        (steps) => stale || setSteps(steps),
-        () => {},
-      );
+    void planned(place, name).then(
+      (steps) => stale || setSteps(steps),
+      () => {},
+    );
     return () => void (stale = true);
   }, [name]);
+  const rempart = command("rempart", "create", "network", name || "back", "-t", place.tenant, "-w", place.workspace);
   return (
     <Asks
       label={t.newNetwork}
       title={t.newNetwork}
       confirm={t.create}
-      forms={{
-        rempart: command("rempart", "create", "network", name || "back", "-t", place.tenant, "-w", place.workspace),
-        requests: steps.map(({ ref, body }) => creation(ref, body)),
-        terraform: terraformInOrder(steps),
-      }}
+      need={toMake(collection("networks", place))}
+      draft={draft}
+      forms={{ ...created(...steps.map(draft.onto)), ...(!draft.extras.length && { rempart }) }}
       task={task}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.newNetworkHint} />

@@ -1,11 +1,11 @@
 // Security groups: what may come in and go out. What no rule allows is denied.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../../api/call";
 import { collection, nameOf } from "../../api/path";
 import type { Body, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { command, terraform, written } from "../../parts/commands";
+import { command, written } from "../../parts/commands";
+import { Creates } from "../../parts/creates";
 import { Check, Choice, Name, Text } from "../../parts/field";
 import { Listing, type Column } from "../../parts/listing";
 import type { Params } from "../../parts/router";
@@ -144,22 +144,18 @@ function AddRule({ view }: { view: SecurityGroup }) {
 
 function NewGroup({ tenant, workspace }: { tenant: string; workspace: string | undefined }) {
   const [name, setName] = useState("");
-  const ref = `${collection("security-groups", { tenant, workspace })}/${name}`;
+  const ref = `${collection("security-groups", { tenant, workspace })}/${name || "web"}`;
   const body = { spec: { rules: [EGRESS] } };
   return (
-    <Asks
+    <Creates
       label={t.newGroup}
       kind="main"
       title={t.newGroup}
-      confirm={t.create}
-      forms={{
-        rempart: command("rempart", "create", "security-group", name || "web", "-t", tenant, "-w", workspace),
-        requests: [creation(ref, body)],
-        terraform: terraform("security_group", ref, body),
-      }}
-      task={() => create(ref, body)}
+      made={{ ref, body }}
+      read={setName}
+      rempart={command("rempart", "create", "security-group", name || "web", "-t", tenant, "-w", workspace)}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.newGroupHint} />
-    </Asks>
+    </Creates>
   );
 }

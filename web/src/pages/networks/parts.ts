@@ -2,13 +2,10 @@
 
 import { Problem, create, discard, put, remove, some, someIfAny } from "../../api/call";
 import { collection, skusOf, type Collection, type Place } from "../../api/path";
-import type { Body, NetworkSku, Resource } from "../../api/resource";
+import type { Body, NetworkSku, Resource, Written } from "../../api/resource";
 
 /** Something that is to be there. */
-export interface Step {
-  kind: string;
-  ref: string;
-  body: Body;
+export interface Step extends Written {
   /** May be there already, and is taken as it is then. */
   shared?: boolean;
 }
@@ -19,17 +16,16 @@ export async function networkParts(place: Place, name: string, annotations?: Rec
   const slowest = offered.sort((one, other) => one.spec.bandwidth - other.spec.bandwidth)[0]?.metadata.name;
   const at = (kind: Collection) => `${collection(kind, place)}/${name}`;
   const route = (block: string) => ({ destinationCidrBlock: block, targetRef: `internet-gateways/${name}` });
-  const step = (kind: string, ref: string, spec: Body["spec"]): Step => ({
-    kind,
+  const step = (ref: string, spec: Body["spec"]): Step => ({
     ref,
     body: { ...(annotations && { annotations }), spec },
     shared: true,
   });
   return [
-    step("network", at("networks"), { cidr: { ipv4: "0.0.0.0/16", ipv6: "::/56" }, skuRef: `skus/${slowest}` }),
-    step("internet_gateway", at("internet-gateways"), {}),
-    step("route_table", `${at("networks")}/route-tables/${name}`, { routes: [route("0.0.0.0/0"), route("::/0")] }),
-    step("subnet", `${at("networks")}/subnets/${name}`, {
+    step(at("networks"), { cidr: { ipv4: "0.0.0.0/16", ipv6: "::/56" }, skuRef: `skus/${slowest}` }),
+    step(at("internet-gateways"), {}),
+    step(`${at("networks")}/route-tables/${name}`, { routes: [route("0.0.0.0/0"), route("::/0")] }),
+    step(`${at("networks")}/subnets/${name}`, {
       cidr: { ipv4: "0.0.0.0/20", ipv6: "::/64" },
       routeTableRef: `route-tables/${name}`,
       zone: "",

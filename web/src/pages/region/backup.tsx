@@ -6,7 +6,7 @@ import { Asks } from "../../parts/action";
 import { command } from "../../parts/commands";
 import { Lines } from "../../parts/field";
 import { save } from "../../parts/save";
-import { t } from "../../words";
+import { t } from "../../words/region";
 
 const PATH = "/providers/rempart.cluster/v1/backup";
 

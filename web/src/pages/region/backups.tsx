@@ -9,7 +9,7 @@ import { Check, Choice, Name, Text } from "../../parts/field";
 import { ago } from "../../parts/format";
 import { Listing } from "../../parts/listing";
 import { Deletes, Named } from "../../parts/resource";
-import { t } from "../../words";
+import { t } from "../../words/region";
 
 const TARGETS = "rempart.catalogue/v1/backup-targets";
 

@@ -3,12 +3,12 @@
 import { collection, skusOf } from "../../api/path";
 import type { Image, NetworkSku, Sku, StorageSku } from "../../api/resource";
 import { useWatch } from "../../api/watch";
-import { Refused } from "../../parts/action";
+import { Refused } from "../../parts/button";
 import { mebibytes, number, plainSize } from "../../parts/format";
 import { Table } from "../../parts/listing";
 import { State } from "../../parts/state";
 import { Named } from "../../parts/resource";
-import { t } from "../../words";
+import { t } from "../../words/region";
 import { Upload } from "../images";
 import { priceColumns } from "./prices";
 

@@ -2,12 +2,13 @@
 
 import { act } from "../../api/call";
 import type { Replica } from "../../api/region";
-import { Asks, Refused } from "../../parts/action";
+import { Asks } from "../../parts/action";
+import { Refused } from "../../parts/button";
 import { command } from "../../parts/commands";
 import { ago, mebibytes, number } from "../../parts/format";
 import { Table } from "../../parts/listing";
 import { Badge } from "../../parts/state";
-import { t } from "../../words";
+import { t } from "../../words/region";
 import { Backup } from "./backup";
 import { useInstallation } from "./status";
 

@@ -9,8 +9,8 @@ import { mebibytes, number } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
 import { Meter } from "../../parts/meter";
 import { Badge } from "../../parts/state";
-import { Named } from "../../parts/resource";
-import { t } from "../../words";
+import { Explained } from "../../parts/resource";
+import { t } from "../../words/region";
 
 const TONES = {
   ready: "good",
@@ -22,7 +22,7 @@ const TONES = {
 } as const;
 
 const columns: () => Column<Host>[] = () => [
-  { title: t.name, cell: (view) => <Named view={view} /> },
+  { title: t.name, cell: (view) => <Explained view={view} /> },
   {
     title: t.state,
     cell: ({ status }) => (status ? <Badge tone={TONES[status.hostState]}>{t.hostStates[status.hostState]}</Badge> : null),

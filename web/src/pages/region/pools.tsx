@@ -1,14 +1,13 @@
 // Public addresses that tenants may be given.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../../api/call";
 import type { AddressPool } from "../../api/region";
-import { Asks } from "../../parts/action";
-import { applied, terraform } from "../../parts/commands";
+import { Creates } from "../../parts/creates";
+import { asList, asText } from "../../parts/draft";
 import { Lines, Name } from "../../parts/field";
 import { Listing } from "../../parts/listing";
 import { Deletes, Named } from "../../parts/resource";
-import { t } from "../../words";
+import { t } from "../../words/region";
 
 const POOLS = "rempart.catalogue/v1/address-pools";
 
@@ -45,23 +44,18 @@ export function Pools() {
 function NewPool() {
   const [name, setName] = useState("");
   const [blocks, setBlocks] = useState("");
-  const ref = `${POOLS}/${name}`;
+  const ref = `${POOLS}/${name || "public"}`;
   const body = { spec: { blocks: blocks.split(/[\s,;]+/).filter(Boolean) } };
   return (
-    <Asks
+    <Creates
       label={t.newPool}
       kind="main"
       title={t.newPool}
-      confirm={t.create}
-      forms={{
-        rempart: applied("address-pool", ref, body),
-        requests: [creation(ref, body)],
-        terraform: terraform("address_pool", ref, body),
-      }}
-      task={() => create(ref, body)}
+      made={{ ref, body }}
+      read={(name, spec) => (setName(name), setBlocks(asList(spec.blocks).map(asText).join("\n")))}
     >
       <Name label={t.name} value={name} onValue={setName} />
       <Lines label={t.blocks} value={blocks} onValue={setBlocks} placeholder="203.0.113.0/24" hint={t.blocksHint} />
-    </Asks>
+    </Creates>
   );
 }

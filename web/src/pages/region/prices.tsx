@@ -9,7 +9,7 @@ import { applied } from "../../parts/commands";
 import { Text } from "../../parts/field";
 import type { Column } from "../../parts/listing";
 import { Badge } from "../../parts/state";
-import { t } from "../../words";
+import { t } from "../../words/region";
 import { PRICE_KEYS, priceOf, rate, type Unit } from "../price";
 
 type AnySku = Resource<unknown>;

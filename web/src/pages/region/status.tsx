@@ -3,14 +3,15 @@
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../../api/call";
 import type { Installation } from "../../api/region";
-import { Refused, words } from "../../parts/action";
+import { words } from "../../parts/action";
+import { Refused } from "../../parts/button";
 import { Commands } from "../../parts/commands";
 import { ago, mebibytes, number } from "../../parts/format";
 import { Table } from "../../parts/listing";
 import { Meter } from "../../parts/meter";
 import { Badge } from "../../parts/state";
 import { Said } from "../../said";
-import { t } from "../../words";
+import { t } from "../../words/region";
 
 const PATH = "/providers/rempart.cluster/v1/status";
 /** It is made of what all controllers say, and has no events. */

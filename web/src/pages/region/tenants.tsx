@@ -1,17 +1,18 @@
 // Tenants: who owns them, what they use, and how much they may have.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../../api/call";
 import { tenantRef } from "../../api/path";
 import type { Countable, Tenant } from "../../api/resource";
 import { Asks } from "../../parts/action";
-import { applied, terraform, written } from "../../parts/commands";
+import { written } from "../../parts/commands";
+import { Creates } from "../../parts/creates";
+import { asList, asText } from "../../parts/draft";
 import { Check, Name, Text } from "../../parts/field";
 import { listed, number } from "../../parts/format";
 import { Listing, type Column } from "../../parts/listing";
 import { Badge, State } from "../../parts/state";
 import { Named } from "../../parts/resource";
-import { t } from "../../words";
+import { t } from "../../words/region";
 import { bodyOf, change } from "../../api/change";
 
 const COUNTED: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps", "addresses", "resources"];
@@ -106,7 +107,7 @@ function NewTenant() {
     storageGB: "2000",
     publicIps: "8",
   });
-  const ref = tenantRef(name);
+  const ref = tenantRef(name || "acme");
   const body = {
     spec: {
       owners: owners
@@ -117,22 +118,21 @@ function NewTenant() {
     },
   };
   return (
-    <Asks
+    <Creates
       label={t.newTenant}
       kind="main"
       title={t.newTenant}
-      confirm={t.create}
-      forms={{
-        rempart: applied("tenant", ref, body),
-        requests: [creation(ref, body)],
-        terraform: terraform("tenant", ref, body),
+      made={{ ref, body }}
+      read={(name, spec) => {
+        setName(name);
+        setOwners(asList(spec.owners).map(asText).join(", "));
+        setAmounts(Object.fromEntries(Object.entries(spec.quota ?? {}).map(([what, amount]) => [what, asText(amount)])));
       }}
-      task={() => create(ref, body)}
     >
       <Name label={t.name} value={name} onValue={setName} />
       <Text label={t.owners} required value={owners} onValue={setOwners} placeholder="alice, bob" hint={t.subjectHint} />
       <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
-    </Asks>
+    </Creates>
   );
 }
 

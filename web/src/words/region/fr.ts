@@ -1,6 +1,8 @@
 // Français, des pages pour les opérateurs.
 
-export const region = {
+import type { region as en } from "./en";
+
+export const region: typeof en = {
   isWell: "Tout va bien",
   needsYou: "À traiter",
   urgencies: { now: "maintenant", soon: "bientôt", note: "à savoir" },
@@ -37,9 +39,6 @@ export const region = {
   suspendMeans:
     "Toutes ses machines sont éteintes, et seuls les opérateurs peuvent modifier quelque chose. Aucune donnée n’est perdue.",
   resumeMeans: "Ses propriétaires peuvent redémarrer leurs machines.",
-  sizes: "Tailles de machines",
-  storageClasses: "Classes de stockage",
-  networkClasses: "Classes de réseau",
   setPrice: "Fixer le prix",
   priceOf: (name: string) => `Prix de ${name}`,
   amountOf: { machine: "Montant par mois", gigabyte: "Montant par Go et par mois" },
@@ -64,4 +63,25 @@ export const region = {
   diskFree: "Disque libre",
   letLead: "Faire diriger",
   leadMeans: "Les requêtes attendent un instant. Les consoles se rouvrent d’elles-mêmes.",
+  number: "Numéro",
+  tickFirst: "Confirmez d’abord ci-dessus.",
+  price: "Prix",
+  targetsAre:
+    "Les hôtes copient les volumes, chiffrés, vers un bucket ou un répertoire. Les organisations font ensuite elles-mêmes leurs sauvegardes et leurs calendriers.",
+  noTargets: "Il n’y a pas encore d’emplacement : aucune organisation ne peut sauvegarder de volume.",
+  firstTarget: "Indiquez un bucket, ou un répertoire que chaque hôte a monté.",
+  newTarget: "Nouvel emplacement",
+  place: "Emplacement",
+  server: "Serveur",
+  bucket: "Bucket (S3)",
+  directory: "Répertoire",
+  bucketHint: "Bucket et préfixe.",
+  directoryHint: "Sous /mnt ou /srv, monté sur chaque hôte.",
+  accessKey: "Clé d’accès",
+  secretKey: "Clé secrète",
+  sameDisk: "Sur le disque qui porte les volumes",
+  sameDiskHint: "Pour un essai seulement : une telle sauvegarde disparaît avec ce disque.",
+  targetGone: "Ses fichiers restent, mais rien ne peut en être restauré tant qu’il n’est pas revenu sous le même nom.",
+  rootKey:
+    "Perdre le fichier root.key avec tous les contrôleurs, c’est perdre toutes les sauvegardes. Gardez-en une copie ailleurs.",
 };

@@ -1,0 +1,47 @@
+// What the tenant's quota has left for something new.
+
+import { useEffect, useState } from "preact/hooks";
+import { find } from "../api/call";
+import { tenantRef } from "../api/path";
+import type { Countable, Tenant, Usage, Usages } from "../api/resource";
+import { number } from "../parts/format";
+import { t } from "../words";
+
+export type Amounts = Partial<Record<Countable, number>>;
+
+export const left = (amount: Usage | undefined) =>
+  amount?.limit === undefined ? Infinity : Math.max(0, amount.limit - amount.used);
+
+const counted = (wanted: Amounts) => Object.keys(wanted) as Countable[];
+
+/** The first of these that there is not enough of. */
+export function lacking(usage: Usages, wanted: Amounts): string | undefined {
+  const what = counted(wanted).find((what) => left(usage[what]) < wanted[what]!);
+  return what && t.quotas[what];
+}
+
+/** Nothing for somebody who may not read the tenant. */
+export function useUsage(tenant: string): Usages {
+  const [usage, setUsage] = useState<Usages>({});
+  useEffect(() => {
+    void find<Tenant>(tenantRef(tenant)).then(
+      (view) => setUsage(view?.status?.usage ?? {}),
+      () => {},
+    );
+  }, [tenant]);
+  return usage;
+}
+
+/** What is left of these, where they have a limit. */
+export function Room({ tenant, wanted }: { tenant: string; wanted: Amounts }) {
+  const usage = useUsage(tenant);
+  const limited = counted(wanted).filter((what) => wanted[what] && left(usage[what]) < Infinity);
+  if (!limited.length) return null;
+  const lacks = lacking(usage, wanted);
+  return (
+    <p class={lacks ? "notice bad" : "note"} aria-live="polite">
+      {lacks && `${t.why.quota(lacks)} `}
+      {t.roomLeft(limited.map((what) => `${t.quotas[what]} ${number(left(usage[what]))}`).join(", "))}
+    </p>
+  );
+}

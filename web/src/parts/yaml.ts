@@ -1,0 +1,109 @@
+// Resources as YAML: as `rempart apply` takes them, and back, with the line of each field.
+
+import { LineCounter, isMap, isSeq, parseAllDocuments, stringify, type Document, type Node, type Pair } from "yaml";
+import { bodyOf } from "../api/change";
+import type { Body, Manifest, Resource } from "../api/resource";
+import { t } from "../words";
+import type { Manifests } from "./draft";
+
+/** Words that other readers of YAML take for true, false or a number are quoted. */
+const written = (value: unknown) => stringify(value, { lineWidth: 0, compat: "yaml-1.1" });
+
+/** What can be changed, and which resource it is. */
+export function toYaml(view: Resource): string {
+  const { kind, name, tenant, workspace, network } = view.metadata;
+  return written({ metadata: { kind, name, tenant, workspace, network }, ...bodyOf(view) });
+}
+
+/** To begin with: the API says what is missing, at its line. */
+export const blankYaml = (name: string) => `metadata:\n  name: ${name}\nspec:\n  `;
+
+/** All that the API says of it. */
+export const wholeYaml = (view: Resource) => written(view);
+
+/** Something is wrong in a line. */
+export class WrongLine extends Error {
+  constructor(
+    readonly line: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export interface Read {
+  body: Body;
+  /** Where a field stands that a JSON Pointer names; the one around it where it is missing. */
+  lineOf: (pointer: string) => number;
+}
+
+/** What stands at the top of a resource; a whole one, as the API shows it, may be pasted. */
+const TOP = ["metadata", "labels", "annotations", "extensions", "spec", "status"];
+
+function readAll(text: string): Read[] {
+  const lines = new LineCounter();
+  const documents = [...parseAllDocuments(text, { lineCounter: lines, prettyErrors: false })];
+  // `---` may stand first and last.
+  return documents.filter((one) => one.errors.length || one.toJS() !== null).map((one) => read(one, lines));
+}
+
+export function fromYaml(text: string): Read {
+  const [first, second] = readAll(text);
+  if (!first) throw new WrongLine(1, t.yaml.noMap);
+  if (second) throw new WrongLine(second.lineOf(""), t.yaml.notOwn);
+  return first;
+}
+
+export const manifestsToYaml = (all: Manifests) => Object.values(all).map(written).join("---\n");
+
+/** Names go into paths. */
+const isName = (name: unknown) => typeof name === "string" && /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/.test(name);
+
+/** The resources of a form: of the kinds and in the places that it `began` with, under any names. */
+export function manifestsFromYaml(text: string, began: Manifests): Manifests {
+  const found: Manifests = {};
+  for (const { body, lineOf } of readAll(text)) {
+    const { metadata, spec = {} } = body as Partial<Manifest>;
+    const own = Object.values(began).find((one) => one.metadata.kind === metadata?.kind)?.metadata;
+    if (!own || found[own.kind]) throw new WrongLine(lineOf("/metadata/kind"), t.yaml.notOwn);
+    const moved = (["tenant", "workspace"] as const).find((part) => (metadata![part] ?? own[part]) !== own[part]);
+    if (moved) throw new WrongLine(lineOf(`/metadata/${moved}`), t.yaml.elsewhere);
+    const { name, network = own.network } = metadata!;
+    if (!isName(name)) throw new WrongLine(lineOf("/metadata/name"), t.yaml.name);
+    if (own.network && !isName(network)) throw new WrongLine(lineOf("/metadata/network"), t.yaml.name);
+    found[own.kind] = {
+      metadata: { ...own, name, ...(own.network && { network: network! }) },
+      ...bodyOf({ ...body, spec: spec ?? {} }),
+    };
+  }
+  const missing = Object.keys(began).find((kind) => !found[kind]);
+  if (missing) throw new WrongLine(text.split("\n").length, t.yaml.lacks(missing));
+  return found;
+}
+
+function read(document: Document.Parsed, lines: LineCounter): Read {
+  const [wrong] = document.errors;
+  if (wrong) throw new WrongLine(lines.linePos(wrong.pos[0]).line, t.yamlErrors[wrong.code] ?? t.yaml.other);
+  const start = document.contents?.range[0] ?? 0;
+  if (!isMap(document.contents)) throw new WrongLine(lines.linePos(start).line, t.yaml.noMap);
+  const lineOf = (pointer: string) => {
+    let at = start;
+    let node: Node | null | undefined = document.contents;
+    for (const part of pointer.split("/").slice(1)) {
+      const name = part.replaceAll("~1", "/").replaceAll("~0", "~");
+      if (isMap<Node, Node | null>(node)) {
+        const pair: Pair<Node, Node | null> | undefined = node.items.find(({ key }) => String(key) === name);
+        if (!pair) break;
+        [at, node] = [pair.key.range?.[0] ?? at, pair.value];
+      } else if (isSeq<Node>(node) && node.items[Number(name)]) {
+        node = node.items[Number(name)];
+        at = node?.range?.[0] ?? at;
+      } else break;
+    }
+    return lines.linePos(at).line;
+  };
+  const body = document.toJS() as Body;
+  const stray = Object.keys(body).find((member) => !TOP.includes(member));
+  if (stray) throw new WrongLine(lineOf(`/${stray}`), `${stray} ${t.unknownField(undefined)}`);
+  return { body, lineOf };
+}
