@@ -8,6 +8,7 @@ use crate::args::Patience;
 use crate::argument;
 use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
+use crate::import::is_same_sku;
 use crate::launch::{NetworkOptions, make_instance};
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
@@ -176,7 +177,12 @@ async fn restore_instance(
     }
     let spec = json!({ "skuRef": sku(restore.sku.as_deref(), &was.sku_ref), "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": was.ssh_keys });
     let is_connected = was.connected || restore.network.need_nic() || session.settings.network.is_some();
-    make_instance(session, to, spec, is_connected.then_some(&restore.network)).await?;
+    make_instance(session, to, spec, is_connected.then_some(&restore.network)).await.inspect_err(|_| {
+        session.screen.note(&format!(
+            "The volumes of {} are made and stay; the next restore under this name uses them.",
+            full_name(to)
+        ));
+    })?;
     session.screen.note(&format!(
         "{} is being restored. To start it: rempart start {}",
         full_name(to),
@@ -198,14 +204,19 @@ async fn restore_volume(
     restore: &Restore,
 ) -> Result<ResourceView> {
     let from = format!("{}/{}", backup.name(), was.name);
-    let body = json!({
-        "spec": { "sizeGB": restore.size.unwrap_or(was.size_gb), "skuRef": sku(restore.volume_sku.as_deref(), &was.sku_ref) },
-        "extensions": { RESTORED_FROM: from },
-    });
+    let (size_gb, class) =
+        (restore.size.unwrap_or(was.size_gb), sku(restore.volume_sku.as_deref(), &was.sku_ref));
+    let body =
+        json!({ "spec": { "sizeGB": size_gb, "skuRef": class }, "extensions": { RESTORED_FROM: from } });
+    let class_of =
+        |reference: &Value| referred(reference, Kind::StorageSku, to).map(|sku| sku.name().to_owned());
     let is_of_it = |there: &ResourceView| {
+        let classes = class_of(&there.spec["skuRef"]).zip(class_of(&body["spec"]["skuRef"]));
         there.extensions.as_ref().and_then(|all| all.get(RESTORED_FROM)) == Some(&from)
+            && there.spec["sizeGB"] == size_gb
+            && classes.is_some_and(|(has, wanted)| is_same_sku(&has, &wanted))
     };
-    make(session, to, &body, "was not made from this backup", is_of_it).await
+    make(session, to, &body, "was not made from this backup with this size and storage class", is_of_it).await
 }
 
 fn sku(chosen: Option<&str>, was: &Reference) -> Reference {

@@ -9,6 +9,8 @@ mod fitting;
 mod images;
 mod xml;
 
+pub(crate) use fitting::is_same_sku;
+
 use std::path::{Path, PathBuf};
 
 use rempart_api::{Kind, ResourceView, Urn};

@@ -174,7 +174,7 @@ pub(crate) async fn make_instance(
     mut spec: Value,
     options: Option<&NetworkOptions>,
 ) -> Result<()> {
-    let zone = request::first_zone(session).await?;
+    let zone = request::first_zone(session, "").await?;
     if let Some(options) = options
         && let Some(connection) = Connection::prepare(session, options, instance, &zone).await?
         && let Some(nic) = connection.make(session, &mut Vec::new()).await?

@@ -99,7 +99,7 @@ impl Offer {
 }
 
 /// As the server finds SKUs: neither case nor the prefix `seca.` counts.
-fn is_same_sku(one: &str, other: &str) -> bool {
+pub(crate) fn is_same_sku(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(str::to_lowercase);
     one.trim_start_matches("seca.") == other.trim_start_matches("seca.")
 }

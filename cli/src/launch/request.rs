@@ -107,7 +107,7 @@ impl<'a> Request<'a> {
         let volume_sku = storage_sku(session, run.volume_sku.as_deref()).await?;
         let zone = match &run.zone {
             Some(zone) => zone.clone(),
-            None => first_zone(session).await?,
+            None => first_zone(session, "; --zone chooses another").await?,
         };
         for data in run.data_volumes.iter().filter(|data| data.size_gb.is_none()) {
             session.get(&session.urn(Kind::BlockStorage, &data.name)?).await?;
@@ -229,16 +229,14 @@ pub(crate) async fn storage_sku(session: &Session<'_>, name: Option<&str>) -> Re
     }
 }
 
-/// The region's first zone.
-pub(super) async fn first_zone(session: &Session<'_>) -> Result<String> {
+/// The region's first zone. `hint` says how to choose another, where one can.
+pub(super) async fn first_zone(session: &Session<'_>, hint: &str) -> Result<String> {
     let regions = session.list(Kind::Region, None).await?;
     let zones = regions.first().and_then(|region| region.spec["availableZones"].as_array());
     let zones: Vec<&str> = zones.into_iter().flatten().filter_map(Value::as_str).collect();
     let first = zones.first().ok_or_else(|| Failure::failed("this region has no zone"))?;
     if zones.len() > 1 {
-        session
-            .screen
-            .note(&format!("Using zone {first} (of {}); --zone chooses another.", zones.join(", ")));
+        session.screen.note(&format!("Using zone {first} (of {}){hint}.", zones.join(", ")));
     }
     Ok((*first).to_owned())
 }
