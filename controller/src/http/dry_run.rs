@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use super::cluster::no_method;
 use super::middleware::with_context;
 use super::problem::Failure;
-use super::route::{Place, Route, no_route};
+use super::route::{Place, Route};
 use super::{Settings, body, caller, headers, read};
 use crate::service::{self, Call, Caller, ServiceError};
 
@@ -66,7 +66,7 @@ async fn answer_rights(Shared(settings): Shared<Arc<Settings>>, request: HttpReq
             let refused = check_right(&run, &caller, &request).err();
             let problem = refused.map(|failure| failure.into_problem(&request.path, settings.statuses));
             answers.push(Verdict { path: request.path, problem, unknown_fields: Vec::new() });
-            tokio::task::consume_budget().await;
+            tokio::task::yield_now().await;
         }
         Ok(axum::Json(DryRunAnswer { answers }).into_response())
     })
@@ -90,7 +90,13 @@ fn check_count(count: usize, what: &str) -> Result<(), Failure> {
 
 /// What a path names, if the caller comes there at all.
 fn route(caller: &Caller, path: &str) -> Result<Route, Failure> {
-    let route = Route::parse(path).ok_or_else(no_route)?;
+    let other = || {
+        Failure::NoRoute(
+            "a dry run takes paths of resources, their collections and their actions; this is none"
+                .to_owned(),
+        )
+    };
+    let route = Route::parse(path.split_once('?').map_or(path, |(path, _)| path)).ok_or_else(other)?;
     if route.is_operators() && !caller.operates {
         return Err(Failure::Service(ServiceError::Forbidden));
     }

@@ -2,34 +2,49 @@
 
 use rempart_api::{Provider, Urn};
 
-use super::{Asked, VerbSet, covers, is_global, matches, names_of};
+use super::{Asked, MAX_PATTERNS, Rights, VerbSet, covers, is_global, matches, names_of};
 use crate::state::State;
 
 impl State {
     /// A resource of `collection` that `subject` may write if they may write any: roles can give `instances/web-*` alone.
     pub fn writable_in(&self, subject: &str, collection: &Urn) -> Urn {
-        let (tenant, workspace, own) =
-            (collection.tenant(), collection.workspace(), collection.kind().info().provider);
-        let asked = Asked {
-            tenant,
-            workspace: Some(workspace).filter(|name| !name.is_empty()),
-            global: is_global(collection.kind()),
-        };
-        let counts =
-            |provider| provider == own || (own, provider) == (Provider::Snapshots, Provider::Storage);
+        let any = collection.with_name("x");
+        if self.may(subject, &any, VerbSet::PUT) {
+            return any;
+        }
+        let (tenant, workspace) = (collection.tenant(), collection.workspace());
+        let inside = Some(workspace).filter(|name| !name.is_empty());
+        let asked = Asked { tenant, workspace: inside, global: is_global(collection.kind()) };
+        let own = collection.kind().info().provider;
+        let providers = [Some(own), (own == Provider::Snapshots).then_some(Provider::Storage)];
+        let prefixes = names_of(&any);
         self.assignments_of(tenant, subject, Some(workspace))
             .filter(|assignment| {
                 assignment.scopes.iter().any(|scope| covers(scope, asked, &self.core.region))
             })
             .flat_map(|assignment| &assignment.roles)
-            .flat_map(|role| self.role_rights(tenant, role).all())
-            .filter(|(provider, _, verbs)| counts(*provider) && verbs.hold(VerbSet::PUT))
-            .find_map(|(_, resource, _)| {
-                let named = collection.with_name(&resource.rsplit('/').next()?.replace('*', "x"));
-                let is_meant =
-                    !named.name().is_empty() && names_of(&named).iter().any(|name| matches(resource, name));
-                is_meant.then_some(named)
+            .map(|role| self.role_rights(tenant, role))
+            .flat_map(|rights| providers.iter().flatten().map(move |provider| (rights, *provider)))
+            .find_map(|(rights, provider)| {
+                prefixes.iter().find_map(|name| rights.writable(provider, name.trim_end_matches('x')))
             })
-            .unwrap_or_else(|| collection.with_name("x"))
+            .map_or(any, |name| collection.with_name(&name))
+    }
+}
+
+impl Rights {
+    /// A name that may be written below `prefix` (`instances/`). Of the names there without `*`, only the first are looked at: this
+    /// costs no more than another question.
+    fn writable(&self, provider: Provider, prefix: &str) -> Option<String> {
+        let exact = self.exact.range((provider, prefix.to_owned())..).take(MAX_PATTERNS);
+        let mut text = prefix.to_owned();
+        exact.chain(&self.patterns).find_map(|((of, resource), verbs)| {
+            if *of != provider || !verbs.hold(VerbSet::PUT) {
+                return None;
+            }
+            text.truncate(prefix.len());
+            text.extend(resource.rsplit('/').next()?.chars().map(|one| if one == '*' { 'x' } else { one }));
+            (text.len() > prefix.len() && matches(resource, &text)).then(|| text[prefix.len()..].to_owned())
+        })
     }
 }
