@@ -182,7 +182,7 @@ fn volume(
         Progress::Blocked(obstacle) => Some(failure::of_obstacle(obstacle)),
         _ => None,
     });
-    failure = failure.or_else(|| key_given(last?.failure.as_ref(), desired.presence, progress));
+    failure = failure.or_else(|| after_lock(last?.failure.as_ref(), desired.presence, progress));
     // The volume is what it should be: what failed is its copy, or a snapshot.
     let is_good = desired.presence == Presence::Present && *progress == Progress::Reached;
     let beside = if is_good { failure.take() } else { None };
@@ -243,15 +243,15 @@ fn failure_of_instance<'a>(
         return Some(failure::volume_not_desired(*missing));
     }
     let cause =
-        volumes.iter().filter_map(&volume_failure).min_by_key(|cause| cause.reason == failure::KEY_GIVEN);
+        volumes.iter().filter_map(&volume_failure).min_by_key(|cause| cause.reason == failure::AT_WORK);
     cause.map(failure::volume_unavailable)
 }
 
 /// What there is to say of an object without a failure, whose last word was about its tenant's key.
-fn key_given(last: Option<&wire::Failure>, desired: Presence, progress: &Progress) -> Option<wire::Failure> {
-    let was_locked = [failure::LOCKED, failure::KEY_GIVEN].contains(&last?.reason.as_str());
+fn after_lock(last: Option<&wire::Failure>, desired: Presence, progress: &Progress) -> Option<wire::Failure> {
+    let was_locked = [failure::LOCKED, failure::AT_WORK].contains(&last?.reason.as_str());
     let is_at_work = matches!(progress, Progress::Working | Progress::Blocked(_));
-    (was_locked && desired == Presence::Present && is_at_work).then(failure::key_given)
+    (was_locked && desired == Presence::Present && is_at_work).then(failure::at_work)
 }
 
 /// A guest that should execute, and does not for want of disk space. One that is being turned off needs none.
@@ -283,7 +283,7 @@ fn instance(
         // It ran and is off: the next step finds out how it ended. Without that it would look as if it were to be started again.
         return last.cloned();
     }
-    let failure = failure.or_else(|| key_given(last?.failure.as_ref(), desired.presence, progress));
+    let failure = failure.or_else(|| after_lock(last?.failure.as_ref(), desired.presence, progress));
     let mut observed = match presence(desired.presence, progress, failure.is_some()) {
         None => wire::InstanceObserved::clone(last?),
         Some(presence) => wire::InstanceObserved {

@@ -40,14 +40,17 @@ pub fn traffic(nics: BTreeMap<Uuid, Traffic>) -> Passing {
 pub fn look(observations: &Observations) {
     let Some(seen) = observations.borrow().clone() else { return };
     let (mut running, mut off, mut failing) = (0.0, 0.0, 0.0);
-    let present = seen.instances.values().filter(|guest| guest.presence() == Presence::Present);
+    // One that failed before it was defined has no presence.
+    let present = seen.instances.values().filter(|guest| guest.presence() != Presence::Absent);
     for guest in present {
         if guest.running {
             running += 1.0
         } else {
             off += 1.0
         }
-        if guest.failure.is_some() {
+        // A key is its tenant's to give.
+        let is_ours = |reason: &str| ![failure::LOCKED, failure::AT_WORK].contains(&reason);
+        if guest.failure.as_ref().is_some_and(|failure| is_ours(&failure.reason)) {
             failing += 1.0;
         }
     }

@@ -16,8 +16,8 @@ pub const PAUSED_FOR_SPACE: &str = "PausedForDiskSpace";
 /// Reason of what waits for its tenant's key.
 pub const LOCKED: &str = "VolumeLocked";
 
-/// Reason of what has that key now, and is not done yet. Controllers know it: it is no failure.
-pub const KEY_GIVEN: &str = "VolumeKeyGiven";
+/// Reason of what waits for that key no more, and is not done yet. Controllers know that it is no failure, and show it to nobody.
+pub const AT_WORK: &str = "AtWorkAgain";
 
 fn failure(reason: &str, message: &str, detail: impl ToString) -> Failure {
     Failure { reason: reason.to_owned(), message: message.to_owned(), detail: detail.to_string() }
@@ -194,13 +194,13 @@ pub fn paused_for_space(disks: &[String], usage: Option<&DiskUsage>) -> Failure 
 }
 
 /// Takes the place of a request for a key, which would otherwise stand until the work is done.
-pub fn key_given() -> Failure {
-    failure(KEY_GIVEN, "The key is there, and the volume is being prepared.", "")
+pub fn at_work() -> Failure {
+    failure(AT_WORK, "", "")
 }
 
 /// A volume of the instance failed.
 pub fn volume_unavailable(cause: &Failure) -> Failure {
-    if [LOCKED, KEY_GIVEN].contains(&cause.reason.as_str()) {
+    if [LOCKED, AT_WORK].contains(&cause.reason.as_str()) {
         return cause.clone();
     }
     Failure {
