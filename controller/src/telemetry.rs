@@ -150,7 +150,7 @@ impl Census {
                 }
             }
         }
-        for object in state.under_way() {
+        for object in state.in_flight() {
             if let Some(overdue) = overdue(state, object) {
                 let key = (object.urn.kind().info().name, overdue.step.info().name);
                 *census.overdue.entry(key).or_default() += 1;

@@ -114,7 +114,7 @@ impl Vaults {
         let (now, unchecked) = (Instant::now(), self.unchecked(state));
         let mut holds = self.holds();
         holds.retain(|_, hold| hold.until > now && hold.worker.as_ref() != Some(worker));
-        let open = state.under_way().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
+        let open = state.in_flight().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
         let mine = open.filter_map(|object| {
             let Detail::Backup(detail) = &object.detail else { return None };
             let (task, named) = backup_task(state, object)?;

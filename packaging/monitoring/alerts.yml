@@ -122,7 +122,7 @@ groups:
           summary: '{{ $value }} volumes have no recent backup, though a schedule asks for it'
           symptom: docs/operating/symptoms.md#backups-missing
       - alert: RempartOverdue
-        expr: sum by (kind, step) (max without (instance) (rempart_objects_overdue{step!="awaiting-host"})) > 0
+        expr: sum by (kind, step) (max without (instance) (rempart_objects_overdue{step!~"awaiting-host|awaiting-key"})) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -49,18 +49,18 @@ fn steps(input: Input<'_>, volume: &Volume) -> ObjectPlan {
         (Presence::Present, Some(VolumeState::Unreadable(why))) => {
             ObjectPlan::blocked(Obstacle::VolumeUnreadable(why.clone()))
         }
-        (Presence::Present, Some(VolumeState::File(file))) => match fault(input, volume, file) {
+        (Presence::Present, Some(VolumeState::File(file))) => match mismatch(input, volume, file) {
             None => snapshot::plan(input, volume, file).unwrap_or_else(|| capture(input, volume)),
-            Some(Fault::ToRestore(wish)) => restore(input, volume.uid, file, wish),
-            Some(Fault::TooSmall) => grow(input, volume),
-            Some(Fault::Obstacle(obstacle)) => ObjectPlan::blocked(obstacle),
+            Some(Mismatch::ToRestore(wish)) => restore(input, volume.uid, file, wish),
+            Some(Mismatch::TooSmall) => grow(input, volume),
+            Some(Mismatch::Obstacle(obstacle)) => ObjectPlan::blocked(obstacle),
         },
     }
 }
 
 /// Whether a guest may be started on the volume.
 pub(super) fn is_ready(input: Input<'_>, volume: Uuid) -> bool {
-    stands(input, volume, |fault| fault.is_none())
+    stands(input, volume, |mismatch| mismatch.is_none())
 }
 
 /// Whether the volume's file is made next, by one short step: what its image needs, if anything, is done.
@@ -72,38 +72,40 @@ pub(super) fn is_made_next(input: Input<'_>, volume: Uuid) -> bool {
 
 /// Whether a guest may run on the volume: one that has yet to grow is no reason to call the guest's disks missing.
 pub(super) fn is_usable(input: Input<'_>, volume: Uuid) -> bool {
-    stands(input, volume, |fault| !matches!(fault, Some(Fault::Obstacle(_) | Fault::ToRestore(_))))
+    stands(input, volume, |mismatch| {
+        !matches!(mismatch, Some(Mismatch::Obstacle(_) | Mismatch::ToRestore(_)))
+    })
 }
 
-fn stands(input: Input<'_>, volume: Uuid, good: impl FnOnce(Option<Fault>) -> bool) -> bool {
+fn stands(input: Input<'_>, volume: Uuid, good: impl FnOnce(Option<Mismatch>) -> bool) -> bool {
     let Some(record) = input.ledger.volumes.get(&volume) else { return false };
     record.volume.presence == Presence::Present
         && match input.world.volumes.get(&volume) {
-            Some(VolumeState::File(file)) => good(fault(input, &record.volume, file)),
+            Some(VolumeState::File(file)) => good(mismatch(input, &record.volume, file)),
             _ => false,
         }
 }
 
-enum Fault {
+enum Mismatch {
     ToRestore(Restore),
     TooSmall,
     Obstacle(Obstacle),
 }
 
-fn fault(input: Input<'_>, volume: &Volume, file: &VolumeFile) -> Option<Fault> {
+fn mismatch(input: Input<'_>, volume: &Volume, file: &VolumeFile) -> Option<Mismatch> {
     let base =
         volume.source.as_ref().map(|blob| (input.host.images.file(blob), blob.format.name().to_owned()));
     if file.base != base.filter(|_| volume.pool.is_none()) || file.encrypted != volume.encrypted {
-        return Some(Fault::Obstacle(Obstacle::VolumeMismatch));
+        return Some(Mismatch::Obstacle(Obstacle::VolumeMismatch));
     }
     let restored = input.ledger.volumes.get(&volume.uid).and_then(|record| record.restored);
     if let Some(wish) = volume.restore.filter(|wish| restored != Some(wish.id)) {
-        return Some(Fault::ToRestore(wish));
+        return Some(Mismatch::ToRestore(wish));
     }
     match file.virtual_size_bytes.cmp(&volume.size_bytes) {
-        std::cmp::Ordering::Less => Some(Fault::TooSmall),
+        std::cmp::Ordering::Less => Some(Mismatch::TooSmall),
         std::cmp::Ordering::Equal => None,
-        std::cmp::Ordering::Greater => Some(Fault::Obstacle(Obstacle::ShrinkRefused)),
+        std::cmp::Ordering::Greater => Some(Mismatch::Obstacle(Obstacle::ShrinkRefused)),
     }
 }
 

@@ -226,15 +226,24 @@ fn judge(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>, Ob
     let reason = newest.and_then(|condition| condition.reason()).map(str::to_owned);
     let message = newest.and_then(|condition| condition.message()).map(str::to_owned);
     let why = || message.clone().unwrap_or_default();
+    let power = view.status.as_ref().and_then(|status| status.get("powerState"));
+    let has = |wanted: PowerState| power == serde_json::to_value(wanted).ok().as_ref();
     match (goal, status.state) {
+        // A guest goes off without the keys of its volumes.
+        (Goal::Power(PowerState::Off), Phase::Error) if reason.as_deref() == Some("VolumeLocked") => {
+            return Ok((!has(PowerState::Off)).then_some(Progress::State {
+                state: status.state,
+                reason,
+                message,
+            }));
+        }
         (Goal::Gone, Phase::Error) => return Err(Obstacle::NotRemoved(why())),
         (Goal::Gone, _) => {}
         (_, Phase::Error) => return Err(Obstacle::Failed(why())),
         (_, Phase::Deleting) => return Err(Obstacle::BeingDeleted),
         (Goal::Active, Phase::Active) => return Ok(None),
         (Goal::Power(wanted), Phase::Active) => {
-            let is = view.status.as_ref().and_then(|status| status.get("powerState"));
-            if is == serde_json::to_value(wanted).ok().as_ref() {
+            if has(wanted) {
                 return Ok(None);
             }
             if matches!(reason.as_deref(), Some("GuestCrashed" | "GuestShutdown")) {

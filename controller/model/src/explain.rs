@@ -114,7 +114,7 @@ fn explain_instance(
     if let Some(trouble) = host_trouble(state, &placement.host) {
         return Some(trouble);
     }
-    if let Some(failure) = &instance.work.realised().failure {
+    if let Some(failure) = instance.work.realised().obstacle() {
         // Its own words say what follows.
         let what_next = if failure.reason == PAUSED_FOR_SPACE { "" } else { TRIED_AGAIN };
         return Some(failing(&placement.host, failure, what_next));
@@ -192,7 +192,7 @@ fn explain_volume(
     volume: &crate::object::VolumeDetail,
 ) -> Option<Explanation> {
     let placement = volume.work.placement()?;
-    if let Some(failure) = &volume.work.realised().failure {
+    if let Some(failure) = volume.work.realised().obstacle() {
         let what_next = if volume.gone { "" } else { TRIED_AGAIN };
         return Some(failing(&placement.host, failure, what_next));
     }
@@ -250,7 +250,7 @@ const TRIED_AGAIN: &str = " It is tried again by itself.";
 /// What a host says of what it failed to do.
 fn failing(host: &str, failure: &Failure, what_next: &str) -> Explanation {
     // Hosts say it of some things themselves.
-    let what_next = if failure.message.ends_with("again.") || failure.is_progress() { "" } else { what_next };
+    let what_next = if failure.message.ends_with("again.") || failure.awaits_key() { "" } else { what_next };
     Explanation::new(
         &failure.reason,
         format!("{}.{what_next}", failure.message.trim_end_matches('.')),

@@ -43,7 +43,7 @@ impl State {
         assert_eq!(rebuilt.referrers, self.referrers, "index of references");
         assert_eq!(rebuilt.placed, self.placed, "index of placements");
         assert_eq!(rebuilt.waiting, self.waiting, "index of waiting instances");
-        assert_eq!(rebuilt.under_way, self.under_way, "index of what is on its way");
+        assert_eq!(rebuilt.in_flight, self.in_flight, "index of what is on its way");
         assert_eq!(rebuilt.allocated, self.allocated, "allocations");
         assert_eq!(rebuilt.pooled, self.pooled, "allocations in pools");
         assert_eq!(rebuilt.rooms, self.rooms, "index of hosts by room");
@@ -109,7 +109,7 @@ impl State {
         let step = current_step(self, object).map(|current| current.step);
         let open = object.status.state != Phase::Active;
         assert!(step.is_some() || !open || urn.kind() == Kind::Host, "{urn} is under way in no step");
-        assert!(step.is_none() || self.under_way.contains(urn), "{urn} is in a step that nobody watches");
+        assert!(step.is_none() || self.in_flight.contains(urn), "{urn} is in a step that nobody watches");
         if let Some(step) = step {
             let kinds = step.info().kinds;
             assert!(
@@ -118,7 +118,7 @@ impl State {
             );
         }
         if object.status.state == Phase::Error && urn.kind() != Kind::Host {
-            let failing = matches!(step, Some(Step::Failing | Step::Lost));
+            let failing = matches!(step, Some(Step::Failing | Step::AwaitingKey | Step::Lost));
             assert!(failing || overdue(self, object).is_some(), "{urn}: failed for no reason");
         }
     }

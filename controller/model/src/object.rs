@@ -171,7 +171,7 @@ impl Object {
     }
 
     /// Whether it is a snapshot that its host takes or restores, or a backup that is not stored yet.
-    pub(crate) fn is_copy_under_way(&self) -> bool {
+    pub(crate) fn is_copy_in_flight(&self) -> bool {
         match &self.detail {
             Detail::Snapshot(snapshot) => !snapshot.is_taken() || snapshot.restore.is_some(),
             Detail::Backup(backup) => !backup.is_stored(),

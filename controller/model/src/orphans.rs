@@ -25,7 +25,7 @@ pub fn orphans(state: &State) -> Orphans {
         Detail::Host(detail) => on_host(state, host.urn.name(), detail),
         _ => Vec::new(),
     });
-    let lost = state.under_way().filter_map(|object| lost(state, object));
+    let lost = state.in_flight().filter_map(|object| lost(state, object));
     let mut items: Vec<_> = of_hosts.chain(lost).take(MOST + 1).collect();
     let more = items.len() > MOST;
     items.truncate(MOST);

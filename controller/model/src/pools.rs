@@ -53,7 +53,7 @@ impl State {
         let Detail::Volume(detail) = &volume.detail else { return false };
         let holds = |user: &Object| match &user.detail {
             Detail::Snapshot(_) => {
-                user.is_deleting() || user.is_copy_under_way() || self.copy_of(user).is_some()
+                user.is_deleting() || user.is_copy_in_flight() || self.copy_of(user).is_some()
             }
             Detail::Instance(_) => user.placement().is_some(),
             _ => true,

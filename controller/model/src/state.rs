@@ -109,7 +109,7 @@ pub struct State {
     /// Instances without a placement that are not being deleted.
     pub(crate) waiting: OrdSet<Urn>,
     /// Objects that may be in a step on their way (`transition`).
-    pub(crate) under_way: OrdSet<Urn>,
+    pub(crate) in_flight: OrdSet<Urn>,
     pub(crate) allocated: OrdMap<Name, Allocation>,
     /// MiB that are given out of each pool.
     pub(crate) pooled: OrdMap<Uuid, u64>,
@@ -294,8 +294,8 @@ impl State {
     }
 
     /// Objects that may be in a step on their way: all for which [`crate::stand`] finds one, and few others.
-    pub fn under_way(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.under_way.iter().filter_map(|urn| self.objects.get(urn))
+    pub fn in_flight(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.in_flight.iter().filter_map(|urn| self.objects.get(urn))
     }
 
     /// How many instances wait for a host.

@@ -19,7 +19,7 @@ use rempart_api::{Kind, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use current_step::{CurrentStep, current_step, limit_seconds, overdue};
-pub(crate) use current_step::{is_current, may_be_under_way};
+pub(crate) use current_step::{is_current, may_be_in_flight};
 
 /// A step. Stored (`Overdue`) and in log entries: names are frozen, and new ones only added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,6 +57,7 @@ pub enum Step {
     MakingBackup,
     VerifyingBackup,
     RemovingBackup,
+    AwaitingKey,
 }
 
 /// Who has to act for a step to end.
@@ -162,7 +163,7 @@ use Owner::{Agent, Controllers, Operator, Placement};
 use Then::{Fails, Told};
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: [StepInfo; 31] = [
+pub static STEPS: [StepInfo; 32] = [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Told).says(
         "A machine that can take it.",
         "It is placed by itself as soon as a machine can take it, however late.",
@@ -321,6 +322,12 @@ pub static STEPS: [StepInfo; 31] = [
         "It is gone when that is done.",
         "Behind the backups that are to be made, so after a night of these",
     ),
+    row(Step::AwaitingKey, "awaiting-key", &[Kind::Instance, Kind::BlockStorage], Owner::Tenant, DAY, Told)
+        .says(
+            "The key of a volume, which only its tenant has.",
+            "It goes on as soon as the key is given.",
+            "Only the tenant can end this; a day is enough to notice",
+        ),
 ];
 
 impl Step {

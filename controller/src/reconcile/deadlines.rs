@@ -72,7 +72,7 @@ impl Watch {
     fn look(&mut self, state: &State, now: Instant) -> Vec<Expired> {
         let before = std::mem::take(&mut self.seen);
         let mut late = Vec::new();
-        for object in state.under_way() {
+        for object in state.in_flight() {
             let Some(current) = current_step(state, object) else { continue };
             let seen = seen(object, current, now);
             let seen = match before.get(&object.uid) {

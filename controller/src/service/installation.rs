@@ -192,7 +192,7 @@ fn add(sum: &mut HostResources, more: &HostResources) {
 }
 
 fn overdue_resources(state: &State) -> Vec<OverdueResource> {
-    let late = state.under_way().filter_map(|object| {
+    let late = state.in_flight().filter_map(|object| {
         let late = overdue(state, object)?;
         let info = late.step.info();
         Some(OverdueResource {

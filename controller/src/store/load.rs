@@ -60,7 +60,7 @@ async fn load_resources<T: Send + 'static>(
     // All that is in the other columns is in the body.
     let mut rows = sqlx::query("SELECT uid, body::text FROM resource").fetch(connection);
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-    let (mut parts, mut under_way) = (Vec::new(), VecDeque::new());
+    let (mut parts, mut in_flight) = (Vec::new(), VecDeque::new());
     loop {
         let mut part = Vec::with_capacity(ROWS);
         while part.len() < ROWS
@@ -70,13 +70,13 @@ async fn load_resources<T: Send + 'static>(
         }
         let is_last = part.len() < ROWS;
         if !part.is_empty() {
-            under_way.push_back(spawn_blocking(move || {
+            in_flight.push_back(spawn_blocking(move || {
                 Ok::<T, sqlx::Error>(read(part.iter().map(resource).collect::<Result<_, _>>()?))
             }));
         }
         // No more than they can take: Postgres waits for them, and not the rows in memory.
-        while under_way.len() > if is_last { 0 } else { 2 * cores }
-            && let Some(read) = under_way.pop_front()
+        while in_flight.len() > if is_last { 0 } else { 2 * cores }
+            && let Some(read) = in_flight.pop_front()
         {
             parts.push(read.await.map_err(|_| sqlx::Error::WorkerCrashed)??);
         }

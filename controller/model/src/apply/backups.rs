@@ -228,7 +228,7 @@ impl Tx {
             backup.is_deleting()
                 && matches!(&backup.detail, Detail::Backup(detail) if detail.place() == *target)
         };
-        let waiting: Vec<_> = self.state.under_way().filter(waits).map(|backup| (**backup).clone()).collect();
+        let waiting: Vec<_> = self.state.in_flight().filter(waits).map(|backup| (**backup).clone()).collect();
         for mut object in waiting {
             if let Detail::Backup(detail) = &mut object.detail {
                 detail.removed = true;

@@ -110,7 +110,7 @@ impl Tx {
                 if current_step(&self.state, &object).is_some_and(|current| current.step == Step::Lost) => {}
             Some(_) => object.status.enter(resumed(&object.status), self.now),
         }
-        let is_under_way = object.is_copy_under_way();
+        let is_in_flight = object.is_copy_in_flight();
         match (&mut object.spec, old) {
             (Spec::Host(spec), _) => {
                 // What is not said is the default from here on, whatever held before.
@@ -159,7 +159,7 @@ impl Tx {
                 return Ok(self.tell_host_of(object));
             }
             // What is under way ends this transition, whatever is asked for meanwhile.
-            (Spec::Snapshot(_) | Spec::Backup(_), Some(_)) if is_under_way => {
+            (Spec::Snapshot(_) | Spec::Backup(_), Some(_)) if is_in_flight => {
                 return Ok(self.write(object));
             }
             (Spec::BlockStorage(new), _) => {

@@ -101,8 +101,11 @@ impl Tx {
     /// What a host has realised of `generation`, as it follows on what was known `before`.
     pub(super) fn realised(&self, before: &HostWork, generation: u64, failure: Option<&Failure>) -> Realised {
         let is_kept = self.state.core.version >= ClusterVersion::WITH_TIMES_OF_FAILURES;
-        let failing_since =
-            failure.filter(|_| is_kept).map(|_| before.realised().failing_since.unwrap_or(self.now));
+        // To wait for a key, to work with it and to fail are steps of their own, each with its time.
+        let step = |failure: &Failure| (failure.awaits_key(), failure.is_progress());
+        let goes_on = before.realised().failure.as_deref().map(step) == failure.map(step);
+        let since = before.realised().failing_since.filter(|_| goes_on).unwrap_or(self.now);
+        let failing_since = failure.filter(|_| is_kept).map(|_| since);
         Realised { generation, failure: failure.cloned().map(Box::new), failing_since }
     }
 
@@ -188,7 +191,7 @@ impl Tx {
     pub(super) fn transition(&self, object: &mut Object) {
         let Detail::Instance(instance) = &object.detail else { return };
         let settled = is_settled(instance);
-        let failed = instance.work.realised().failure.as_ref().is_some_and(|failure| !failure.is_progress());
+        let failed = instance.work.realised().obstacle().is_some();
         let status = &mut object.status;
         // What failed by its deadline has failed until it is done after all; what its host said to fail, until it says no more.
         let expired = object.overdue.as_ref().is_some_and(|overdue| overdue.step.has_failed());

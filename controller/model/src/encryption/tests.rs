@@ -3,9 +3,10 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use crate::Outcome;
-use crate::command::Command;
+use crate::command::{Command, ObjectReport};
 use crate::desired::DesiredObject;
 use crate::fixture::*;
+use crate::transition::{Step, current_step};
 
 fn put_sku(world: &mut World, encryption: &str) -> Outcome {
     let urn = Urn::in_tenant(Kind::StorageSku, "public", "rd100");
@@ -61,10 +62,27 @@ fn an_instance_has_not_failed_while_its_unlocked_volume_is_made() {
     world.upgrade(3);
     world.created(&volume("data"), volume_spec(1));
     world.updated(&instance("vm"), instance_with("boot", data_volumes(&["data"])));
-    for (reason, state) in [("VolumeLocked", "error"), ("VolumeKeyGiven", "updating")] {
-        world.say_of(&instance("vm"), |report| (report.present, report.failure) = (false, failure(reason)));
+    for (reason, state, steps) in [
+        ("VolumeLocked", "error", [Step::AwaitingKey; 2]),
+        ("AtWorkAgain", "updating", [Step::PreparingVolumes, Step::MaterialisingVolume]),
+    ] {
+        world.clock += 7_200_000;
+        let now = world.clock;
+        let mut said = world.honest("h1");
+        for report in &mut said {
+            match report {
+                ObjectReport::Instance(one) => (one.present, one.failure) = (false, failure(reason)),
+                ObjectReport::Volume(one) => (one.present, one.failure) = (false, failure(reason)),
+            }
+        }
+        world.say("h1", said);
         let status = world.status(&instance("vm"));
-        assert_eq!((&status["state"], &status["conditions"][0]["reason"]), (&json!(state), &json!(reason)));
+        assert!(status["state"] == state && !status.to_string().contains("AtWorkAgain"), "{status}");
+        for (urn, step) in [instance("vm"), volume("data")].iter().zip(steps) {
+            let current = current_step(&world.state, world.get(urn)).unwrap();
+            assert_eq!(current.step, step, "{urn}");
+            assert!(current.since.unix_ms() >= now, "{urn}: the time of the step before counts");
+        }
     }
     world.report("h1");
     assert_eq!(world.status(&instance("vm"))["state"], "active");

@@ -67,7 +67,9 @@ impl Rules for BackupTargetSpec {
 /// Whether `BUCKET/PREFIX` begins with a name that S3 takes.
 fn names_bucket(place: &str) -> bool {
     let name = place.split_once('/').map_or(place, |(name, _)| name);
-    (3..=63).contains(&name.len())
+    let is_label = |label: &str| !label.is_empty() && !label.starts_with('-') && !label.ends_with('-');
+    name.split('.').all(is_label)
+        && (3..=63).contains(&name.len())
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
 }
 

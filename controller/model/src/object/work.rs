@@ -127,8 +127,25 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Whether it only takes back a request for a tenant's key: the host is at work again.
+    /// Whether only its tenant's key is missing.
+    pub(crate) fn awaits_key(&self) -> bool {
+        self.reason == "VolumeLocked"
+    }
+
+    /// Whether it only takes back a request for that key: the host is at work again, and not done yet.
     pub(crate) fn is_progress(&self) -> bool {
-        self.reason == "VolumeKeyGiven"
+        self.reason == "AtWorkAgain"
+    }
+}
+
+impl Realised {
+    /// What holds its host up.
+    pub(crate) fn obstacle(&self) -> Option<&Failure> {
+        self.failure.as_deref().filter(|failure| !failure.is_progress())
+    }
+
+    /// Whether its host waited for a key, and works again.
+    pub(crate) fn has_resumed(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.is_progress())
     }
 }

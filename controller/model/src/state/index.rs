@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::State;
 use crate::kinds::Spec;
 use crate::object::Object;
-use crate::transition::may_be_under_way;
+use crate::transition::may_be_in_flight;
 
 impl State {
     /// Keeps every index: `old` is in State no more, `new` is now. What both of them say alike is not touched: most changes of an
@@ -64,8 +64,8 @@ impl State {
         if before.waits != now.waits {
             exchange(&mut self.waiting, urn, now.waits);
         }
-        if before.under_way != now.under_way {
-            exchange(&mut self.under_way, urn, now.under_way);
+        if before.in_flight != now.in_flight {
+            exchange(&mut self.in_flight, urn, now.in_flight);
         }
     }
 
@@ -123,7 +123,7 @@ struct Entries<'a> {
     uid: Option<Uuid>,
     host: Option<&'a str>,
     waits: bool,
-    under_way: bool,
+    in_flight: bool,
 }
 
 impl Entries<'_> {
@@ -134,7 +134,7 @@ impl Entries<'_> {
             uid: Some(object.uid),
             host: placement.map(|placement| &*placement.host),
             waits: object.urn.kind() == Kind::Instance && placement.is_none() && !object.is_deleting(),
-            under_way: may_be_under_way(object),
+            in_flight: may_be_in_flight(object),
         }
     }
 }

@@ -39,7 +39,7 @@ pub fn current_step(state: &State, object: &Object) -> Option<CurrentStep> {
 }
 
 /// Whether [`stand`] may find a step: what can be told from the object alone. An index of State goes by it.
-pub(crate) fn may_be_under_way(object: &Object) -> bool {
+pub(crate) fn may_be_in_flight(object: &Object) -> bool {
     if object.is_deleting() {
         return true;
     }
@@ -107,7 +107,8 @@ fn entered(object: &Object) -> Timestamp {
 fn failing(object: &Object, realised: &Realised) -> CurrentStep {
     let entered = entered(object);
     let since = realised.failing_since.map_or(entered, |since| since.max(entered));
-    CurrentStep { step: Step::Failing, since }
+    let awaits_key = realised.obstacle().is_some_and(|failure| failure.awaits_key());
+    CurrentStep { step: if awaits_key { Step::AwaitingKey } else { Step::Failing }, since }
 }
 
 fn held(object: &Object) -> CurrentStep {
@@ -119,7 +120,7 @@ fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Opt
     if instance.work.placement().is_none() {
         return if object.is_deleting() { Some(held(object)) } else { at(Step::AwaitingHost) };
     }
-    if instance.work.realised().failure.is_some() {
+    if instance.work.realised().obstacle().is_some() {
         return Some(failing(object, instance.work.realised()));
     }
     if object.is_deleting() {
@@ -129,7 +130,7 @@ fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Opt
         return None;
     }
     // It may be wanted on before it is made.
-    if !instance.work.is_made()
+    if (!instance.work.is_made() || instance.work.realised().has_resumed())
         && state.core().version >= ClusterVersion::WITH_INSTANCE_ACTIONS
         && volumes_of(state, object).any(|(_, volume)| is_unmade(volume))
     {
@@ -157,7 +158,7 @@ fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Opt
 }
 
 fn is_unmade(volume: &VolumeDetail) -> bool {
-    !volume.work.is_made()
+    !volume.work.is_made() || volume.work.realised().has_resumed()
 }
 
 fn volumes_of<'a>(
@@ -184,7 +185,7 @@ fn of_volume(object: &Object, volume: &VolumeDetail, is_used: impl Fn() -> bool)
         return Some(held(object));
     }
     volume.work.placement()?;
-    if volume.work.realised().failure.is_some() {
+    if volume.work.realised().obstacle().is_some() {
         return Some(failing(object, volume.work.realised()));
     }
     if object.is_deleting() {
@@ -194,7 +195,11 @@ fn of_volume(object: &Object, volume: &VolumeDetail, is_used: impl Fn() -> bool)
         return at(Step::GrowingVolume);
     }
     if !volume.work.is_done() || is_unmade(volume) {
-        return at(Step::MaterialisingVolume);
+        // The wait for its key does not count.
+        return Some(CurrentStep {
+            step: Step::MaterialisingVolume,
+            ..failing(object, volume.work.realised())
+        });
     }
     None
 }

@@ -105,6 +105,10 @@ fn brought_to(step: Step) -> (World, Urn) {
             world.say_of(&vm, |said| said.failure = failure("Broken"));
             vm
         }
+        Step::AwaitingKey => {
+            world.say_of(&vm, |said| said.failure = failure("VolumeLocked"));
+            vm
+        }
         Step::Held => {
             world.deleted(&vm);
             world.deleted(&volume("boot"));

@@ -412,7 +412,7 @@ impl World {
 
     fn judge(&mut self, which: u8) {
         let state = &self.log.state;
-        let stood = state.under_way().filter_map(|object| Some((object, current_step(state, object)?)));
+        let stood = state.in_flight().filter_map(|object| Some((object, current_step(state, object)?)));
         let mut stood: Vec<_> = stood.collect();
         if which.is_multiple_of(2) {
             // Those first of whom more follows than words.

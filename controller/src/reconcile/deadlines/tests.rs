@@ -88,7 +88,7 @@ fn what_stands_for_its_whole_time_is_late_once() {
     assert_eq!(watch.look(&world.state, start + 11 * MINUTE), late, "until it is in the log");
     world.apply(Command::Expire(ExpireCommand { objects: late }));
     assert_eq!(watch.look(&world.state, start + 60 * MINUTE), []);
-    let instance = world.state.under_way().next().unwrap();
+    let instance = world.state.in_flight().next().unwrap();
     assert_eq!(instance.status.state, Phase::Pending);
 }
 

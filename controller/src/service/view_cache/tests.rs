@@ -83,7 +83,7 @@ impl Reader {
     }
 
     fn kept(&self) -> usize {
-        self.views.0.iter().map(|shelf| shelf.lock().unwrap().0.iter().flatten().count()).sum()
+        self.views.0.iter().map(|set| set.lock().unwrap().0.iter().flatten().count()).sum()
     }
 }
 
@@ -113,7 +113,7 @@ fn what_was_shown_before_is_shown_again_until_it_or_what_is_around_it_changes() 
 }
 
 #[test]
-fn those_of_one_shelf_do_not_take_each_others_place_until_it_is_full() {
+fn those_of_one_set_do_not_take_each_others_place_until_it_is_full() {
     let (state, reader) = (founded(), Reader::new());
     let pattern = state.get(&Urn::global(Kind::Tenant, "acme")).unwrap();
     let urns: Vec<_> =

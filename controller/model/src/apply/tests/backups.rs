@@ -241,7 +241,7 @@ fn a_tenants_bucket_is_no_directory_and_keeps_its_secret() {
     let (mut world, bucket) = (running(), here(Kind::BackupBucket, "main"));
     let mut spec = json!({ "place": "/etc", "endpoint": "https://s3.example", "accessKeyId": "a" });
     assert_eq!(refused(world.put(&bucket, spec.clone()), RefusalClass::Invalid, ""), "/spec/place");
-    for place in ["s3://", "s3://My_Bucket/x", "s3://ab/prefix"] {
+    for place in ["s3://", "s3://My_Bucket/x", "s3://ab/prefix", "s3://a..b", "s3://-a-"] {
         let named = json!({ "place": place, "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "s" });
         assert_eq!(refused(world.put(&bucket, named), RefusalClass::Invalid, "3 to 63"), "/spec/place");
     }
