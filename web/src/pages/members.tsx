@@ -68,7 +68,7 @@ export function Members({ params }: { params: Params }) {
             ]}
           />
         ) : (
-          <div class="empty">{current ? t.noRoles : t.loading}</div>
+          !problem && <div class="empty">{current ? t.noRoles : t.loading}</div>
         )}
       </section>
       <section>
@@ -89,7 +89,7 @@ export function Members({ params }: { params: Params }) {
             ]}
           />
         ) : (
-          <div class="empty">{current ? t.noOwnRoles : t.loading}</div>
+          !problem && <div class="empty">{current ? t.noOwnRoles : t.loading}</div>
         )}
       </section>
       <section>
@@ -128,7 +128,7 @@ export function Members({ params }: { params: Params }) {
             ]}
           />
         ) : (
-          <div class="empty">{current ? t.noAccounts : t.loading}</div>
+          !problem && <div class="empty">{current ? t.noAccounts : t.loading}</div>
         )}
       </section>
     </>

@@ -1,6 +1,7 @@
 // A role of the tenant's own: how far it goes with machines, storage and networks. Its YAML can name single resources.
 
 import { useState } from "preact/hooks";
+import { differences } from "../api/change";
 import { collection } from "../api/path";
 import { Creates } from "../parts/creates";
 import { asList, asText } from "../parts/draft";
@@ -18,44 +19,51 @@ type Level = keyof typeof VERBS;
 const LEVELS = Object.keys(VERBS) as Level[];
 
 const AREAS = ["compute", "storage", "network"] as const;
-type Levels = Record<(typeof AREAS)[number], Level>;
+type Area = (typeof AREAS)[number];
 
-const permission = (area: string, level: Level) => ({ provider: `seca.${area}/v1`, resources: ["*"], verb: VERBS[level] });
+/** As YAML may have it. */
+type Permission = { provider?: unknown; resources?: unknown; verb?: unknown } | null;
 
-/** The highest level whose verbs the permissions all give somewhere in an area. */
-function levelOf(permissions: unknown, area: string): Level {
-  const given = (asList(permissions) as ({ provider?: unknown; verb?: unknown } | null)[])
-    .filter((one) => asText(one?.provider).startsWith(`seca.${area}`))
-    .flatMap((one) => asList(one?.verb));
-  return LEVELS.findLast((level) => VERBS[level].every((verb) => given.includes(verb) || given.includes("*")))!;
+const permission = (area: string, level: Level): Permission => ({
+  provider: `seca.${area}/v1`,
+  resources: ["*"],
+  verb: VERBS[level],
+});
+const isOf = (area: Area) => (one: Permission) => asText(one?.provider).startsWith(`seca.${area}`);
+
+/** The level that these permissions of an area are; in their own words where they are none. */
+function levelOf(area: Area, given: Permission[]): string {
+  const level = LEVELS.find((level) => !differences(given, level === "none" ? [] : [permission(area, level)]).length);
+  return level ?? given.map((one) => `${asList(one?.resources).join(", ")}: ${asList(one?.verb).join(", ")}`).join("; ");
 }
 
 export function NewRole({ tenant }: { tenant: string }) {
   const [name, setName] = useState("");
-  const [levels, setLevels] = useState<Levels>({ compute: "operate", storage: "read", network: "read" });
-  const given = AREAS.filter((area) => levels[area] !== "none").map((area) => permission(area, levels[area]));
+  // Who cannot see a workspace finds nothing in it.
+  const [permissions, setPermissions] = useState(() => [
+    permission("workspace", "read"),
+    permission("compute", "operate"),
+    permission("storage", "read"),
+    permission("network", "read"),
+  ]);
+  const choose = (area: Area, level: Level) =>
+    setPermissions([...permissions.filter((one) => !isOf(area)(one)), ...(level === "none" ? [] : [permission(area, level)])]);
   return (
     <Creates
       label={t.newRole}
       title={t.newRole}
-      made={{
-        ref: `${collection("roles", { tenant })}/${name || "on-call"}`,
-        // Who cannot see a workspace finds nothing in it.
-        body: { spec: { permissions: [permission("workspace", "read"), ...given] } },
-      }}
-      read={(name, { permissions }) => {
-        setName(name);
-        setLevels(Object.fromEntries(AREAS.map((area) => [area, levelOf(permissions, area)])) as Levels);
-      }}
+      made={{ ref: `${collection("roles", { tenant })}/${name || "on-call"}`, body: { spec: { permissions } } }}
+      read={(name, spec) => (setName(name), setPermissions(asList(spec.permissions) as Permission[]))}
     >
       <Name label={t.name} value={name} onValue={setName} placeholder="on-call" hint={t.newRoleHint} />
       {AREAS.map((area) => (
         <Choice
           key={area}
           label={t.areas[area]}
-          value={levels[area]}
-          onValue={(level) => setLevels({ ...levels, [area]: level })}
-          options={LEVELS.map((level) => [level, t.levels[level]])}
+          value={levelOf(area, permissions.filter(isOf(area)))}
+          onValue={(level) => choose(area, level as Level)}
+          // Networks have nothing to operate.
+          options={LEVELS.filter((level) => area !== "network" || level !== "operate").map((level) => [level, t.levels[level]])}
         />
       ))}
     </Creates>

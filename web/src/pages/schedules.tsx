@@ -110,7 +110,12 @@ function NewSchedule({ place }: { place: Place }) {
       }}
     >
       <Name label={t.name} value={name} onValue={setName} placeholder="nightly" />
-      <Choice label={t.every} value={hours} onValue={setHours} options={USUAL.map((one) => [String(one), duration(one)])} />
+      <Choice
+        label={t.every}
+        value={hours}
+        onValue={setHours}
+        options={[...new Set([...USUAL, Number(hours) || 24])].map((one) => [String(one), duration(one)])}
+      />
       <Text label={t.keep} type="number" min={1} max={1000} required value={keep} onValue={setKeep} hint={t.keepHint} />
       <Check label={t.allVolumes} checked={!chosen} onValue={(all) => choose(all ? undefined : new Set())} hint={t.laterToo} />
       {chosen && (

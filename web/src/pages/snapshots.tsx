@@ -137,7 +137,7 @@ function Copy({ view }: { view: Snapshot }) {
       kind="quiet"
       blocked={view.status?.state !== "active" ? t.why.notReady : false}
       title={t.copyOf(name)}
-      why={source?.metadata.ref === original ? undefined : t.loading}
+      isPending={source?.metadata.ref !== original}
       onOpen={() => setOpened(opened + 1)}
       made={{ ref: target, body }}
       read={(name, spec) => (setTo(name), setSku(asTarget(spec.skuRef)))}

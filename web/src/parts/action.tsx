@@ -134,8 +134,8 @@ export function Asks({
   const closed = (done: boolean) => {
     setOpen(false);
     if (done) ask.onDone?.();
-    // Text that is no document goes with its editor.
-    else if (ask.draft?.wrong) ask.draft.forget();
+    // What no field shows must not come back with the next use.
+    else ask.draft?.forget();
   };
   return (
     <>

@@ -18,16 +18,23 @@ interface Props extends Pick<
   read: (name: string, spec: Manifest["spec"]) => void;
   /** The command for it, where there is a shorter one than `apply`. */
   rempart?: string;
+  /** Something that `made` needs is still being fetched. */
+  isPending?: boolean;
   confirm?: string;
   onMade?: (ref: string) => void;
 }
 
-export function Creates({ made, read, rempart, onMade, confirm = t.create, ...ask }: Props) {
-  const draft = useDraft([made], (written) => Object.values(written).forEach(({ metadata, spec }) => read(metadata.name, spec)));
+export function Creates({ made, read, rempart, onMade, isPending, confirm = t.create, ...ask }: Props) {
+  const draft = useDraft(
+    [made],
+    (written) => Object.values(written).forEach(({ metadata, spec }) => read(metadata.name, spec)),
+    isPending,
+  );
   const { ref, body } = draft.onto(made);
   return (
     <Asks
       {...ask}
+      {...(!draft.isReady && { why: t.loading })}
       confirm={confirm}
       draft={draft}
       forms={{ ...created({ ref, body }), ...(rempart && !draft.extras.length && { rempart }) }}

@@ -22,6 +22,8 @@ export interface Draft {
   manifests: Manifests;
   /** Where it differs from what the fields say. */
   extras: string[];
+  /** It shows what the fields say now. */
+  isReady: boolean;
   view: "form" | "yaml";
   /** Why the YAML cannot be used. */
   wrong: string | undefined;
@@ -33,15 +35,16 @@ export interface Draft {
   forget: () => void;
 }
 
-/** `made` is what the fields say; `read` sets them to what was written as YAML. */
-export function useDraft(made: readonly Written[], read: (written: Manifests) => void): Draft {
-  const [view, show] = useState<Draft["view"]>("form");
-  const [{ wrong }, setState] = useState<{ wrong?: string }>({});
+/** `made` is what the fields say; `read` sets them to what was written as YAML. While `isPending`, `made` lags behind the fields. */
+export function useDraft(made: readonly Written[], read: (written: Manifests) => void, isPending = false): Draft {
+  const [{ view, isTyped, wrong }, setState] = useState<{ view: Draft["view"]; isTyped?: true; wrong?: string }>({
+    view: "form",
+  });
   const edit = useRef<{ fields: Manifests; written: Manifests } | undefined>(undefined);
   const fields = manifestsOf(made);
-  // While YAML is shown, its text alone counts.
+  // While somebody writes YAML, their text alone counts.
   const followed = (now: Manifests) =>
-    !edit.current ? now : view === "yaml" ? edit.current.written : merged(edit.current.fields, edit.current.written, now);
+    !edit.current ? now : isTyped ? edit.current.written : merged(edit.current.fields, edit.current.written, now);
   const manifests = followed(fields);
   if (edit.current) edit.current = { fields, written: manifests };
   const onto: Draft["onto"] = (one) => {
@@ -53,19 +56,21 @@ export function useDraft(made: readonly Written[], read: (written: Manifests) =>
   return {
     onto,
     manifests,
-    extras: differences(fields, manifests).map(([path]) => (made.length > 1 ? path : path.replace(/^[^.]*\./, ""))),
+    extras: differences(fields, manifests).map(
+      ([path, , is]) => `${made.length > 1 ? path : path.replace(/^[^.]*\./, "")}: ${JSON.stringify(is) ?? "–"}`,
+    ),
+    isReady: isTyped || !isPending,
     view,
     wrong,
-    show,
+    show: (next) => next !== view && setState({ view: next }),
     write: (written) => {
       if (written) read((edit.current = { fields, written }).written);
-      setState(written ? {} : { wrong: t.why.mendYaml });
+      setState({ view, isTyped: true, ...(!written && { wrong: t.why.mendYaml }) });
     },
     check: async () => edit.current && checkFields(made.map(onto)),
     forget: () => {
       edit.current = undefined;
-      show("form");
-      setState({});
+      setState({ view: "form" });
     },
   };
 }
@@ -93,7 +98,7 @@ export function Views({ draft, children }: { draft: Draft; children: ComponentCh
       <fieldset class="fields" hidden={isYaml} disabled={isYaml}>
         {children}
       </fieldset>
-      {isYaml ? <Yaml draft={draft} /> : draft.extras.length > 0 && <p class="note">{t.fromYaml(draft.extras.join(", "))}</p>}
+      {isYaml ? <Yaml draft={draft} /> : draft.extras.length > 0 && <p class="note">{t.fromYaml(draft.extras.join("; "))}</p>}
     </>
   );
 }
@@ -103,5 +108,5 @@ function Yaml({ draft }: { draft: Draft }) {
   const [{ Source, problem }, set] = useState<{ Source?: ComponentType<{ draft: Draft }>; problem?: string }>({});
   useEffect(() => void import("./source").then(set, () => set({ problem: t.notLoadedWhy })), []);
   if (problem) return <Refused>{problem}</Refused>;
-  return Source && Object.keys(draft.manifests).length ? <Source draft={draft} /> : <p class="waiting">{t.loading}</p>;
+  return Source && draft.isReady ? <Source draft={draft} /> : <p class="waiting">{t.loading}</p>;
 }

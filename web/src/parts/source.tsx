@@ -2,23 +2,24 @@
 
 import { useState } from "preact/hooks";
 import { t } from "../words";
-import type { Draft } from "./draft";
+import type { Draft, Manifests } from "./draft";
 import { Editor, type Mark } from "./editor";
 import { WrongLine, manifestsFromYaml, manifestsToYaml } from "./yaml";
 
 export function Source({ draft }: { draft: Draft }) {
-  const [first] = useState(draft.manifests);
-  const [text, setText] = useState(() => manifestsToYaml(first));
+  // Until somebody types, it follows the fields.
+  const [{ first, text }, setEdit] = useState<{ first?: Manifests; text?: string }>({});
+  const began = first ?? draft.manifests;
   const [marks, setMarks] = useState<Mark[]>([]);
   const typed = (text: string) => {
-    setText(text);
+    setEdit({ first: began, text });
     try {
-      draft.write(manifestsFromYaml(text, first));
+      draft.write(manifestsFromYaml(text, began));
       setMarks([]);
     } catch (error) {
       draft.write(undefined);
       setMarks([error instanceof WrongLine ? { line: error.line, why: error.message } : { line: 1, why: t.yaml.other }]);
     }
   };
-  return <Editor label={t.document} value={text} onValue={typed} marks={marks} />;
+  return <Editor label={t.document} value={text ?? manifestsToYaml(began)} onValue={typed} marks={marks} />;
 }

@@ -1,13 +1,24 @@
 // Resources as YAML: as `rempart apply` takes them, and back, with the line of each field.
 
-import { LineCounter, isMap, isSeq, parseAllDocuments, stringify, type Document, type Node, type Pair } from "yaml";
+import {
+  LineCounter,
+  isMap,
+  isScalar,
+  isSeq,
+  parseAllDocuments,
+  stringify,
+  visit,
+  type Document,
+  type Node,
+  type Pair,
+} from "yaml";
 import { bodyOf } from "../api/change";
 import type { Body, Manifest, Resource } from "../api/resource";
 import { t } from "../words";
 import type { Manifests } from "./draft";
 
 /** Words that other readers of YAML take for true, false or a number are quoted. */
-const written = (value: unknown) => stringify(value, { lineWidth: 0, compat: "yaml-1.1" });
+const written = (value: unknown) => stringify(value, { lineWidth: 0, compat: "yaml-1.1", aliasDuplicateObjects: false });
 
 /** What can be changed, and which resource it is. */
 export function toYaml(view: Resource): string {
@@ -40,11 +51,31 @@ export interface Read {
 /** What stands at the top of a resource; a whole one, as the API shows it, may be pasted. */
 const TOP = ["metadata", "labels", "annotations", "extensions", "spec", "status"];
 
+const METADATA = [
+  "apiVersion",
+  "createdAt",
+  "deletedAt",
+  "kind",
+  "lastModifiedAt",
+  "name",
+  "network",
+  "provider",
+  "ref",
+  "region",
+  "resource",
+  "resourceVersion",
+  "tenant",
+  "verb",
+  "workspace",
+];
+
 function readAll(text: string): Read[] {
   const lines = new LineCounter();
   const documents = [...parseAllDocuments(text, { lineCounter: lines, prettyErrors: false })];
   // `---` may stand first and last.
-  return documents.filter((one) => one.errors.length || one.toJS() !== null).map((one) => read(one, lines));
+  return documents
+    .filter((one) => one.errors.length || !isScalar(one.contents) || one.contents.value !== null)
+    .map((one) => read(one, lines));
 }
 
 export function fromYaml(text: string): Read {
@@ -70,7 +101,8 @@ export function manifestsFromYaml(text: string, began: Manifests): Manifests {
     if (moved) throw new WrongLine(lineOf(`/metadata/${moved}`), t.yaml.elsewhere);
     const { name, network = own.network } = metadata!;
     if (!isName(name)) throw new WrongLine(lineOf("/metadata/name"), t.yaml.name);
-    if (own.network && !isName(network)) throw new WrongLine(lineOf("/metadata/network"), t.yaml.name);
+    if (own.network && network !== found.network?.metadata.name)
+      throw new WrongLine(lineOf("/metadata/network"), t.yaml.otherNetwork);
     found[own.kind] = {
       metadata: { ...own, name, ...(own.network && { network: network! }) },
       ...bodyOf({ ...body, spec: spec ?? {} }),
@@ -102,8 +134,19 @@ function read(document: Document.Parsed, lines: LineCounter): Read {
     }
     return lines.linePos(at).line;
   };
-  const body = document.toJS() as Body;
+  visit(document, {
+    Alias(_, alias) {
+      if (!alias.resolve(document)) throw new WrongLine(lines.linePos(alias.range?.[0] ?? start).line, t.yaml.alias);
+    },
+  });
+  const body = document.toJS() as Manifest;
   const stray = Object.keys(body).find((member) => !TOP.includes(member));
   if (stray) throw new WrongLine(lineOf(`/${stray}`), `${stray} ${t.unknownField(undefined)}`);
+  const inner = Object.keys(body.metadata ?? {}).find((member) => !METADATA.includes(member));
+  if (inner)
+    throw new WrongLine(
+      lineOf(`/metadata/${inner}`),
+      `${inner} ${TOP.includes(inner) ? t.yaml.besideMetadata : t.unknownField(undefined)}`,
+    );
   return { body, lineOf };
 }

@@ -74,6 +74,9 @@ export const en = {
     TAB_AS_INDENT: "is indented with a tab; YAML takes spaces.",
   } as Record<string, string>,
   yaml: {
+    alias: "has a * that no & before it defines. Put text that begins with * in quotes.",
+    besideMetadata: "belongs beside metadata, not inside it.",
+    otherNetwork: "has to name the network that stands above it.",
     notOwn: "begins a resource that is not made here. Resources makes every kind.",
     elsewhere: "names another place than this page. Make it there.",
     name: "needs a name of small letters, digits, hyphens and dots; in quotes if it is a number.",
@@ -191,6 +194,8 @@ export const en = {
     stopFirst: "Stop it first.",
     sameSize: "It has this size already.",
     quota: (what: string) => `The quota has not enough left: ${what}.`,
+    alsoMakes: (what: string) => `This machine needs more than your roles let you create: ${what}.`,
+    hasSnapshots: (names: string) => `Nothing was deleted: its volumes have snapshots. Delete those first: ${names}.`,
     mendYaml: "Mend the YAML first.",
     noImage: "There is no image. Upload one first.",
     passwordOrUserData: "Your user data would replace the password. Untick the password, and set one in the user data.",

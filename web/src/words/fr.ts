@@ -76,6 +76,9 @@ export const fr: typeof en = {
     TAB_AS_INDENT: "est décalée par une tabulation ; YAML veut des espaces.",
   },
   yaml: {
+    alias: "a un * qu’aucun & ne définit avant. Mettez entre guillemets un texte qui commence par *.",
+    besideMetadata: "se place à côté de metadata, pas dedans.",
+    otherNetwork: "doit nommer le réseau défini plus haut.",
     notOwn: "commence une ressource qui ne se crée pas ici. La page Ressources crée tous les types.",
     elsewhere: "nomme un autre endroit que cette page. Créez la ressource là-bas.",
     name: "doit donner un nom en minuscules, chiffres, tirets et points ; entre guillemets si c’est un nombre.",
@@ -194,6 +197,8 @@ export const fr: typeof en = {
     stopFirst: "Arrêtez-la d’abord.",
     sameSize: "Elle a déjà cette taille.",
     quota: (what) => `Le quota ne suffit pas : ${what}.`,
+    alsoMakes: (what) => `Cette machine exige plus que vos rôles ne vous permettent de créer : ${what}.`,
+    hasSnapshots: (names) => `Rien n’a été supprimé : ses volumes ont des instantanés. Supprimez-les d’abord : ${names}.`,
     mendYaml: "Corrigez d’abord le YAML.",
     noImage: "Il n’y a pas d’image. Envoyez-en une d’abord.",
     passwordOrUserData:

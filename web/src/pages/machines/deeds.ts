@@ -1,9 +1,9 @@
 // What is done to a machine, from wherever: turned on and off, and deleted with what is its own.
 
-import { act, find, remove } from "../../api/call";
+import { act, find, remove, someIfAny } from "../../api/call";
 import { toMake, type Need } from "../../api/dry-run";
 import { collection, deedPath, resolve, type Place } from "../../api/path";
-import type { Instance, Resource } from "../../api/resource";
+import type { Instance, Resource, Snapshot } from "../../api/resource";
 import { command, type Forms } from "../../parts/commands";
 import { t } from "../../words";
 
@@ -54,6 +54,12 @@ export async function belongings(view: Instance): Promise<Resource[]> {
 
 /** What a machine uses goes when the machine has gone: the server keeps the order. */
 export async function removeAll(view: Instance, parts: readonly string[]): Promise<void> {
+  // The server deletes no volume that has snapshots, and would say so when the machine is gone already.
+  const place = { tenant: view.metadata.tenant!, workspace: view.metadata.workspace };
+  const holding = (await someIfAny<Snapshot>(collection("snapshots", place), 10_000)).filter(
+    ({ metadata, status }) => !metadata.deletedAt && status?.volumes.some((one) => parts.includes(resolve(one, place)!)),
+  );
+  if (holding.length) throw new Error(t.why.hasSnapshots(holding.map((one) => one.metadata.name).join(", ")));
   await remove(view.metadata.ref);
   for (const part of parts) await remove(part);
 }

@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { find, some, someIfAny } from "../../api/call";
+import { toMake, useRefusal } from "../../api/dry-run";
 import { collection, deedPath, nameOf, skusOf, tenantRef } from "../../api/path";
 import type { Image, Network, Region, SecurityGroup, Sku, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { useTask, words } from "../../parts/action";
@@ -18,7 +19,7 @@ import { Cost, priceOf, sum } from "../price";
 import { Room, lacking } from "../quota";
 import { classLabel } from "../storage-class";
 import { toMakeMachine } from "./deeds";
-import { DEFAULT, carryOut, plan, type Wanted } from "./plan";
+import { DEFAULT, carryOut, owned, plan, type Wanted } from "./plan";
 import { Sizes, over, smallestFirst } from "./sizes";
 
 interface Offer {
@@ -90,7 +91,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   const [keys, setKeys] = useState(localStorage.getItem(KEYS) ?? "");
   const [userData, setUserData] = useState("");
   const [password, setPassword] = useState("");
-  const [steps, setSteps] = useState<Step[]>([]);
+  const [{ steps, of }, setPlan] = useState<{ steps: Step[]; of?: string }>({ steps: [] });
   const [made] = useState<Made>(() => new Map());
   const { busy, problem, run } = useTask();
   const chosen = offer.images.find((one) => one.metadata.ref === image);
@@ -117,7 +118,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
     let stale = false;
     if (wanted)
       void plan(place, offer.isNew, wanted).then(
-        (steps) => stale || setSteps(steps),
+        (steps) => stale || setPlan({ steps, of: JSON.stringify(wanted) }),
         () => {},
       );
     return () => void (stale = true);
@@ -142,8 +143,9 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
       if (source !== nameOf(image)) setImage(offer.images.find((one) => one.metadata.name === source)?.metadata.ref ?? image);
       setGroup(asTarget(asList(nic?.spec.securityGroupRefs)[0]) || group);
     },
+    of !== JSON.stringify(wanted),
   );
-  const drafted = (steps: Step[]) => steps.map((step) => (step.shared ? step : draft.onto(step)));
+  const drafted = (steps: Step[]) => owned(steps.map((step) => (step.shared ? step : draft.onto(step))));
   const submit = (event: Event) => {
     event.preventDefault();
     if (!wanted || busy || missing) return;
@@ -162,7 +164,10 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   const clash = password && userData ? t.why.passwordOrUserData : undefined;
   const besides = { volumes: 1, storageGB: wanted?.sizeGB ?? 0, publicIps: Number(wanted?.publicAddress ?? 0) };
   const lacks = (taken && over(taken, offer.usage)) ?? lacking(offer.usage, besides);
-  const missing = !chosen ? t.why.noImage : (draft.wrong ?? (lacks ? t.why.quota(lacks) : clash));
+  const noVolumes = useRefusal(toMake(collection("block-storages", place)));
+  const noCards = useRefusal(network ? toMake(collection("nics", place)) : []);
+  const barred = noVolumes ? t.why.alsoMakes(t.nav.volumes) : noCards && t.why.alsoMakes(t.collections.nics!);
+  const missing = !chosen ? t.why.noImage : (barred ?? draft.wrong ?? (lacks ? t.why.quota(lacks) : clash));
   const written = created(...drafted(steps));
   const instance = drafted(steps).at(-1)?.ref ?? "";
   const forms: Forms = {

@@ -87,7 +87,19 @@ export async function plan(place: Place, isNew: boolean, wanted: Wanted): Promis
     ref: ref("instances"),
     body: { annotations: { "rempart.login-name": loginName(image) }, spec },
   });
-  return steps;
+  // What other machines use already is not written again, nor shown as something to write.
+  const isThere = await Promise.all(steps.map(({ ref, shared }) => shared && find(ref)));
+  return steps.filter((_, at) => !isThere[at]);
+}
+
+/** What is made for the machine alone says so by its name, which YAML may have changed. */
+export function owned(steps: readonly Step[]): Step[] {
+  const own = madeFor(nameOf(steps.at(-1)?.ref ?? ""));
+  return steps.map((step) => {
+    const { annotations } = step.body;
+    if (step.shared || !Object.keys(own).some((key) => annotations?.[key])) return step;
+    return { ...step, body: { ...step.body, annotations: { ...annotations, ...own } } };
+  });
 }
 
 /** Makes what is missing, and starts the machine. Of one that is refused, no disk or address stays. */

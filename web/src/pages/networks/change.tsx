@@ -12,15 +12,15 @@ import { Deletes } from "../../parts/resource";
 import { t } from "../../words";
 import { make, networkParts, removeNetwork, type Made, type Step } from "./parts";
 
-/** The network itself has to be new. */
+/** The network has to be new; a gateway of its name may be left from an earlier one. */
 const planned = async (place: Place, name: string) =>
-  (await networkParts(place, name || "back")).map((step, at) => ({ ...step, shared: at > 0 }));
+  (await networkParts(place, name || "back")).map((step) => ({ ...step, shared: step.ref.includes("/internet-gateways/") }));
 
 export function NewNetwork({ place }: { place: Place }) {
   const [name, setName] = useState("");
-  const [steps, setSteps] = useState<Step[]>([]);
+  const [{ steps, of }, setPlan] = useState<{ steps: Step[]; of?: string }>({ steps: [] });
   const [made] = useState<Made>(() => new Map());
-  const draft = useDraft(steps, ({ network }) => setName(network?.metadata.name ?? name));
+  const draft = useDraft(steps, ({ network }) => setName(network?.metadata.name ?? name), of !== name);
   const task = async () => {
     await make((await planned(place, name)).map(draft.onto), made);
     made.clear();
@@ -28,7 +28,7 @@ export function NewNetwork({ place }: { place: Place }) {
   useEffect(() => {
     let stale = false;
     void planned(place, name).then(
-      (steps) => stale || setSteps(steps),
+      (steps) => stale || setPlan({ steps, of: name }),
       () => {},
     );
     return () => void (stale = true);

@@ -1,6 +1,6 @@
 // A network and what makes it useful: blocks that the server chooses, a subnet for every zone, and a way to the internet.
 
-import { Problem, create, discard, put, remove, some, someIfAny } from "../../api/call";
+import { Problem, create, discard, find, put, remove, some, someIfAny } from "../../api/call";
 import { collection, skusOf, type Collection, type Place } from "../../api/path";
 import type { Body, NetworkSku, Resource, Written } from "../../api/resource";
 
@@ -43,8 +43,9 @@ export async function make(steps: readonly Step[], made: Made = new Map()): Prom
     try {
       await (made.has(ref) ? put(ref, body) : create(ref, body));
     } catch (error) {
-      const isThere = error instanceof Problem && error.status === 412;
-      if (!isThere || !shared) throw error;
+      // Much else is refused with that status, too.
+      const isThere = shared && error instanceof Problem && error.status === 412 && (await find(ref));
+      if (!isThere) throw error;
     }
     if (!shared) made.set(ref, body);
   }
