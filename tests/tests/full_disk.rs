@@ -1,10 +1,14 @@
-//! A host whose disk is full: guests that write are paused, said to be, and go on by themselves when there is room.
+//! A host whose disk is full: guests that write are paused, said to be, and go on by themselves when there is room. So do snapshots
+//! and backups.
 
 use std::fs;
 use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixStream;
+use std::process::Command;
 
-use rempart_tests::{Lab, console, has_own_mounts, instance, sha256_of};
+use rempart_api::{Kind, Urn};
+use rempart_tests::{Lab, console, has_own_mounts, instance, sha256_of, volume};
 use serde_json::{Value, json};
 
 /// What the guest writes: more than is free beside the ballast.
@@ -49,6 +53,13 @@ fn reason(status: &Value) -> &str {
     status["conditions"][0]["reason"].as_str().unwrap_or_default()
 }
 
+/// A snapshot or a backup of an instance.
+async fn ask_for(lab: &Lab, kind: Kind, name: &str, of: &str) -> Result<Urn, String> {
+    let urn = Urn::in_workspace(kind, "acme", "w", name);
+    let body = json!({ "spec": { "instanceRef": format!("instances/{of}") } });
+    lab.alice.put(&urn, &body).await.map(|_| urn.clone()).map_err(|error| error.to_string())
+}
+
 async fn fill_and_make_room() {
     let settings = [("REMPART_AGENT_DISK_MIB", "10240"), ("REMPART_AGENT_LOOK_EVERY_SECONDS", "1")];
     let mut lab = Lab::open_on_disk(420, &settings).await;
@@ -57,6 +68,8 @@ async fn fill_and_make_room() {
     lab.create("idle", json!({})).await;
     lab.active(&instance("idle")).await;
     lab.hypervisor.virsh(&["suspend", &sleeper]).expect("somebody pauses it by hand");
+    let before = ask_for(&lab, Kind::Snapshot, "before", "writer").await.expect("accepted");
+    lab.active(&before).await;
     let ballast = lab.agent.data_dir.join("ballast");
     fs::write(&ballast, vec![1; BALLAST_MIB << 20]).expect("there is room for it");
 
@@ -84,6 +97,9 @@ async fn fill_and_make_room() {
     let waits = lab.status(&instance("late"), "to wait", |status| reason(status) == "NoHost").await;
     assert!(waits.to_string().contains("1 with a disk that is nearly full"), "{waits}");
 
+    let refused = ask_for(&lab, Kind::Snapshot, "late", "writer").await.expect_err("it would fill the disk");
+    assert!(refused.contains("no room"), "{refused}");
+
     // Whoever is restarted meanwhile knows whom it was that the disk paused.
     lab.kill_agent();
     lab.hypervisor.stop_daemon().expect("it stops");
@@ -104,4 +120,50 @@ async fn fill_and_make_room() {
 
     lab.active(&instance("late")).await;
     lab.host("to be fine", |status| reason(status) != "DiskNearlyFull").await;
+
+    copies_outlast_a_disk_without_a_byte(&mut lab, &writer).await;
+}
+
+/// They were accepted while there was room, and the host begins them when there is none. The target is on the same disk.
+async fn copies_outlast_a_disk_without_a_byte(lab: &mut Lab, writer: &str) {
+    let (place, ballast) = (lab.agent.data_dir.join("backups"), lab.agent.data_dir.join("ballast"));
+    fs::create_dir(&place).expect("a directory");
+    let target = json!({ "spec": { "place": place, "sameDisk": true } });
+    lab.operator.put(&Urn::global(Kind::BackupTarget, "main"), &target).await.expect("a target");
+    lab.kill_agent();
+    let snapshot = ask_for(lab, Kind::Snapshot, "during", "writer").await.expect("accepted");
+    let backup = ask_for(lab, Kind::Backup, "copy", "writer").await.expect("accepted");
+    let mut file = fs::File::create(&ballast).expect("a file");
+    for size in [1 << 20, 512] {
+        while file.write_all(&vec![1; size]).is_ok() {}
+    }
+    drop(file);
+    lab.start_agent();
+    let status = lab
+        .status(&backup, "to say what is in the way", |status| {
+            ["SnapshotFailed", "PoolFull", "BackupTargetUnavailable"].contains(&reason(status))
+        })
+        .await;
+    assert!(status["storedMB"].is_null(), "{status}");
+
+    fs::remove_file(&ballast).expect("somebody makes room");
+    lab.active(&snapshot).await;
+    lab.status(&backup, "to be verified", |status| status["verifiedAt"].is_string()).await;
+    lab.hypervisor.virsh(&["destroy", writer]).expect("it is turned off");
+    let uid = lab.operator.explain(&volume("writer")).await.expect("it is there").uid.expect("its uid");
+    let file = lab.agent.data_dir.join("volumes").join(format!("{uid}.qcow2"));
+    let checked = Command::new("qemu-img").args(["check", "-U"]).arg(&file).output().expect("it runs");
+    // 3: clusters that were set aside for writes that failed; they cost space and no data.
+    assert!(matches!(checked.status.code(), Some(0 | 3)), "{checked:?}");
+    let name = lab.operator.explain(&snapshot).await.expect("it is there").uid.expect("its uid");
+    let raw = tempfile::NamedTempFile::new().expect("a file");
+    let mut convert = Command::new("qemu-img");
+    convert
+        .args(["convert", "-U", "-l", &format!("snapshot.name={name}"), "-O", "raw"])
+        .arg(file)
+        .arg(raw.path());
+    assert!(convert.status().expect("it runs").success());
+    let mut written = vec![0; WRITTEN_MIB << 20];
+    raw.as_file().read_exact_at(&mut written, 400 << 20).expect("it is as large as the volume");
+    assert!(written == b"rempart\n".repeat(WRITTEN_MIB << 17), "the snapshot lacks what the guest wrote");
 }

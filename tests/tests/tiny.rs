@@ -11,7 +11,7 @@ use std::time::Duration;
 use rempart_tests::{Daemon, tiny_image, until_some};
 
 /// Emulated, on busy cores.
-const PATIENCE: Duration = Duration::from_secs(90);
+const PATIENCE: Duration = Duration::from_secs(240);
 
 struct Guest {
     qemu: Daemon,

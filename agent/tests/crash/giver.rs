@@ -1,6 +1,7 @@
-//! A controller as a host sees it when it fetches images and gives copies: over real connections, in this process.
+//! A controller as a host sees it when it fetches images, gives copies and restores a backup: over real connections, in this process.
 
 use rempart_identity::{Ca, Credentials, Identity, Key, accept};
+use rempart_proto::backup::v1::backups_server::BackupsServer;
 use rempart_proto::blob::v1 as wire;
 use rempart_proto::blob::v1::blobs_server::{Blobs, BlobsServer};
 use rempart_proto::blob::v1::deposit_piece::Piece;
@@ -49,6 +50,7 @@ pub(super) fn start(bytes: Vec<u8>, directory: &Path) -> Running {
         let address = listener.local_addr().unwrap().to_string();
         let connections = accept(listener, &credentials(directory, &Identity::Controller(1))).unwrap();
         let server = tonic::transport::Server::builder().add_service(BlobsServer::new(giver));
+        let server = server.add_service(BackupsServer::new(super::backup::Keeper::new(directory).await));
         tokio::spawn(server.serve_with_incoming(connections));
         address
     });

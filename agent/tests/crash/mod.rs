@@ -6,6 +6,7 @@
 //! their own (this program, run again), so that what they leave is what a killed agent leaves. That no kind of step is
 //! left out is asserted. The pure plan is tried at every pair of points in `plan::tests::crash`.
 
+mod backup;
 mod giver;
 
 use crate::private_host::PrivateHost;
@@ -15,7 +16,7 @@ use rempart_agent::desired::network::NetworkWish;
 use rempart_agent::desired::wire::Desired;
 use rempart_agent::desired::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Power, Presence, Restore, Seed,
-    Snapshot, Stamp, Volume, VolumePool,
+    Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
 };
 use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
@@ -58,13 +59,16 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// What is asked of the host, one after the other.
-const STAGES: [Part; 12] = [
+const STAGES: [Part; 15] = [
     Part::Make,
     Part::GrowRunning,
+    Part::Limit,
     Part::Snapshot,
     Part::Attach,
+    Part::AttachRestored,
     Part::Detach,
     Part::Stop,
+    Part::Thaw,
     Part::Restore,
     Part::DropSnapshot,
     Part::GrowOff,
@@ -77,13 +81,18 @@ const STAGES: [Part; 12] = [
 enum Part {
     Make,
     GrowRunning,
+    Limit,
     /// Of both volumes.
     Snapshot,
     /// Of a copy of the second volume in the snapshot.
     Attach,
+    /// Of an encrypted volume from a backup.
+    AttachRestored,
     /// The guest has no system that would let go of the disk: it has it until it is off.
     Detach,
     Stop,
+    /// An agent has died in a freeze. A guest that runs and answers is thawed in `tests/tests/volumes/quiesce.rs`.
+    Thaw,
     Restore,
     DropSnapshot,
     GrowOff,
@@ -118,14 +127,19 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
                 }
                 // Stages of fewer steps have had all of theirs.
                 let at = turn.div_ceil(2);
+                // Without its changes, a guest has two volumes fewer to delete, and has to be turned off.
+                let last = steps[position] - usize::from(!changes && now == Part::Remove);
                 let death = match turn {
-                    _ if turn == 0 || at > steps[position] => Death::None,
+                    _ if turn == 0 || at > last => Death::None,
                     _ if turn % 2 == 1 => Death::After(at),
                     _ => Death::During(at),
                 };
                 wanted.next(now);
                 log_index += 1;
                 stage.desire(&wanted, log_index);
+                if now == Part::Thaw {
+                    fs::write(host(&stage.directory).data.frozen_file(wanted.instance.uid), []).unwrap();
+                }
                 let (count, killed) = stage.agents(death);
                 if turn == 0 {
                     steps[position] = count;
@@ -145,12 +159,6 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
     let mut all = kinds_of_steps();
     // Needs a full disk: `tests/tests/full_disk.rs` replaces the agent while a guest waits for room.
     assert!(all.remove("resume after full disk"));
-    // Controllers give what these need: `tests/tests/volumes`.
-    for name in ["give key", "limit disk", "restore backup"] {
-        assert!(all.remove(name));
-    }
-    // Needs a system in the guest: `tests/tests/volumes/quiesce.rs`.
-    assert!(all.remove("thaw"));
     assert!(all.len() >= 20, "{all:?}");
     for (when, tried) in ["after", "during"].iter().zip(&tried) {
         assert_eq!(&all, tried, "an agent died {when} each kind of step");
@@ -218,7 +226,7 @@ impl Wanted {
             nics: vec![Nic {
                 uid: NIC,
                 mac: Mac([2, 0, 0, 0, 0, 1]).to_string(),
-                slot: 3,
+                slot: 4,
                 network: Some(TENANT_NETWORK),
                 mtu: 1450,
             }],
@@ -253,7 +261,8 @@ impl Wanted {
     /// What is wanted from this stage on.
     fn next(&mut self, stage: Part) {
         match stage {
-            Part::Make => {}
+            Part::Make | Part::Thaw => {}
+            Part::Limit => self.volumes[1].limits = VolumeLimits { iops: 123, bytes_per_second: 0 },
             Part::GrowRunning => self.volumes[1].size_bytes *= 2,
             Part::Snapshot => self.want_snapshot(Presence::Present),
             Part::Attach => {
@@ -262,6 +271,17 @@ impl Wanted {
                 let snapshots = vec![];
                 self.volumes.push(Volume { uid: Uuid::now_v7(), copied_from, snapshots, ..source.clone() });
                 let disk = disk(&self.volumes, 2);
+                self.disks().push(disk);
+            }
+            Part::AttachRestored => {
+                let restored = Volume {
+                    from_backup: true,
+                    encrypted: true,
+                    size_bytes: 16 * MIB,
+                    ..self.volumes[2].clone()
+                };
+                self.volumes.push(Volume { uid: Uuid::now_v7(), copied_from: None, pool: None, ..restored });
+                let disk = disk(&self.volumes, 3);
                 self.disks().push(disk);
             }
             Part::Restore => {
@@ -441,7 +461,8 @@ impl Stage {
 
     /// It dies with the agent where that changes disks of a running guest; with `LIBVIRTD_DIES` at every step.
     fn kill_libvirtd_at(&self, step: &str) {
-        let of_disks = ["grow running volume", "take snapshot", "attach disk", "detach disk"];
+        let of_disks =
+            ["grow running volume", "limit disk", "take snapshot", "give key", "attach disk", "detach disk"];
         if of_disks.contains(&step) || std::env::var_os("LIBVIRTD_DIES").is_some() {
             kill_process(Pid::from_raw(self.libvirt.daemon_pid()).unwrap(), Signal::KILL).unwrap();
             self.libvirt.stop_daemon();
@@ -454,8 +475,7 @@ impl Stage {
         if stage == Part::Remove {
             return self.expect_nothing(wanted, turn);
         }
-        let running =
-            matches!(stage, Part::Make | Part::GrowRunning | Part::Snapshot | Part::Attach | Part::Detach);
+        let running = STAGES.iter().take_while(|part| **part != Part::Stop).any(|part| *part == stage);
         self.expect_one_of_each(wanted, running, stage == Part::Detach, turn);
         let data = host(&self.directory).data;
         for volume in &wanted.volumes {
@@ -464,6 +484,14 @@ impl Stage {
             let wanted = volume.snapshots.iter().filter(|snapshot| snapshot.presence == Presence::Present);
             let wanted: Vec<_> = wanted.map(|snapshot| snapshot.uid).collect();
             assert_eq!(Vec::from_iter(file.snapshots.into_keys()), wanted, "turn {turn}, {stage:?}");
+        }
+        assert!(!data.frozen_file(wanted.instance.uid).exists(), "turn {turn}, {stage:?}");
+        if stage == Part::Limit {
+            let definition = self.libvirt.virsh(&["dumpxml", &wanted.instance.uid.to_string()]);
+            assert!(definition.contains("<total_iops_sec>123<"), "turn {turn}: {definition}");
+        }
+        if stage == Part::AttachRestored {
+            backup::expect_content(&data.volume_file(wanted.volumes[3].uid));
         }
         let copies = if stage == Part::Capture {
             vec![data.capture_file(wanted.volumes[0].uid, wanted.image)]
@@ -568,6 +596,10 @@ fn an_agent() {
     let _lock = host.data.prepare().unwrap();
     host.data.sweep(&directory.join("images")).unwrap();
     let ledger = SharedLedger::new(Ledger::open(&host.data.ledger_dir()).unwrap());
+    // As the leader does when a session begins.
+    for record in ledger.lock().snapshot().volumes.values().filter(|record| record.volume.encrypted) {
+        ledger.keys().learn(record.volume.uid, backup::disk_key());
+    }
     let hypervisor = Arc::new(Libvirt::connect(&std::env::var(URI).unwrap()).unwrap());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     // Kept: without it, whatever is under way ends.
@@ -612,8 +644,8 @@ fn an_agent() {
         networks: Some(networks.clone()),
     };
     let (mut steps, mut pressed, mut sent) = (0, BTreeMap::new(), false);
-    // In one sequence of steps it is taken once.
-    let mut attached = false;
+    // In one sequence of steps each is taken once.
+    let (mut attached, mut given) = (false, false);
     // A guest without a system is asked in vain.
     let mut asked = false;
     loop {
@@ -626,6 +658,7 @@ fn an_agent() {
         let first = |plan: &'_ plan::ObjectPlan| {
             plan.actions
                 .iter()
+                .filter(|action| !(given && matches!(action, Action::GiveKey(_))))
                 .find(|action| !(attached && matches!(action, Action::AttachNic { .. })))
                 .filter(|action| !(sent && matches!(action, Action::SendCapture { .. })))
                 .filter(|action| !(asked && matches!(action, Action::DetachDisk(..))))
@@ -650,6 +683,7 @@ fn an_agent() {
             }
             Action::SendCapture { .. } => sent = true,
             Action::AttachNic { .. } => attached = true,
+            Action::GiveKey(_) => given = true,
             Action::DetachDisk(..) => asked = true,
             _ => {}
         }

@@ -25,6 +25,14 @@ const FIND: &str = "
     const label = labels.findLast((one) => said(one.querySelector('span, b') ?? one) === text) ?? labels.findLast((one) => said(one).startsWith(text));
     return label?.querySelector('input, select, textarea');";
 
+/// What `scripts/web` prints.
+pub(crate) fn pages(arguments: &[&str]) -> String {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/web");
+    let made = Command::new(script).args(arguments).output().expect("scripts/web runs");
+    assert!(made.status.success(), "scripts/web: {}", String::from_utf8_lossy(&made.stderr));
+    String::from_utf8_lossy(&made.stdout).trim().to_owned()
+}
+
 pub(crate) struct Browser {
     http: reqwest::Client,
     session: String,
@@ -61,7 +69,7 @@ impl Browser {
             "--no-first-run".to_owned(),
             "--window-size=1280,900".to_owned(),
             // Nothing but this machine has an address.
-            "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1".to_owned(),
+            "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE 127.0.0.2".to_owned(),
             format!("--user-data-dir={}", profile.path().join("profile").display()),
         ];
         if rustix::process::geteuid().is_root() {
@@ -187,6 +195,23 @@ impl Browser {
         ] {
             let body = json!({ "cmd": command, "params": parameters });
             self.ask("/goog/cdp/execute", &body).await.expect("the browser slows down");
+        }
+    }
+
+    /// A phone in the dark, or the window as it was.
+    pub(crate) async fn is_dark_phone(&self, wanted: bool) {
+        let phone = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+        let size = if wanted {
+            ("Emulation.setDeviceMetricsOverride", phone)
+        } else {
+            ("Emulation.clearDeviceMetricsOverride", json!({}))
+        };
+        let colours =
+            json!({ "name": "prefers-color-scheme", "value": if wanted { "dark" } else { "light" } });
+        for (command, parameters) in [size, ("Emulation.setEmulatedMedia", json!({ "features": [colours] }))]
+        {
+            let body = json!({ "cmd": command, "params": parameters });
+            self.ask("/goog/cdp/execute", &body).await.expect("the browser changes");
         }
     }
 

@@ -3,8 +3,6 @@
 //! One lab and one browser serve all stories, one after the other: signing in by a link, a machine from the first click to the last,
 //! a leader that dies meanwhile, a session that ends over a form, two people at one object. Then accessibility, of every page.
 
-use std::path::Path;
-use std::process::Command;
 use std::time::Instant;
 
 use rempart_api::client::Client;
@@ -12,22 +10,17 @@ use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, PATIENCE, instance, until_some, volume};
 use serde_json::{Value, json};
 
+mod accessibility;
 mod chromium;
 mod connection;
+mod documents;
 mod forms;
 mod long_list;
+mod rights;
 mod surprises;
 mod vocabulary;
 
-use chromium::Browser;
-
-/// What `scripts/web` prints.
-fn pages(arguments: &[&str]) -> String {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/web");
-    let made = Command::new(script).args(arguments).output().expect("scripts/web runs");
-    assert!(made.status.success(), "scripts/web: {}", String::from_utf8_lossy(&made.stderr));
-    String::from_utf8_lossy(&made.stdout).trim().to_owned()
-}
+use chromium::{Browser, pages};
 
 struct Stage {
     lab: Lab,
@@ -105,6 +98,7 @@ async fn a_person_lives_in_the_pages() {
     story("a long list");
     a_machine_is_made_and_entered(&stage).await;
     surprises::a_guest_gets_what_is_typed_and_no_more(&stage).await;
+    its_screen_shows(&stage).await;
     story("in the machine");
     stage.lab.cluster.kill(leader);
     a_volume_is_attached(&stage).await;
@@ -120,10 +114,11 @@ async fn a_person_lives_in_the_pages() {
     stage.browser.go(&stage.link("operator").await).await;
     stage.browser.sees("Status").await;
     forms::an_operator_states_prices_and_a_quota(&stage).await;
-    are_accessible(&stage, &axe, OF_OPERATORS).await;
-    stage.browser.go(&stage.link("alice").await).await;
-    stage.browser.sees("Workspaces").await;
-    are_accessible(&stage, &axe, OF_TENANTS).await;
+    accessibility::axe_finds_nothing(&stage, &axe, accessibility::OF_OPERATORS).await;
+    rights::buttons_say_what_a_viewer_may_not(&stage).await;
+    story("rights");
+    accessibility::axe_finds_nothing(&stage, &axe, accessibility::OF_TENANTS).await;
+    accessibility::nor_on_a_phone_in_french(&stage, &axe).await;
     story("accessible");
     a_machine_goes_with_all_that_is_its_own(&stage).await;
     story("deleted");
@@ -135,6 +130,10 @@ async fn a_person_lives_in_the_pages() {
     forms::people_with_like_names_keep_their_roles(&stage).await;
     forms::an_upload_takes_no_volume_that_is_there(&stage).await;
     story("forms");
+    documents::a_form_and_its_yaml_are_one(&stage).await;
+    documents::a_machine_is_written_as_yaml(&stage).await;
+    documents::a_network_is_not_renamed_by_half(&stage).await;
+    story("documents");
     surprises::the_chosen_workspace_stays(&stage).await;
     surprises::user_data_drops_no_password(&stage).await;
     surprises::a_workspace_goes_whole_or_not_at_all(&stage).await;
@@ -208,6 +207,16 @@ async fn a_machine_is_made_and_entered(stage: &Stage) {
     browser.sees_within("tiny# ", PATIENCE * 2).await;
     browser.types("echo from-the-page-$((40+2))\n").await;
     browser.sees("from-the-page-42").await;
+}
+
+/// The firmware has written on it.
+async fn its_screen_shows(stage: &Stage) {
+    stage.go("/t/acme/w/w/machines/web-1/screen").await;
+    let lit = "const screen = document.querySelector('.room canvas');
+        if (!screen?.width) return 'no picture';
+        const { data } = screen.getContext('2d').getImageData(0, 0, screen.width, screen.height);
+        return data.some((value, at) => at % 4 < 3 && value > 100)";
+    stage.browser.until("the guest's screen", lit).await;
 }
 
 async fn a_volume_is_attached(stage: &Stage) {
@@ -293,57 +302,18 @@ async fn what_somebody_else_changed_is_shown(stage: &Stage) {
     .await;
 }
 
-const OF_TENANTS: &[&str] = &[
-    "/t/acme",
-    "/t/acme/w/w/machines",
-    "/t/acme/w/w/machines/web-1",
-    "/t/acme/w/w/machines/web-1/terminal",
-    "/t/acme/w/w/machines/web-1/screen",
-    "/t/acme/w/w/new-machine",
-    "/t/acme/w/w/volumes",
-    "/t/acme/w/w/snapshots",
-    "/t/acme/w/w/backups",
-    "/t/acme/w/w/networks",
-    "/t/acme/w/w/groups",
-    "/t/acme/w/w/addresses",
-    "/t/acme/w/w/resources",
-    "/t/acme/images",
-    "/t/acme/members",
-    "/t/acme/activity",
-];
-
-const OF_OPERATORS: &[&str] = &[
-    "/region",
-    "/region/hosts",
-    "/region/tenants",
-    "/region/catalogue",
-    "/region/pools",
-    "/region/backups",
-    "/region/controllers",
-    "/region/audit",
-    "/region/resources",
-];
-
-async fn are_accessible(stage: &Stage, axe: &str, paths: &[&str]) {
-    let browser = &stage.browser;
-    for path in paths {
-        stage.go(path).await;
-        let ready = "return Boolean(document.querySelector('h1')) && !document.querySelector('.waiting')";
-        browser.until(&format!("{path} to be there"), ready).await;
-        browser.run(&format!("{axe}; window.axe = axe"), json!([])).await.expect("axe-core");
-        let ask = "return axe.run(document, { resultTypes: ['violations'] }).then(({ violations }) =>
-            violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join(' ')}`))";
-        let found = browser.run(ask, json!([])).await.expect("axe-core answers");
-        assert_eq!(found, json!([]), "{path}");
-    }
-}
-
 async fn a_machine_goes_with_all_that_is_its_own(stage: &Stage) {
     let browser = &stage.browser;
+    let (alice, snapshot) = (stage.client("alice"), Urn::in_workspace(Kind::Snapshot, "acme", "w", "held"));
+    alice.put(&snapshot, &json!({ "spec": { "instanceRef": "instances/web-1" } })).await.expect("a snapshot");
     stage.go("/t/acme/w/w/machines/web-1").await;
     browser.click("Delete").await;
     browser.sees("data").await;
     browser.fill("This cannot be undone", "web-1").await;
+    browser.click("Delete").await;
+    browser.sees("Nothing was deleted: its volumes have snapshots.").await;
+    alice.delete(&snapshot).await.expect("it is deleted");
+    stage.gone(&snapshot).await;
     browser.click("Delete").await;
     browser.sees("There are no machines yet.").await;
     for urn in [instance("web-1"), volume("web-1-boot"), volume("data")] {

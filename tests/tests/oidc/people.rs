@@ -4,6 +4,7 @@ use rempart_api::{Kind, Urn};
 use rempart_tests::{Answer, Browser, Cluster, PATIENCE, until_some};
 use serde_json::{Value, json};
 
+use crate::chromium;
 use crate::provider::{CLIENT, Provider, SECRET};
 
 struct Lab {
@@ -73,6 +74,21 @@ async fn a_person_signs_in_by_a_provider_and_goes_on_where_they_wanted_to() {
     // A code is good once, and what came back is forgotten.
     let again = browser.send("GET", &back, &[], None).await;
     assert!(again.status == 400 && again.body.to_string().contains("Sign in again"), "{again:?}");
+}
+
+/// Only a real browser keeps back cookies on the way from another site.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn chromium_comes_back_from_the_provider_signed_in() {
+    chromium::pages(&[]);
+    let lab = lab(&[("REMPART_SELF_SERVICE_QUOTA", "instances=2")]).await;
+    lab.cluster.at_version(3).await;
+    lab.begin(&mut lab.browser(), "/").await;
+    let browser = chromium::Browser::open("en").await;
+    browser.go(&format!("{}/t/alice/members", lab.cluster.layout.url(1))).await;
+    browser.click("Sign in with Example & Co").await;
+    browser.click("I am alice").await;
+    browser.sees("They may do everything here.").await;
+    assert_eq!(browser.run("return document.cookie", json!([])).await, Ok(json!("")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

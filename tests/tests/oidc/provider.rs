@@ -38,7 +38,8 @@ fn form(query: &str) -> Form {
 
 impl Provider {
     pub(crate) async fn start() -> Provider {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        // For a browser, this is another site than the controller.
+        let listener = TcpListener::bind("127.0.0.2:0").await.expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("its address"));
         let provider = Provider { url, key: SigningKey::ec("k1"), codes: Arc::default() };
         tokio::spawn(provider.clone().serve(listener));
@@ -59,6 +60,14 @@ impl Provider {
 
     async fn reply(&self, request: Request<hyper::body::Incoming>) -> Response<Full<Bytes>> {
         let path = request.uri().path().to_owned();
+        if path == "/page" {
+            let back = self.signs_in(&format!("{}{}", self.url, request.uri()), "alice", json!({}));
+            let page = format!("<a href=\"{}\">I am alice</a>", back.replace('&', "&amp;"));
+            return Response::builder()
+                .header("content-type", "text/html")
+                .body(Full::from(page))
+                .expect("a page");
+        }
         let (status, body) = match path.as_str() {
             "/.well-known/openid-configuration" => (
                 StatusCode::OK,

@@ -228,10 +228,14 @@ async fn one_time_tokens(stage: &mut Stage) {
     };
     redeem().await.expect("it is good once");
     stage.answers.push(redeem().await.expect_err("it was used").to_string());
-    let access = stage.lab.alice.console(&stage.urn, ConsoleKind::Serial).await.expect("a token");
+    // During an election, a console is refused, and its token is used up.
+    let access = until_some("a console", PATIENCE, || async {
+        let access = stage.lab.alice.console(&stage.urn, ConsoleKind::Serial).await.expect("a token");
+        stage.lab.alice.open_console(&access).await.map_err(|error| error.to_string())?;
+        Ok(access)
+    })
+    .await;
     stage.canaries.text("console token", last(&access.token));
-    let opened = stage.lab.alice.open_console(&access).await.expect("it opens");
-    drop(opened);
     let again = stage.lab.alice.open_console(&access).await.expect_err("it was used");
     stage.answers.push(again.to_string());
 }

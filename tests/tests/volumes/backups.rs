@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use super::*;
 
+const PACE: &str = "REMPART_AGENT_BACKUP_MIB_PER_SECOND";
+
 pub(super) fn backup(name: &str) -> Urn {
     Urn::in_workspace(Kind::Backup, "acme", "w", name)
 }
@@ -22,17 +24,11 @@ fn chunks(below: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_outlives_its_volume_and_its_cluster() {
-    let mut lab = Lab::open(1).await;
+    let mut lab = Lab::open_with(1, &[(PACE, "1")]).await;
     let place = offer_target(&lab, "main").await;
-    running(&lab, "web").await;
-
-    // The agent dies at once.
+    let uid = running(&lab, "web").await;
     let spec = json!({ "spec": { "blockStorageRef": "block-storages/web" } });
-    lab.alice.put(&backup("one"), &spec).await.expect("accepted");
-    lab.kill_agent();
-    lab.start_agent();
-    lab.active(&backup("one")).await;
-    verified(&lab, "one").await;
+    an_interrupted_backup_goes_on(&mut lab, &uid, place.path(), &spec).await;
     let status = lab.status(&volume("web"), "to say so", |status| status["backedUpAt"].is_string()).await;
     assert_eq!(status["state"], "active", "{status}");
 
@@ -74,6 +70,26 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
         delete(&lab, &backup(name)).await;
     }
     assert_eq!(chunks(place.path()), Vec::<PathBuf>::new(), "nothing of them is left");
+}
+
+/// At 1 MiB a second, the agent dies when the first chunk is stored and most are not. The next agent stores only what is missing.
+async fn an_interrupted_backup_goes_on(lab: &mut Lab, guest: &str, place: &Path, spec: &Value) {
+    let scatter = "for i in 0 1 2 3 4 5 6 7; do echo $i | dd of=$d bs=1M seek=$((400+4*i)) conv=fsync 2>/dev/null; done";
+    Shell::open(lab, guest).run(&volume_uid(lab, "web").await, scatter, "").await;
+    lab.alice.put(&backup("one"), spec).await.expect("accepted");
+    until_some("a chunk", PATIENCE, || async { chunks(place).pop().ok_or(String::new()) }).await;
+    lab.kill_agent();
+    let written = |path: &PathBuf| std::fs::metadata(path).and_then(|file| file.modified()).expect("a chunk");
+    let first: Vec<_> = chunks(place).into_iter().map(|path| (written(&path), path)).collect();
+    let status = lab.status(&backup("one"), "to be there", |_| true).await;
+    assert!(status["storedMB"].is_null(), "it was done before the agent died: {status}");
+
+    lab.agent.environment.retain(|(name, _)| *name != PACE);
+    lab.start_agent();
+    lab.active(&backup("one")).await;
+    verified(lab, "one").await;
+    assert!(chunks(place).len() > first.len(), "{first:?}");
+    assert!(first.iter().all(|(then, path)| written(path) == *then), "a chunk was stored twice");
 }
 
 /// With the root key and the directory alone: the same disk as in the volume that was made from it.

@@ -47,6 +47,8 @@ async fn a_machine_waits_for_its_tenants_key() {
 
     fails(&lab, home, "backup restore b back -w w --public-ip", "restores one volume");
     good(&lab, home, "backup restore b back -w w");
+    good(&lab, home, "backup restore b back -w w");
+    fails(&lab, home, "backup restore b back -w w --volume-sku le500", "storage class");
     good(&lab, home, "volume attach vm back -w w --no-wait");
     lab.status(&volume("back"), "to ask, too", asks).await;
     fails(&lab, home, "volume unlock back -w w --key-file other", "key of the backup");
@@ -56,6 +58,17 @@ async fn a_machine_waits_for_its_tenants_key() {
     for volume in [&data, &back] {
         Shell::open(&lab, &uid).check(volume, "mine-alone").await;
     }
+
+    // The guest runs on without the agent's keys; a snapshot waits for them.
+    lab.kill_agent();
+    lab.start_agent();
+    lab.alice
+        .put(&snapshot("s"), &json!({ "spec": { "blockStorageRef": "block-storages/data" } }))
+        .await
+        .expect("accepted");
+    lab.status(&snapshot("s"), "to ask for the key", asks).await;
+    good(&lab, home, "volume unlock data -w w --key-file key");
+    lab.active(&snapshot("s")).await;
 
     std::fs::write(text("operators"), workspace_key(&lab, place.path())).expect("a file");
     let opens = |key: &str| {

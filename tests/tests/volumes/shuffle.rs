@@ -9,11 +9,26 @@ use super::*;
 /// Each round writes 64 KiB to one of 16 places, after it has compared what was there with the checksum of that time.
 const WRITER: &str = "(i=0; while [ ! -e /run/end ]; do i=$((i+1)); p=$((100+i%16)); \
     [ ! -e /run/$p ] || dd if=$d bs=64k skip=$p count=1 iflag=direct | md5sum | cmp -s - /run/$p || touch /run/wrong; \
-    head -c 65536 /dev/urandom >/run/b; md5sum </run/b >/run/$p; dd if=/run/b of=$d bs=64k seek=$p oflag=direct || touch /run/wrong; \
+    head -c 65536 /dev/urandom >/run/b; md5sum </run/b | tee -a /run/ever >/run/$p; dd if=/run/b of=$d bs=64k seek=$p oflag=direct || touch /run/wrong; \
     [ $i -lt 32 ] || touch /run/enough; sleep 0.1; done) 2>/dev/null & true";
+
+/// Ends the writer once it has compared some places, and says whether all were right.
+const END: &str = "until [ -e /run/enough ]; do sleep 1; done; touch /run/end; wait; rm /run/end; [ -e /run/wrong ] || echo right-$((1+1))";
+
+/// Compares all 16 places with the writer's checksums.
+const COMPARE: &str = "n=0; for p in $(seq 100 115); do \
+    dd if=$d bs=64k skip=$p count=1 iflag=direct 2>/dev/null | md5sum | cmp -s - /run/$p && n=$((n+1)); done; echo same-$n";
+
+/// Each place has something that the writer once wrote; the moment may have torn one.
+const WHOLE: &str = "n=0; for p in $(seq 100 115); do \
+    grep -qF \"$(dd if=$d bs=64k skip=$p count=1 iflag=direct 2>/dev/null | md5sum)\" /run/ever && n=$((n+1)); done; \
+    [ $n -ge 15 ] && echo whole-$((1+1))";
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
+    /// Of the volume that is written, while the writer rests.
+    Replug,
+    /// Of the other one.
     AttachOrDetach,
     Grow,
     Snapshot,
@@ -40,14 +55,22 @@ async fn nothing_is_lost_whatever_the_order() {
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
     let (mut has_quiet, mut size_gb, mut snapshots, mut deck, mut backed_up) =
         (false, 1, Vec::new(), Vec::new(), None);
-    for number in 0..setting("VOLUME_STEPS", 12) {
+    for number in 0..setting("VOLUME_STEPS", 14) {
         if deck.is_empty() {
-            deck = vec![AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
+            deck = vec![Replug, AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
         }
         let (step, name) = (deck.swap_remove(dice.roll(deck.len())), format!("n{number}"));
         eprintln!("seed {seed}, step {number}: {step:?}");
         let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
         let awaited = match step {
+            Replug => {
+                Shell::open(&lab, &uid).run(&busy, END, "right-2").await;
+                let all = &["busy", "quiet"][..=usize::from(has_quiet)];
+                attach(&lab, "web", &all[1..]).await;
+                lab.active(&instance("web")).await;
+                attach(&lab, "web", all).await;
+                instance("web")
+            }
             AttachOrDetach => {
                 has_quiet = !has_quiet;
                 attach(&lab, "web", &["busy", "quiet"][..=usize::from(has_quiet)]).await;
@@ -102,19 +125,35 @@ async fn nothing_is_lost_whatever_the_order() {
             _ => {}
         }
         lab.active(&awaited).await;
+        if matches!(step, Replug) {
+            let mut shell = Shell::open(&lab, &uid);
+            shell.run(&busy, COMPARE, "same-16").await;
+            shell.run(&busy, WRITER, "").await;
+        }
     }
 
-    let (name, then) = backed_up.expect("six steps have a backup");
-    verified(&lab, &name).await;
-    let from = json!({ "rempart.storage/backup": format!("{name}/quiet") });
+    let (name, then) = backed_up.expect("seven steps have a backup");
+    // While the guest writes.
+    Shell::open(&lab, &uid).run(&busy, "until [ -e /run/enough ]; do sleep 1; done", "").await;
+    let of_busy = json!({ "spec": { "blockStorageRef": "block-storages/busy" } });
+    lab.alice.put(&backup("last"), &of_busy).await.expect("accepted");
+    for (name, was) in [(name.as_str(), "quiet"), ("last", "busy")] {
+        verified(&lab, name).await;
+        let from = json!({ "rempart.storage/backup": format!("{name}/{was}") });
+        let body = json!({ "spec": { "sizeGB": size_gb, "skuRef": "skus/le500" }, "extensions": from });
+        lab.alice.put(&volume(&format!("{was}-back")), &body).await.expect("a volume");
+    }
+    Shell::open(&lab, &uid).run(&busy, END, "right-2").await;
+    take(&mut lab, "rest", of_busy["spec"].clone(), Some(false)).await;
+    let from = json!({ "rempart.storage/snapshot": "rest" });
     let body = json!({ "spec": { "sizeGB": size_gb, "skuRef": "skus/le500" }, "extensions": from });
-    lab.alice.put(&volume("back"), &body).await.expect("a volume");
-    attach(&lab, "web", &["busy", "quiet", "back"]).await;
+    lab.alice.put(&volume("copy"), &body).await.expect("a volume");
+    attach(&lab, "web", &["quiet", "quiet-back", "busy-back", "copy"]).await;
     lab.active(&instance("web")).await;
     let mut shell = Shell::open(&lab, &uid);
-    let end = "until [ -e /run/enough ]; do sleep 1; done; touch /run/end; wait; [ -e /run/wrong ] || echo right-$((1+1))";
-    shell.run(&busy, end, "right-2").await;
     shell.check(&quiet, &word).await;
-    shell.check(&volume_uid(&lab, "back").await, &then).await;
+    shell.check(&volume_uid(&lab, "quiet-back").await, &then).await;
+    shell.run(&volume_uid(&lab, "busy-back").await, WHOLE, "whole-2").await;
+    shell.run(&volume_uid(&lab, "copy").await, COMPARE, "same-16").await;
     assert_eq!(lab.boots(&uid), 1);
 }

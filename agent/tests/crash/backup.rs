@@ -1,0 +1,108 @@
+//! One backup in a real vault, and a controller that tells hosts how to open it.
+
+use rempart_agent::keys::Key;
+use rempart_proto::backup::v1 as wire;
+use rempart_vault::index::Head;
+use rempart_vault::key::Identity;
+use rempart_vault::place::Place;
+use rempart_vault::seal::{host_keys, volume_key};
+use rempart_vault::{Disk, Store, Vault};
+use std::path::Path;
+use std::process::Command;
+use std::{fs, io};
+use tonic::{Request, Response, Status};
+use uuid::Uuid;
+
+const WORKSPACE: Uuid = Uuid::from_u128(1);
+const VOLUME: Uuid = Uuid::from_u128(2);
+const SIZE_BYTES: u64 = 1 << 20;
+
+/// Every byte of the disk that was backed up.
+const BYTE: u8 = 0x5a;
+
+struct Filled;
+
+impl Disk for Filled {
+    fn read(&mut self, _offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        buffer.fill(BYTE);
+        Ok(())
+    }
+}
+
+/// Of every encrypted volume here.
+pub(super) fn disk_key() -> Key {
+    Key::new(&[7; 32]).unwrap()
+}
+
+/// The encrypted volume in `file` has what was backed up.
+pub(super) fn expect_content(file: &Path) {
+    let key = disk_key().lend().unwrap();
+    let mut read = Command::new("qemu-io");
+    read.args([
+        "--object",
+        &key.object("key"),
+        "-r",
+        "-U",
+        "-c",
+        &format!("read -P {BYTE} 0 {SIZE_BYTES}"),
+        "--image-opts",
+    ]);
+    let read = read
+        .arg(format!("driver=qcow2,encrypt.key-secret=key,file.filename={}", file.display()))
+        .output()
+        .unwrap();
+    assert!(read.status.success(), "{read:?}");
+}
+
+/// Opens the backup for whoever asks.
+pub(super) struct Keeper(wire::OpenResponse);
+
+impl Keeper {
+    /// Makes the backup, below `directory`.
+    pub(super) async fn new(directory: &Path) -> Self {
+        let (place, owner) = (directory.join("backups"), Identity::generate().unwrap());
+        fs::create_dir(&place).unwrap();
+        let keys = host_keys(&owner, VOLUME).unwrap();
+        let store =
+            Store::open(&Place::Directory(place.clone())).unwrap().below(&format!("{WORKSPACE}/{VOLUME}"));
+        let head = Head {
+            volume: VOLUME,
+            name: "data".into(),
+            taken_unix_ms: 1,
+            size_bytes: SIZE_BYTES,
+            machine: None,
+        };
+        Vault::open(store, VOLUME, &keys).await.unwrap().take(head, Filled, None).await.unwrap();
+        let vault = wire::Vault {
+            place: Some(wire::Place {
+                place: place.display().to_string(),
+                same_disk: true,
+                ..Default::default()
+            }),
+            workspace_uid: WORKSPACE.to_string(),
+            volume_uid: VOLUME.to_string(),
+            recipient: keys.recipient.0.to_vec(),
+            secret: keys.secret.to_vec(),
+        };
+        let private_key = volume_key(&owner, VOLUME).unwrap().bytes().to_vec();
+        Self(wire::OpenResponse { vault: Some(vault), taken_unix_ms: 1, private_key })
+    }
+}
+
+#[tonic::async_trait]
+impl wire::backups_server::Backups for Keeper {
+    async fn open(&self, _: Request<wire::OpenRequest>) -> Result<Response<wire::OpenResponse>, Status> {
+        Ok(Response::new(self.0.clone()))
+    }
+
+    async fn next(&self, _: Request<wire::NextRequest>) -> Result<Response<wire::NextResponse>, Status> {
+        Err(Status::unimplemented("these agents make no backups"))
+    }
+
+    async fn report(
+        &self,
+        _: Request<wire::ReportRequest>,
+    ) -> Result<Response<wire::ReportResponse>, Status> {
+        Err(Status::unimplemented("these agents make no backups"))
+    }
+}

@@ -1,0 +1,94 @@
+//! axe-core finds nothing on any page, nor in the forms that it opens.
+
+use serde_json::json;
+
+use super::Stage;
+
+pub(super) const OF_TENANTS: &[&str] = &[
+    "/t/acme",
+    "/t/acme/w/w/machines",
+    "/t/acme/w/w/machines/web-1",
+    "/t/acme/w/w/machines/web-1/terminal",
+    "/t/acme/w/w/machines/web-1/screen",
+    "/t/acme/w/w/new-machine",
+    "/t/acme/w/w/volumes",
+    "/t/acme/w/w/snapshots",
+    "/t/acme/w/w/backups",
+    "/t/acme/w/w/networks",
+    "/t/acme/w/w/groups",
+    "/t/acme/w/w/addresses",
+    "/t/acme/w/w/resources",
+    "/t/acme/images",
+    "/t/acme/members",
+    "/t/acme/activity",
+];
+
+pub(super) const OF_OPERATORS: &[&str] = &[
+    "/region",
+    "/region/hosts",
+    "/region/tenants",
+    "/region/catalogue",
+    "/region/pools",
+    "/region/backups",
+    "/region/controllers",
+    "/region/audit",
+    "/region/resources",
+];
+
+/// Looks at the page, then at each kind of dialog that its buttons open. Nothing is confirmed.
+const LOOK: &str = "return (async () => {
+    const found = [];
+    const settle = () => new Promise((done) => setTimeout(done, 100));
+    const look = async (part) => {
+        const { violations } = await axe.run(part, { resultTypes: ['violations'] });
+        found.push(...violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html).join(' ')}`));
+    };
+    await look(document);
+    if (document.documentElement.scrollWidth > innerWidth) found.push('it is wider than the window');
+    const openers = [...document.querySelectorAll('main [aria-haspopup=dialog]:not([aria-disabled=true])')];
+    for (const opener of arguments[0] ? new Map(openers.map((one) => [one.textContent, one])).values() : []) {
+        opener.click();
+        await settle();
+        const dialog = document.querySelector('dialog[open]');
+        if (!dialog) continue;
+        await look(dialog);
+        dialog.close();
+        await settle();
+    }
+    return found;
+})()";
+
+async fn check(stage: &Stage, axe: &str, path: &str, with_dialogs: bool) {
+    let browser = &stage.browser;
+    stage.go(path).await;
+    let ready = "return Boolean(document.querySelector('h1')) && !document.querySelector('.waiting')";
+    browser.until(&format!("{path} to be there"), ready).await;
+    browser.run(&format!("{axe}; window.axe = axe"), json!([])).await.expect("axe-core");
+    assert_eq!(browser.run(LOOK, json!([with_dialogs])).await, Ok(json!([])), "{path}");
+}
+
+pub(super) async fn axe_finds_nothing(stage: &Stage, axe: &str, paths: &[&str]) {
+    for path in paths {
+        check(stage, axe, path, true).await;
+    }
+}
+
+/// With dark colours, too; French words are longer.
+pub(super) async fn nor_on_a_phone_in_french(stage: &Stage, axe: &str) {
+    let browser = &stage.browser;
+    browser.click("alice · Account and settings").await;
+    browser.click("Français").await;
+    browser.is_dark_phone(true).await;
+    for path in [
+        "/t/acme",
+        "/t/acme/w/w/machines/web-1",
+        "/t/acme/w/w/new-machine",
+        "/t/acme/w/w/volumes",
+        "/t/acme/members",
+    ] {
+        check(stage, axe, path, false).await;
+    }
+    browser.is_dark_phone(false).await;
+    browser.click("alice · Compte et réglages").await;
+    browser.click("English").await;
+}

@@ -1,0 +1,55 @@
+//! A button that somebody may not use says so before they have filled in a form.
+
+use rempart_api::{Kind, Urn};
+use serde_json::json;
+
+use super::Stage;
+
+/// Waits until the button or link with these words can be used, or says that the right is missing.
+async fn expect(stage: &Stage, words: &str, allowed: bool) {
+    let script = format!(
+        "const one = [...document.querySelectorAll('main :is(a, button)')].find((one) => one.textContent === '{words}');
+        const why = document.getElementById(one.getAttribute('aria-describedby'))?.textContent ?? '';
+        return {allowed} ? one.ariaDisabled !== 'true' : why.includes('no right')"
+    );
+    stage.browser.until(&format!("{words} to be allowed: {allowed}"), &script).await;
+}
+
+/// Leaves alice signed in.
+pub(super) async fn buttons_say_what_a_viewer_may_not(stage: &Stage) {
+    let (browser, alice) = (&stage.browser, stage.client("alice"));
+    browser.go(&stage.link("alice").await).await;
+    browser.click("Members").await;
+    browser.click("New role").await;
+    browser.fill("Name", "on-call").await;
+    // What YAML gave goes with the choice of Nothing.
+    browser.click("YAML").await;
+    stage
+        .edit("seca.network/v1\n      resources:", "seca.network/v1\n      resources:\n        - nics/one")
+        .await;
+    browser.click("Form").await;
+    browser.fill("Networks and addresses", "Nothing").await;
+    browser.click("Create").await;
+    browser.until("the form to close", super::forms::CLOSED).await;
+    let spec = alice.get(&Urn::in_tenant(Kind::Role, "acme", "on-call")).await.expect("a role").spec;
+    assert!(!spec.to_string().contains("seca.network"), "{spec}");
+
+    let given = Urn::in_tenant(Kind::RoleAssignment, "acme", "vic");
+    let role = |role: &str| json!({ "spec": { "roles": [role], "subs": ["vic"], "scopes": [{ "workspaces": ["w"] }] } });
+    alice.put(&given, &role("seca.workspace-viewer")).await.expect("a role");
+    browser.go(&stage.link("vic").await).await;
+    browser.click("Machines").await;
+    expect(stage, "New machine", false).await;
+    browser.click("web-1").await;
+    for words in ["Terminal", "Stop", "Delete", "Snapshot", "Attach"] {
+        expect(stage, words, false).await;
+    }
+    // The page stays open.
+    alice.put(&given, &role("on-call")).await.expect("another role");
+    for (words, allowed) in [("Stop", true), ("Terminal", true), ("Delete", false), ("Snapshot", false)] {
+        expect(stage, words, allowed).await;
+    }
+    alice.delete(&given).await.expect("it is taken back");
+    browser.go(&stage.link("alice").await).await;
+    browser.sees("Workspaces").await;
+}
