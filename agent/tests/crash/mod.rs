@@ -126,11 +126,11 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
                     continue;
                 }
                 // Stages of fewer steps have had all of theirs.
-                let at = turn.div_ceil(2);
+                let has_step = turn > 0 && turn.div_ceil(2) <= steps[position];
                 // Without its changes, a guest has two volumes fewer to delete, and has to be turned off.
-                let last = steps[position] - usize::from(!changes && now == Part::Remove);
+                let at = turn.div_ceil(2) - usize::from(!changes && now == Part::Remove);
                 let death = match turn {
-                    _ if turn == 0 || at > last => Death::None,
+                    _ if !has_step => Death::None,
                     _ if turn % 2 == 1 => Death::After(at),
                     _ => Death::During(at),
                 };
@@ -289,7 +289,7 @@ impl Wanted {
                 self.volumes[0].restore = Some(restore);
             }
             Part::DropSnapshot => self.want_snapshot(Presence::Absent),
-            Part::Detach => self.disks().truncate(2),
+            Part::Detach => _ = self.disks().remove(2),
             Part::Stop => self.instance.power = Power { on: false, generation: 2, restart: false },
             Part::GrowOff => self.volumes[0].size_bytes *= 2,
             Part::Capture => self.volumes[0].capture = Some(self.image),
