@@ -22,6 +22,9 @@ const SILENT_FOR: Duration = Duration::from_secs(300);
 /// How long it may take, whatever it prints.
 const PATIENCE: Duration = Duration::from_secs(1800);
 
+/// How long its host, or the controllers, may be out of reach meanwhile.
+const AWAY_FOR: Duration = Duration::from_secs(60);
+
 /// What is read of the log again and again while the guest boots.
 const TAIL_BYTES: u32 = 64 * 1024;
 
@@ -48,11 +51,12 @@ pub(super) async fn find(
     let file = file(instance, view, state);
     let start = Instant::now();
     let (mut heard, mut last_log) = (start, String::new());
-    let mut bytes = MAX_LOG_BYTES;
+    let (mut answered, mut bytes) = (start, MAX_LOG_BYTES);
     let work = session.screen.work(&full_name(instance));
     loop {
         match session.client.serial_log(instance, bytes).await {
             Ok(log) => {
+                (answered, bytes) = (Instant::now(), TAIL_BYTES);
                 let keys = in_log(&log);
                 if !keys.is_empty() {
                     let alias = alias(instance);
@@ -66,6 +70,7 @@ pub(super) async fn find(
             }
             // Not everybody may read consoles, but what was read once holds.
             Err(_) if file.exists() => {}
+            Err(error) if error.is_transient() && answered.elapsed() < AWAY_FOR => {}
             Err(error) => {
                 return Err(session.failure("read the host keys in the serial log of", instance, &error));
             }
@@ -82,7 +87,6 @@ pub(super) async fn find(
         }
         work.say("waiting for its SSH host keys on its console");
         tokio::time::sleep(Duration::from_secs(1)).await;
-        bytes = TAIL_BYTES;
         check_on(instance, &session.get(instance).await?)?;
     }
 }

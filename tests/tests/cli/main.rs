@@ -405,7 +405,7 @@ fn sovereignty(operator: &Person) {
 /// A guest that really runs, from `run` to `remove`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_gets_a_machine_and_gives_it_back() {
-    let lab = Lab::open(1).await;
+    let mut lab = Lab::open(1).await;
     let dir = tempfile::tempdir().expect("a directory");
     let alice = Person::at(&dir.path().join("alice"));
     let token = lab.cluster.layout.token("alice").expect("a token");
@@ -460,6 +460,7 @@ async fn a_person_gets_a_machine_and_gives_it_back() {
     check_failure(&other, REFUSED, "another user data", &["userData", "already"]);
 
     console(&alice);
+    ssh_waits_for_a_host_that_is_away(&alice, &mut lab);
     ssh(&alice);
     screen(&alice);
     alice.good("stop web --timeout 120");
@@ -501,6 +502,25 @@ fn screen(alice: &Person) {
     assert!(rest.contains("no longer offered"), "{rest}");
     assert!(!socket.exists(), "its socket goes with it");
     assert!(alice.good("list vms").contains(" on "), "the guest goes on");
+}
+
+/// It gets as far as looking for the program `ssh`.
+fn ssh_waits_for_a_host_that_is_away(alice: &Person, lab: &mut Lab) {
+    lab.kill_agent();
+    let mut command = Command::new(binary("rempart").expect("it is built"));
+    command
+        .args(["ssh", "web", "--via-controllers"])
+        .env_clear()
+        .env("HOME", &alice.home)
+        .env("PATH", "/nowhere");
+    let mut child = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().expect("it starts");
+    let mut said = std::io::BufReader::new(child.stderr.take().expect("a pipe"));
+    let mut text = String::new();
+    std::io::BufRead::read_line(&mut said, &mut text).expect("it says something");
+    lab.start_agent();
+    said.read_to_string(&mut text).expect("text");
+    child.wait().expect("it ends");
+    assert!(text.contains("waiting for its SSH host keys") && text.contains("no program ssh"), "{text}");
 }
 
 /// What the system's `ssh` is told: whom to log in as, where, and which host keys are the guest's. `tests/tiny.rs` shows that
