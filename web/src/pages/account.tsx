@@ -1,12 +1,12 @@
 // A program that calls the API in its own name. Its key is made in the browser; the private part is saved by the user, and sent nowhere.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../api/call";
+import { create } from "../api/call";
 import { bodyOf, change } from "../api/change";
 import { collection } from "../api/path";
 import type { AccountKey, ServiceAccount } from "../api/resource";
 import { Asks } from "../parts/action";
-import { applied, terraform, written } from "../parts/commands";
+import { created, written } from "../parts/commands";
 import { Name } from "../parts/field";
 import { save } from "../parts/save";
 import { t } from "../words";
@@ -41,11 +41,7 @@ export function NewAccount({ tenant }: { tenant: string }) {
       label={t.newAccount}
       title={t.newAccount}
       confirm={t.create}
-      forms={{
-        rempart: applied("service-account", ref, body("PUBLIC-KEY")),
-        requests: [creation(ref, body("PUBLIC-KEY"))],
-        terraform: terraform("service_account", ref, body("PUBLIC-KEY")),
-      }}
+      forms={created({ ref, body: body("PUBLIC-KEY") })}
       task={() => issue(`${tenant}-${name}-${kid}`, (x) => create(ref, body(x)))}
     >
       <Name label={t.name} value={name} onValue={setName} hint={t.accountHint} />

@@ -7,7 +7,7 @@ import { apiPath, collection, metadataOf, nameOf, resolve, type Place } from "..
 import type { Body, Instance, InstanceSpec, Volume, Written } from "../api/resource";
 import { Asks } from "../parts/action";
 import { command, created, terraform, type Forms } from "../parts/commands";
-import { useDraft } from "../parts/draft";
+import { useNew } from "../parts/creates";
 import { Pick } from "../parts/pick";
 import { t } from "../words";
 
@@ -57,9 +57,7 @@ export function useNewVolume(making: string, made: Written, machine: string, rea
       );
     return () => void (stale = true);
   }, [instance]);
-  const draft = useDraft([made], (written) => Object.values(written).forEach(({ metadata, spec }) => read(metadata.name, spec)));
-  const volume = draft.onto(made);
-  const all = { ...created(volume), ...(!draft.extras.length && { rempart: making }) };
+  const { draft, written: volume, forms: all } = useNew(made, read, making);
   if (found?.metadata.name === machine) {
     const more = (volumes: Attached) => [...volumes, { deviceRef: { resource: volume.ref } }];
     const attached = forms(found, "attach", nameOf(volume.ref), more);

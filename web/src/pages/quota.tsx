@@ -32,9 +32,13 @@ export function useUsage(tenant: string): Usages {
   return usage;
 }
 
-/** What is left of these, where they have a limit. */
+/** For a form that does not know the tenant's usage yet. */
 export function Room({ tenant, wanted }: { tenant: string; wanted: Amounts }) {
-  const usage = useUsage(tenant);
+  return <Left usage={useUsage(tenant)} wanted={wanted} />;
+}
+
+/** What is left of these, where they have a limit. */
+export function Left({ usage, wanted }: { usage: Usages; wanted: Amounts }) {
   const limited = counted(wanted).filter((what) => wanted[what] && left(usage[what]) < Infinity);
   if (!limited.length) return null;
   const lacks = lacking(usage, wanted);

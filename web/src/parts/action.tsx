@@ -108,7 +108,7 @@ export function Dialog({ title, children, confirm, danger, forms, draft, typed, 
 }
 
 /** The right to the first request of an action. What is new has no name yet. */
-export function needOf(forms: Forms | undefined): Need | undefined {
+function needOf(forms: Forms | undefined): Need | undefined {
   const first = forms?.requests[0];
   return first?.headers?.["if-none-match"] ? { method: "PUT", path: siblings(first.path) } : first;
 }

@@ -24,22 +24,28 @@ interface Props extends Pick<
   onMade?: (ref: string) => void;
 }
 
-export function Creates({ made, read, rempart, onMade, isPending, confirm = t.create, ...ask }: Props) {
+/** The draft of one new resource, what it will write, and all forms of that. */
+export function useNew(made: Written, read: Props["read"], rempart?: string, isPending?: boolean) {
   const draft = useDraft(
     [made],
-    (written) => Object.values(written).forEach(({ metadata, spec }) => read(metadata.name, spec)),
+    (all) => Object.values(all).forEach(({ metadata, spec }) => read(metadata.name, spec)),
     isPending,
   );
-  const { ref, body } = draft.onto(made);
+  const written = draft.onto(made);
+  return { draft, written, forms: { ...created(written), ...(rempart && !draft.extras.length && { rempart }) } };
+}
+
+export function Creates({ made, read, rempart, onMade, isPending, confirm = t.create, ...ask }: Props) {
+  const { draft, written, forms } = useNew(made, read, rempart, isPending);
   return (
     <Asks
       {...ask}
       {...(!draft.isReady && { why: t.loading })}
       confirm={confirm}
       draft={draft}
-      forms={{ ...created({ ref, body }), ...(rempart && !draft.extras.length && { rempart }) }}
-      task={() => create(ref, body)}
-      onDone={() => onMade?.(ref)}
+      forms={forms}
+      task={() => create(written.ref, written.body)}
+      onDone={() => onMade?.(written.ref)}
     />
   );
 }

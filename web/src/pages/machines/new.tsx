@@ -16,7 +16,7 @@ import { t } from "../../words";
 import { loginName, newPassword, withPassword } from "./login";
 import type { Made, Step } from "../networks/parts";
 import { Cost, priceOf, sum } from "../price";
-import { Room, lacking } from "../quota";
+import { Left, lacking } from "../quota";
 import { classLabel } from "../storage-class";
 import { toMakeMachine } from "./deeds";
 import { DEFAULT, carryOut, owned, plan, type Wanted } from "./plan";
@@ -168,8 +168,9 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
   const noCards = useRefusal(network ? toMake(collection("nics", place)) : []);
   const barred = noVolumes ? t.why.alsoMakes(t.nav.volumes) : noCards && t.why.alsoMakes(t.collections.nics!);
   const missing = !chosen ? t.why.noImage : (barred ?? draft.wrong ?? (lacks ? t.why.quota(lacks) : clash));
-  const written = created(...drafted(steps));
-  const instance = drafted(steps).at(-1)?.ref ?? "";
+  const shown = drafted(steps);
+  const written = created(...shown);
+  const instance = shown.at(-1)?.ref ?? "";
   const forms: Forms = {
     rempart: draft.extras.length
       ? `${written.rempart}\n${command("rempart", "start", nameOf(instance), "-t", tenant, "-w", workspace)}`
@@ -288,7 +289,7 @@ function Form({ offer, tenant, workspace }: { offer: Offer; tenant: string; work
           />
         </details>
       </Views>
-      <Room tenant={tenant} wanted={besides} />
+      <Left usage={offer.usage} wanted={besides} />
       <Cost price={sum(priceOf(taken, "machine"), priceOf(diskClass, "gigabyte", wanted?.sizeGB))} covers={t.machineCosts} />
       <Refused>{clash ?? problem}</Refused>
       <Button type="submit" kind="main" busy={busy} need={toMakeMachine(place)} why={missing}>

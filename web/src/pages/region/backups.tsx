@@ -1,10 +1,10 @@
 // Where backups of volumes are kept: a bucket, or a directory that every host has mounted.
 
 import { useState } from "preact/hooks";
-import { create, creation } from "../../api/call";
+import { create } from "../../api/call";
 import type { BackupTarget } from "../../api/region";
 import { Asks } from "../../parts/action";
-import { applied, terraform } from "../../parts/commands";
+import { created } from "../../parts/commands";
 import { Check, Choice, Name, Text } from "../../parts/field";
 import { ago } from "../../parts/format";
 import { Listing } from "../../parts/listing";
@@ -89,11 +89,7 @@ function NewTarget() {
       kind="main"
       title={t.newTarget}
       confirm={t.create}
-      forms={{
-        rempart: applied("backup-target", ref, shown),
-        requests: [creation(ref, shown)],
-        terraform: terraform("backup_target", ref, shown),
-      }}
+      forms={created({ ref, body: shown })}
       task={() => create(ref, { spec })}
     >
       <Name label={t.name} value={name} onValue={setName} />
