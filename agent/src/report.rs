@@ -249,7 +249,7 @@ fn failure_of_instance<'a>(
 
 /// What there is to say of an object without a failure, whose last word was about its tenant's key.
 fn after_lock(last: Option<&wire::Failure>, desired: Presence, progress: &Progress) -> Option<wire::Failure> {
-    let was_locked = [failure::LOCKED, failure::AT_WORK].contains(&last?.reason.as_str());
+    let was_locked = failure::is_about_key(last?);
     let is_at_work = matches!(progress, Progress::Working | Progress::Blocked(_));
     (was_locked && desired == Presence::Present && is_at_work).then(failure::at_work)
 }

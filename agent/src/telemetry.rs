@@ -48,9 +48,7 @@ pub fn look(observations: &Observations) {
         } else {
             off += 1.0
         }
-        // A key is its tenant's to give.
-        let is_ours = |reason: &str| ![failure::LOCKED, failure::AT_WORK].contains(&reason);
-        if guest.failure.as_ref().is_some_and(|failure| is_ours(&failure.reason)) {
+        if guest.failure.as_ref().is_some_and(|said| !failure::is_about_key(said)) {
             failing += 1.0;
         }
     }

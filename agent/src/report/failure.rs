@@ -14,7 +14,7 @@ use uuid::Uuid;
 pub const PAUSED_FOR_SPACE: &str = "PausedForDiskSpace";
 
 /// Reason of what waits for its tenant's key.
-pub const LOCKED: &str = "VolumeLocked";
+const LOCKED: &str = "VolumeLocked";
 
 /// Reason of what waits for that key no more, and is not done yet. Controllers know that it is no failure, and show it to nobody.
 pub const AT_WORK: &str = "AtWorkAgain";
@@ -193,6 +193,11 @@ pub fn paused_for_space(disks: &[String], usage: Option<&DiskUsage>) -> Failure 
     )
 }
 
+/// Whether it asks for a tenant's key, or takes that request back: neither is a fault of this host.
+pub fn is_about_key(failure: &Failure) -> bool {
+    [LOCKED, AT_WORK].contains(&failure.reason.as_str())
+}
+
 /// Takes the place of a request for a key, which would otherwise stand until the work is done.
 pub fn at_work() -> Failure {
     failure(AT_WORK, "", "")
@@ -200,7 +205,7 @@ pub fn at_work() -> Failure {
 
 /// A volume of the instance failed.
 pub fn volume_unavailable(cause: &Failure) -> Failure {
-    if [LOCKED, AT_WORK].contains(&cause.reason.as_str()) {
+    if is_about_key(cause) {
         return cause.clone();
     }
     Failure {
