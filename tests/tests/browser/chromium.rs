@@ -96,6 +96,11 @@ impl Browser {
         if ok { Ok(said["value"].clone()) } else { Err(said["value"]["message"].to_string()) }
     }
 
+    /// A command of Chromium's own protocol.
+    async fn devtools(&self, command: &str, parameters: Value) -> Result<Value, String> {
+        self.ask("/goog/cdp/execute", &json!({ "cmd": command, "params": parameters })).await
+    }
+
     pub(crate) async fn go(&self, url: &str) {
         self.ask("/url", &json!({ "url": url })).await.expect("the page is there");
     }
@@ -193,8 +198,7 @@ impl Browser {
             ("Network.clearBrowserCache", json!({})),
             ("Network.emulateNetworkConditions", conditions),
         ] {
-            let body = json!({ "cmd": command, "params": parameters });
-            self.ask("/goog/cdp/execute", &body).await.expect("the browser slows down");
+            self.devtools(command, parameters).await.expect("the browser slows down");
         }
     }
 
@@ -210,8 +214,7 @@ impl Browser {
             json!({ "name": "prefers-color-scheme", "value": if wanted { "dark" } else { "light" } });
         for (command, parameters) in [size, ("Emulation.setEmulatedMedia", json!({ "features": [colours] }))]
         {
-            let body = json!({ "cmd": command, "params": parameters });
-            self.ask("/goog/cdp/execute", &body).await.expect("the browser changes");
+            self.devtools(command, parameters).await.expect("the browser changes");
         }
     }
 
@@ -220,17 +223,15 @@ impl Browser {
         for (command, parameters) in
             [("Network.enable", json!({})), ("Network.setBlockedURLs", json!({ "urls": patterns }))]
         {
-            let body = json!({ "cmd": command, "params": parameters });
-            self.ask("/goog/cdp/execute", &body).await.expect("the browser blocks them");
+            self.devtools(command, parameters).await.expect("the browser blocks them");
         }
     }
 
     /// Runs a script before any of the pages that are opened while `story` lasts.
     pub(crate) async fn with_script(&self, script: &str, story: impl Future<Output = ()>) {
-        let command = |name: &str, parameters: Value| {
-            let body =
-                json!({ "cmd": format!("Page.{name}ScriptToEvaluateOnNewDocument"), "params": parameters });
-            async move { self.ask("/goog/cdp/execute", &body).await.expect("the browser takes a script") }
+        let command = async |name: &str, parameters: Value| {
+            let name = format!("Page.{name}ScriptToEvaluateOnNewDocument");
+            self.devtools(&name, parameters).await.expect("the browser takes a script")
         };
         let added = command("add", json!({ "source": script })).await;
         story.await;
@@ -250,8 +251,7 @@ impl Browser {
 
     /// Brings text without keys, as dictation and keyboards on a screen do.
     pub(crate) async fn dictates(&self, text: &str) {
-        let body = json!({ "cmd": "Input.insertText", "params": { "text": text } });
-        self.ask("/goog/cdp/execute", &body).await.expect("the browser takes text");
+        self.devtools("Input.insertText", json!({ "text": text })).await.expect("the browser takes text");
     }
 
     /// A picture of the page, for people who look into a failure.
