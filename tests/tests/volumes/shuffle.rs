@@ -45,7 +45,9 @@ fn setting(name: &str, usual: u64) -> u64 {
 async fn nothing_is_lost_whatever_the_order() {
     use Step::*;
     let seed = setting("VOLUME_SEED", 1);
-    let (mut dice, mut lab) = (Dice::new(seed), Lab::open(1).await);
+    // Volumes count at their full size, though the guest writes a few MB. A long run must not need that much disk.
+    let mut lab = Lab::open_with(1, &[("REMPART_AGENT_DISK_MIB", "1000000")]).await;
+    let mut dice = Dice::new(seed);
     let _place = offer_target(&lab, "main").await;
     let uid = running(&lab, "web").await;
     let quiet = new_volume(&lab, "web", "quiet").await;
