@@ -70,6 +70,13 @@ async fn a_machine_waits_for_its_tenants_key() {
     good(&lab, home, "volume unlock data -w w --key-file key");
     lab.active(&snapshot("s")).await;
 
+    // Stopping needs no key: neither of a guest that runs, nor of one that waits to start.
+    good(&lab, home, "stop vm -w w --timeout 120");
+    good(&lab, home, "start vm -w w --no-wait");
+    lab.status(&instance("vm"), "to ask for the key of its boot volume", asks).await;
+    good(&lab, home, "stop vm -w w --timeout 120");
+    assert!(!lab.qemu_runs(&uid));
+
     std::fs::write(text("operators"), workspace_key(&lab, place.path())).expect("a file");
     let opens = |key: &str| {
         let mut verify = Command::new(rempart_tests::binary("rempart-restore").expect("it is built"));
