@@ -240,7 +240,11 @@ impl Ledger {
         if record.former_volumes.is_empty() {
             return Ok(());
         }
-        let record = InstanceRecord { former_volumes: BTreeSet::new(), ..InstanceRecord::clone(record) };
+        let record = InstanceRecord {
+            former_volumes: BTreeSet::new(),
+            kept_volumes: BTreeSet::new(),
+            ..InstanceRecord::clone(record)
+        };
         self.commit(self.stamp.clone(), vec![Change::Instance(record.into())])
     }
 

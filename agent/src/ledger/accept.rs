@@ -116,6 +116,7 @@ impl Ledger {
             stamp: stamp.clone(),
             listed: true,
             former_volumes: BTreeSet::new(),
+            kept_volumes: BTreeSet::new(),
             seed_fingerprint: seed::fingerprint(&instance.seed),
             instance,
         };
@@ -130,6 +131,10 @@ impl Ledger {
                 let current: BTreeSet<_> = offered.instance.volumes().collect();
                 offered.former_volumes =
                     held.all_volumes().filter(|volume| !current.contains(volume)).collect();
+                let was_restored = held.stamp.incarnation < stamp.incarnation;
+                let forgotten = held.instance.volumes().filter(|_| was_restored);
+                let kept = forgotten.chain(held.kept_volumes.iter().copied());
+                offered.kept_volumes = kept.filter(|volume| !current.contains(volume)).collect();
             }
             None => {}
         }

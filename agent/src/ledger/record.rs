@@ -31,6 +31,9 @@ pub struct InstanceRecord {
     pub listed: bool,
     /// Volumes of former definitions: a domain that was not redefined since may still use them.
     pub former_volumes: BTreeSet<Uuid>,
+    /// Former volumes that nobody detached: a restore of the cluster forgot them. A running guest keeps them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub kept_volumes: BTreeSet<Uuid>,
     /// What is desired.
     pub instance: Instance,
     /// Fingerprint of `instance.seed`, computed once.

@@ -153,7 +153,7 @@ fn has_room(input: Input<'_>, record: &InstanceRecord, domain: &Domain) -> bool 
 /// How a running guest comes to the disks that it should have.
 struct Exchange {
     steps: Vec<Action>,
-    /// It has no port for one of them, or lacks a network interface.
+    /// It has no free port for one of them, or lacks a network interface.
     awaits_restart: bool,
     /// What it gets from those that it has is changed besides: nobody waits for that.
     limits: Vec<Action>,
@@ -167,15 +167,22 @@ impl Exchange {
             return Self { steps: Vec::new(), awaits_restart: false, limits: Vec::new() };
         };
         let waiting: Vec<_> = waiting.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
+        // What somebody has attached by hand is left alone, and so is what a restore has forgotten.
+        let volumes = input.host.data.volumes_dir();
+        let kept: Vec<_> =
+            record.kept_volumes.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
+        let former = |path: &PathBuf| {
+            path.starts_with(&volumes)
+                && !kept.contains(path)
+                && !guest.disks.iter().any(|disk| disk.path == *path)
+        };
+        let has_port = |disk: &&GuestDisk| {
+            disk.slot < has.slots && has.disks.iter().all(|(path, slot)| *slot != disk.slot || former(path))
+        };
         let missing = |disk: &&GuestDisk| !has.disks.contains_key(&disk.path);
-        let (possible, late): (Vec<_>, Vec<_>) =
-            guest.disks.iter().filter(missing).partition(|disk| disk.slot < has.slots);
+        let (possible, late): (Vec<_>, Vec<_>) = guest.disks.iter().filter(missing).partition(has_port);
         let is_free = |disk: &&GuestDisk| !has.disks.values().any(|slot| *slot == disk.slot);
         let attach = possible.into_iter().filter(is_free).filter(|disk| !waiting.contains(&disk.path));
-        // What somebody has attached by hand is left alone.
-        let volumes = input.host.data.volumes_dir();
-        let former =
-            |path: &PathBuf| path.starts_with(&volumes) && !guest.disks.iter().any(|disk| disk.path == *path);
         let detach = has.disks.iter().filter(|(path, _)| former(path));
         let attach = attach.flat_map(|disk| {
             let key = disk.key.map(Action::GiveKey);

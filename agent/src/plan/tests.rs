@@ -76,6 +76,7 @@ pub(crate) fn record() -> InstanceRecord {
         stamp: stamp(),
         listed: true,
         former_volumes: BTreeSet::new(),
+        kept_volumes: BTreeSet::new(),
         instance: instance(),
         seed_fingerprint: String::new(),
     }
@@ -172,8 +173,7 @@ impl Stage {
         change(&mut instance);
         instance.volumes().for_each(|volume| _ = former_volumes.remove(&volume));
         let seed_fingerprint = seed::fingerprint(&instance.seed);
-        let record =
-            InstanceRecord { stamp: stamp(), listed: true, former_volumes, instance, seed_fingerprint };
+        let record = InstanceRecord { former_volumes, instance, seed_fingerprint, ..self::record() };
         self.ledger.put_instance(record);
     }
 

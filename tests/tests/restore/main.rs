@@ -1,6 +1,7 @@
 //! The drill: a backup while everything runs, all controllers gone, a new cluster from the backup under guests that never stop.
 
 mod adopted;
+mod attached;
 mod cut;
 mod former;
 mod lost;
@@ -137,6 +138,7 @@ async fn a_cluster_comes_back_from_its_backup_under_running_guests() {
     );
     let goes = guest(&lab, "goes", false).await;
     let before = ledger(&lab, &keeps);
+    attached::make_volume(&lab, "old").await;
 
     // A backup, while somebody writes.
     let (writing, alice) = (Arc::new(AtomicBool::new(true)), lab.alice.clone());
@@ -168,6 +170,7 @@ async fn a_cluster_comes_back_from_its_backup_under_running_guests() {
     power(&lab, "halts", "off").await;
     lab.delete("goes").await;
     let new = guest(&lab, "new", true).await;
+    let disks = attached::after_the_backup(&lab, &keeps).await;
 
     // All controllers are lost, one with its disk; two will be found again.
     let old_token = layout.token("operator").expect("a token");
@@ -261,6 +264,7 @@ async fn a_cluster_comes_back_from_its_backup_under_running_guests() {
     .await;
     assert_eq!((orphan.host.as_str(), orphan.repair), ("h1", None), "it runs, so nothing is offered");
     adopted::it_is_given_back(&lab, &keys, 4, &new).await;
+    attached::the_guest_keeps_them(&lab, &keeps, &disks).await;
     assert!(!lab.domains().contains(&goes) || !lab.qemu_runs(&goes));
     let volumes = lab.volumes().len();
     lab.delete("goes").await;

@@ -352,6 +352,29 @@ fn a_running_guest_gets_a_volume_and_lets_go_of_it() {
 }
 
 #[test]
+fn a_disk_that_a_restore_forgot_stays_and_keeps_its_port() {
+    let mut stage = Stage::settled();
+    let keep = |stage: &mut Stage| {
+        stage.ledger.instances.get_mut(&INSTANCE).map(Arc::make_mut).unwrap().kept_volumes = [OTHER].into();
+    };
+    with_data(&mut stage, 1);
+    stage.drive();
+    without_data(&mut stage);
+    keep(&mut stage);
+    check(&stage, &[]);
+
+    let third = Uuid::from_u128(0xd);
+    let volume = Volume { uid: third, ..stage.ledger.volumes[&OTHER].volume.clone() };
+    let record = VolumeRecord { volume, ..VolumeRecord::clone(&stage.ledger.volumes[&OTHER]) };
+    stage.ledger.volumes.insert(third, record.into());
+    let disk = Disk { volume: third, slot: 1, serial: "third".into() };
+    stage.want(|instance| instance.hardware.as_mut().unwrap().disks.push(disk));
+    keep(&mut stage);
+    check(&stage, &["create volume"]);
+    assert!(stage.plan()[&Object::Instance(INSTANCE)].awaits_restart);
+}
+
+#[test]
 fn what_a_guest_was_to_let_go_of_is_free_once_it_is_off() {
     let mut stage = Stage::settled();
     with_data(&mut stage, 1);
