@@ -48,32 +48,32 @@ pub struct Orphans {
     next: Option<Instant>,
     /// The orders as of then.
     orders: BTreeMap<Uuid, Order>,
+    /// How many records the controllers no longer listed then.
+    unlisted: usize,
 }
 
 impl Orphans {
     /// To be looked for every so often.
     pub fn new(every: Duration) -> Self {
-        Self { found: None, every, next: None, orders: BTreeMap::new() }
+        Self { found: None, every, next: None, orders: BTreeMap::new(), unlisted: 0 }
     }
 
-    /// Whether it is time to look, something new was ordered, or a guest among them went on or off; if so, it is not again for a
-    /// while.
-    pub fn is_due(
-        &mut self,
-        orders: &BTreeMap<Uuid, Order>,
-        domains: &BTreeMap<Uuid, Domain>,
-        now: Instant,
-    ) -> bool {
+    /// Whether it is time to look, something new was ordered, the controllers have forgotten a guest, or a guest among them went on
+    /// or off; if so, it is not again for a while.
+    pub fn is_due(&mut self, ledger: &Snapshot, domains: &BTreeMap<Uuid, Domain>, now: Instant) -> bool {
         let was_switched = |left: &wire::Orphan| {
             let domain = Uuid::parse_str(&left.uid).ok().and_then(|uid| domains.get(&uid));
             domain.is_some_and(|domain| domain.definition.is_some() && domain.running != left.running)
         };
+        let unlisted = ledger.instances.values().filter(|record| !record.listed).count();
         let due = self.next.is_none_or(|next| next <= now)
-            || self.orders != *orders
+            || self.orders != ledger.orders
+            || self.unlisted != unlisted
             || self.found.iter().flatten().any(was_switched);
         if due {
             self.next = Some(now + self.every);
-            self.orders.clone_from(orders);
+            self.orders.clone_from(&ledger.orders);
+            self.unlisted = unlisted;
         }
         due
     }

@@ -340,7 +340,7 @@ impl Core {
     async fn look_for_orphans(&mut self, ledger: &Snapshot, world: &World, now: Instant) {
         // Unknown is not empty: nothing is concluded from a hypervisor that does not answer.
         let Some(domains) = &world.domains else { return };
-        if !self.orphans.is_due(&ledger.orders, domains, now) {
+        if !self.orphans.is_due(ledger, domains, now) {
             return;
         }
         let at_work = self.claimed.iter().filter_map(|claim| match claim {
