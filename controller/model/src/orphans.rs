@@ -134,7 +134,7 @@ fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> 
 }
 
 /// Another leftover of that host: the guest whose disk this is.
-fn guest_on(detail: &HostDetail, volume: Uuid) -> Option<&Leftover> {
+pub(crate) fn guest_on(detail: &HostDetail, volume: Uuid) -> Option<&Leftover> {
     detail.report.leftovers.iter().find(|left| match left.last_desired.as_deref().map(|last| &last.object) {
         Some(LastObject::Instance(instance)) => {
             left.parts.contains(&LeftoverPart::Domain)

@@ -26,6 +26,7 @@ use crate::kinds::Spec;
 use crate::object::{
     CpuFeatures, CustomerKey, Detail, Hardware, HardwareDisk, HostDetail, Object, Placement, Power,
 };
+use crate::orphans::guest_on;
 use crate::refusal::{Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
 
@@ -56,6 +57,13 @@ impl Tx {
         }
         let place = Place { host, zone: &spec.zone, detail };
         let (left, last) = place.find(*uid)?;
+        // Its tenant would take it for free, and might delete it.
+        if let Some(guest) = guest_on(detail, *uid).filter(|guest| guest.running) {
+            return Err(Refusal::conflict(format!(
+                "{uid} is a disk of the running guest {host}:{}: adopt that, and it comes along",
+                guest.uid
+            )));
+        }
         let urn = self.name_again(&place, *uid, last, urn.as_ref(), *workspace_uid)?;
         match &last.object {
             LastObject::Volume(volume) => self.volume_again(&place, left, last, volume, urn)?,

@@ -55,6 +55,13 @@ fn a_guest_comes_back_with_its_disks_as_it_was_and_goes_on() {
         assert_eq!((orphan.repair, orphan.adoptable), (None, orphan.id == format!("h1:{uid}")), "{orphan:?}");
         assert!(orphan.last_reference.is_some() && orphan.message.contains("dopt"), "{orphan:?}");
     }
+    for disk in left.iter().filter(|left| left.uid != uid) {
+        refused(
+            adopt(&mut world, disk.uid, None),
+            RefusalClass::Conflict,
+            &format!("running guest h1:{uid}"),
+        );
+    }
     assert_eq!(adopt(&mut world, uid, None), Ok(Answer::Accepted));
     assert_eq!(orphans(&world.state).items, []);
     for urn in [volume("boot"), volume("data"), instance("vm")] {
@@ -109,6 +116,7 @@ fn what_is_given_back_needs_no_quota_and_a_workspace_that_went_comes_back() {
 fn a_volume_comes_back_alone_and_its_guest_finds_it() {
     let (mut world, mut left, _) = restored();
     let data = left.iter().position(|left| matches!(&left.last_desired.as_ref().unwrap().object, LastObject::Volume(volume) if volume.size_gb == 3)).unwrap();
+    left.iter_mut().for_each(|left| left.running = false);
     says(&mut world, &left);
     assert_eq!(adopt(&mut world, left[data].uid, None), Ok(Answer::Accepted));
     world.report("h1");
