@@ -44,7 +44,7 @@ pub(crate) struct Apply {
     /// With --wait: seconds to wait at most
     #[arg(long, value_name = "SECONDS", requires = "wait", value_parser = argument::seconds)]
     timeout: Option<u64>,
-    /// Only create: what exists is not changed, and ends it
+    /// Only create: stop with an error at a resource that exists, and leave it unchanged
     #[arg(long)]
     create_only: bool,
     /// Only say what would be created or changed

@@ -20,8 +20,7 @@ mod pools;
 /// What to see or do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// What exists on hosts and controllers without a row, and rows without their thing; with a repair for each that has a
-    /// safe one
+    /// Compare hosts and controllers with the database: list what exists on one side only, and safe repairs
     #[command(after_help = "\
 Examples: rempart fleet orphans -o json
           rempart fleet orphans --adopt host-1:0190f1c2-0000-7000-8000-000000000001
@@ -60,7 +59,7 @@ pub(crate) struct Orphans {
     /// Have what was moved aside deleted
     #[arg(long, value_name = "HOST:UID", conflicts_with = "release")]
     remove: Option<String>,
-    /// Say that it is gone, although its host, which was revoked, has not said so
+    /// Finish a deletion on a revoked host, without that host's confirmation
     #[arg(long, value_name = "HOST:UID")]
     release: Option<String>,
     #[command(flatten)]
@@ -121,6 +120,11 @@ async fn adopt(session: &Session<'_>, id: &str, named: Option<&str>, consent: &C
     let done = session.client.adopt(id, reference.as_ref()).await;
     done.map_err(|error| Failure::of_call(&format!("adopt {id}"), &error))?;
     session.screen.note(&format!("{id} is {to_be} again."));
+    if !is_volume {
+        session.screen.note(
+            "It has no network interface. Its tenant connects it again: stop it, set its primaryNicRef to a new NIC, start it.",
+        );
+    }
     Ok(())
 }
 

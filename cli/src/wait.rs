@@ -24,8 +24,9 @@ pub(crate) async fn until(
         WaitError::Client(error) => session.failure("get", urn, &error),
         WaitError::Blocked { by, .. } => Failure::failed(format!("{} {by}", full_name(urn))),
         WaitError::TimedOut { waited, progress, .. } => {
+            let wanted = if matches!(goal, Goal::Gone) { "gone" } else { "there" };
             let late =
-                format!("{} is not there yet after {} s: {progress}", full_name(urn), waited.as_secs());
+                format!("{} is not {wanted} yet after {} s: {progress}", full_name(urn), waited.as_secs());
             let kind = crate::kinds::word(urn.kind());
             Failure::new(Exit::Unreachable, late)
                 .next(format!("It goes on without you; how it stands: rempart explain {kind} {}", urn.name()))
