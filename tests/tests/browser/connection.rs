@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rempart_api::Urn;
+use rempart_tests::volume;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -71,4 +73,22 @@ async fn static_page(bytes: usize) -> String {
         }
     });
     url
+}
+
+/// The copy of a snapshot takes its size from the original volume, and has to read that first.
+pub(super) async fn a_copy_says_why_it_waits(stage: &Stage, snapshot: &Urn) {
+    let browser = &stage.browser;
+    stage.status(snapshot, "to be taken", |status| status["state"] == "active").await;
+    browser.blocks(&["*/block-storages/*"]).await;
+    stage.go("/t/acme/w/w/snapshots").await;
+    browser.click("Copy").await;
+    browser.sees("No controller answers.").await;
+    browser.blocks(&[]).await;
+    browser.click("Cancel").await;
+    browser.click("Copy").await;
+    browser.fill("Name", "again").await;
+    browser.click("Create").await;
+    stage.status(&volume("again"), "to be made", |status| status["state"] == "active").await;
+    stage.client("alice").delete(&volume("again")).await.expect("it is deleted");
+    stage.gone(&volume("again")).await;
 }

@@ -306,6 +306,7 @@ async fn a_machine_goes_with_all_that_is_its_own(stage: &Stage) {
     let browser = &stage.browser;
     let (alice, snapshot) = (stage.client("alice"), Urn::in_workspace(Kind::Snapshot, "acme", "w", "held"));
     alice.put(&snapshot, &json!({ "spec": { "instanceRef": "instances/web-1" } })).await.expect("a snapshot");
+    connection::a_copy_says_why_it_waits(stage, &snapshot).await;
     stage.go("/t/acme/w/w/machines/web-1").await;
     browser.click("Delete").await;
     browser.sees("data").await;

@@ -1,10 +1,11 @@
 // What volumes held at a moment: kept, returned to, copied.
 
 import { useEffect, useState } from "preact/hooks";
-import { act, find } from "../api/call";
+import { act, get } from "../api/call";
 import { apiPath, collection, nameOf } from "../api/path";
 import type { Instance, Snapshot, Volume } from "../api/resource";
-import { Asks } from "../parts/action";
+import { Asks, words } from "../parts/action";
+import { Refused } from "../parts/button";
 import { command } from "../parts/commands";
 import { Creates } from "../parts/creates";
 import { asTarget } from "../parts/draft";
@@ -123,9 +124,18 @@ function Copy({ view }: { view: Snapshot }) {
   const target = `${collection("block-storages", { tenant, workspace })}/${to}`;
   const [sku, setSku] = useState("");
   const original = `${collection("block-storages", { tenant, workspace })}/${from || volumes[0]}`;
-  const [source, setSource] = useState<Volume>();
+  const [{ source, problem }, setSource] = useState<{ source?: Volume; problem?: string }>({});
   const [opened, setOpened] = useState(0);
-  useEffect(() => void (opened && find<Volume>(original).then(setSource, () => {})), [original, opened]);
+  useEffect(() => {
+    if (!opened) return;
+    const reading = new AbortController();
+    setSource({});
+    get<Volume>(apiPath(original), reading.signal).then(
+      (source) => setSource({ source }),
+      (error: unknown) => reading.signal.aborted || setSource({ problem: words(error) }),
+    );
+    return () => reading.abort();
+  }, [original, opened]);
   // Its size, and its class where none is chosen, are those of the volume that it is a copy of.
   const body = {
     extensions: { "rempart.storage/snapshot": `${name}/${from || volumes[0]}` },
@@ -137,6 +147,7 @@ function Copy({ view }: { view: Snapshot }) {
       kind="quiet"
       blocked={view.status?.state !== "active" ? t.why.notReady : false}
       title={t.copyOf(name)}
+      why={problem}
       isPending={source?.metadata.ref !== original}
       onOpen={() => setOpened(opened + 1)}
       made={{ ref: target, body }}
@@ -161,6 +172,7 @@ function Copy({ view }: { view: Snapshot }) {
       <Name label={t.name} value={to} onValue={setTo} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} unchanged={t.asBefore} />
       <Room tenant={tenant} wanted={{ volumes: 1, storageGB: body.spec.sizeGB }} />
+      <Refused>{problem}</Refused>
     </Creates>
   );
 }

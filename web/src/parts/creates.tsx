@@ -40,7 +40,7 @@ export function Creates({ made, read, rempart, onMade, isPending, confirm = t.cr
   return (
     <Asks
       {...ask}
-      {...(!draft.isReady && { why: t.loading })}
+      why={ask.why ?? (draft.isReady ? undefined : t.loading)}
       confirm={confirm}
       draft={draft}
       forms={forms}
