@@ -75,9 +75,9 @@ impl Trunk {
         let _room = self.0.room.acquire().await;
         let (caller, answer) = oneshot::channel();
         let (stream, number) = self.join(caller);
-        let under_way = UnderWay { stream, number };
+        let in_flight = InFlight { stream, number };
         // Where it fails, the stream has ended, and says so to all who wait.
-        let _ = under_way.stream.calls.send(Call { number, path, message });
+        let _ = in_flight.stream.calls.send(Call { number, path, message });
         answer.await.unwrap_or_else(|_| Err(broken()))
     }
 
@@ -177,12 +177,12 @@ fn broken() -> Status {
 }
 
 /// A call that has a number. Who drops it before the answer came gives up.
-struct UnderWay {
+struct InFlight {
     stream: Arc<OneStream>,
     number: u64,
 }
 
-impl Drop for UnderWay {
+impl Drop for InFlight {
     fn drop(&mut self) {
         if lock(&self.stream.waiting).by_number.remove(&self.number).is_some() {
             let _ = self.stream.calls.send(Call { number: self.number, ..Call::default() });
