@@ -215,7 +215,10 @@ fn web_pages() -> PathBuf {
 const PORTS: std::ops::Range<u16> = 12_000..32_000;
 
 /// A port that is free, and that no other test takes until this process ends, not even while its controller is down.
-fn free_port() -> anyhow::Result<u16> {
+///
+/// # Errors
+/// When all are taken.
+pub fn free_port() -> anyhow::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let count = PORTS.len();
     // Tests that run side by side begin far from one another.

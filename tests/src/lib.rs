@@ -22,7 +22,7 @@ mod stored;
 mod wait;
 
 pub use browser::{Answer, Browser};
-pub use cluster::{Cluster, Controller, Layout};
+pub use cluster::{Cluster, Controller, Layout, free_port};
 pub use daemon::{Daemon, binary, family, metrics, pss_kib};
 pub use dice::Dice;
 pub use files::{is_packaged, repository};

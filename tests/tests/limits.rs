@@ -1,10 +1,8 @@
 //! What one caller may take, and where operators are served.
 
-use std::net::TcpListener;
-
 use rempart_api::client::{Client, ClientError};
 use rempart_api::{Kind, Urn};
-use rempart_tests::Cluster;
+use rempart_tests::{Cluster, free_port};
 use serde_json::json;
 
 fn status<T: std::fmt::Debug>(answer: &Result<T, ClientError>) -> u16 {
@@ -60,8 +58,7 @@ async fn who_asks_too_often_is_told_to_wait_and_others_are_served() {
 #[tokio::test]
 async fn operators_are_served_at_their_own_address_alone() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|socket| socket.local_addr()).expect("a free port");
-    let address = free.to_string();
+    let address = format!("127.0.0.1:{}", free_port().expect("a port"));
     let settings = [("REMPART_OPERATOR_LISTEN", address.as_str())];
     let cluster = Cluster::start_with(&dir.path().join("c"), 1, &settings).await.expect("a cluster");
     let there = |subject: &str| {

@@ -3,12 +3,11 @@
 //!
 //! QEMU alone runs it. Its network is QEMU's own, without a way out; two ports of 127.0.0.1 lead to the guest.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use rempart_tests::{Daemon, tiny_image, until_some};
+use rempart_tests::{Daemon, free_port, tiny_image, until_some};
 
 /// Emulated, on busy cores.
 const PATIENCE: Duration = Duration::from_secs(240);
@@ -27,11 +26,6 @@ fn run(command: &mut Command) -> Output {
     output
 }
 
-fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    listener.local_addr().expect("its address").port()
-}
-
 /// A seed of an instance whose owner has the key `id.pub`.
 fn write_seed(directory: &Path, instance: &str) {
     let key = std::fs::read_to_string(directory.join("id.pub")).expect("the key");
@@ -43,7 +37,7 @@ fn write_seed(directory: &Path, instance: &str) {
 }
 
 async fn boot(directory: &Path) -> Guest {
-    let (ssh, web) = (free_port(), free_port());
+    let (ssh, web) = (free_port().expect("a port"), free_port().expect("a port"));
     let log = directory.join("console");
     let _ = std::fs::remove_file(&log);
     let mut command = Command::new("qemu-system-x86_64");

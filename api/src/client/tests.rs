@@ -112,10 +112,11 @@ async fn only_a_patient_client_repeats_and_only_what_does_no_harm() {
 
 #[tokio::test]
 async fn one_of_several_controllers_may_be_away() {
-    // A port that nobody listens on any more.
+    // A port that nobody listens on, and that stays taken.
     let away = || {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        format!("http://{}", listener.local_addr().unwrap())
+        let socket = Box::leak(Box::new(tokio::net::TcpSocket::new_v4().unwrap()));
+        socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+        format!("http://{}", socket.local_addr().unwrap())
     };
     let of = |servers: &[&str]| Client::new(&servers.join(", "), "secret").unwrap();
     // Nothing was sent to the first: also what may not be done twice goes to the second, and what follows begins there.

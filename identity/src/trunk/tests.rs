@@ -4,7 +4,7 @@ use std::time::Duration;
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use rempart_proto::raft::v1::leader_server::{Leader, LeaderServer};
 use rempart_proto::raft::v1::{Payload, ReadIndexRequest, ReadIndexResponse, ReportRequest};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -81,7 +81,12 @@ struct Far {
 
 impl Far {
     async fn at(address: &str) -> Far {
-        let listener = TcpListener::bind(address).await.unwrap();
+        // Bound for good, without listening: the port stays free for whoever is started there again.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(address.parse().unwrap()).unwrap();
+        let listener = TcpListener::bind(socket.local_addr().unwrap()).await.unwrap();
+        std::mem::forget(socket);
         let address = listener.local_addr().unwrap();
         let (may, allowed) = watch::channel(0);
         let (hears, heard) = mpsc::unbounded_channel();

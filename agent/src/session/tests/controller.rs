@@ -10,7 +10,7 @@ use rempart_proto::agent::v1::fleet_server::{Fleet, FleetServer};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
@@ -37,7 +37,12 @@ impl Controller {
     }
 
     pub(super) async fn start_at(address: &str, leader: Option<String>) -> Self {
-        let listener = TcpListener::bind(address).await.unwrap();
+        // Bound for good, without listening: the port stays free for whoever is started there again.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(address.parse().unwrap()).unwrap();
+        let listener = TcpListener::bind(socket.local_addr().unwrap()).await.unwrap();
+        std::mem::forget(socket);
         let address = listener.local_addr().unwrap().to_string();
         let (hearing, heard) = mpsc::unbounded_channel();
         let (pushed, pushes) = watch::channel(None);

@@ -13,7 +13,12 @@ use std::{
 use bytes::Bytes;
 use rempart_identity::{Ca, Credentials, Identity, Key, accept, peer, require_controller, trunk};
 use tempfile::TempDir;
-use tokio::{net::TcpListener, sync::watch, task::JoinHandle, time::Instant};
+use tokio::{
+    net::{TcpListener, TcpSocket},
+    sync::watch,
+    task::JoinHandle,
+    time::Instant,
+};
 use tonic::{
     Request, Status,
     service::{
@@ -86,11 +91,13 @@ impl Cluster {
     /// `size` replicas with addresses, none of them running.
     pub(super) async fn new(size: u64) -> Self {
         let mut addresses = BTreeMap::new();
-        let mut reserved = Vec::new();
         for id in 1..=size {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            addresses.insert(id, listener.local_addr().unwrap().to_string());
-            reserved.push(listener);
+            // Bound for good, without listening: the kernel gives the port to nobody else while the replica is down.
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            addresses.insert(id, socket.local_addr().unwrap().to_string());
+            std::mem::forget(socket);
         }
         let timing = Timing { propose_timeout: Duration::from_secs(5), ..Timing::default() };
         let journals = (1..=size).map(|id| (id, Journal::default())).collect();
