@@ -2,9 +2,9 @@
 //! exactly one of each, or nothing.
 //!
 //! The steps are those the plan asks for, whatever they are: an agent that nobody disturbs counts them first. Then, for
-//! each of them, one agent ends itself right after it, and one is killed while it is at it. Agents are processes of
-//! their own (this program, run again), so that what they leave is what a killed agent leaves. That no kind of step is
-//! left out is asserted. The pure plan is tried at every pair of points in `plan::tests::crash`.
+//! each of them, one agent ends itself right after it, or is killed while it is at it; with `AGENT_DIES=twice`, both.
+//! Agents are processes of their own (this program, run again), so that what they leave is what a killed agent leaves. That
+//! no kind of step is left out is asserted. The pure plan is tried at every pair of points in `plan::tests::crash`.
 
 mod backup;
 mod giver;
@@ -107,12 +107,18 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
     let mut log_index = 0;
     let mut tried: [BTreeSet<String>; 2] = Default::default();
     let mut guests = 0;
+    let dies_twice = std::env::var_os("AGENT_DIES").is_some();
     // An image is fetched, or only verified: both are steps of making a volume.
     for fetched in [true, false] {
         let mut steps = [0; STAGES.len()];
         let mut turn = 0_usize;
         // The first turn is undisturbed and counts. An image that is there makes a difference to the first step only.
         while turn == 0 || turn <= 2 * if fetched { *steps.iter().max().unwrap() } else { 1 } {
+            // The short form: during odd steps, after even ones.
+            if !dies_twice && turn > 0 && turn % 2 == turn.div_ceil(2) % 2 {
+                turn += 1;
+                continue;
+            }
             // Once a guest's changes have had all their deaths, those of its beginning and end go on alone.
             let changes = turn == 0 || turn.div_ceil(2) <= *steps[1..STAGES.len() - 1].iter().max().unwrap();
             let mut wanted = Wanted::new(&stage.blob);
@@ -154,13 +160,14 @@ fn an_agent_killed_at_every_step_leaves_one_of_each() {
             turn += 1;
             guests += 1;
         }
-        eprintln!("steps of each stage, each ended at twice: {steps:?}");
+        eprintln!("steps of each stage: {steps:?}");
     }
     let mut all = kinds_of_steps();
     // Needs a full disk: `tests/tests/full_disk.rs` replaces the agent while a guest waits for room.
     assert!(all.remove("resume after full disk"));
     assert!(all.len() >= 20, "{all:?}");
-    for (when, tried) in ["after", "during"].iter().zip(&tried) {
+    assert_eq!(all, &tried[0] | &tried[1], "an agent died at each kind of step");
+    for (when, tried) in ["after", "during"].iter().zip(&tried).filter(|_| dies_twice) {
         assert_eq!(&all, tried, "an agent died {when} each kind of step");
     }
     eprintln!("{guests} guests");
