@@ -6,6 +6,7 @@
 //!
 //! What always holds: whoever does not show that very certificate is not answered; the socket goes with us, and we with our parent.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -53,8 +54,15 @@ pub async fn serve() -> io::Result<()> {
         ));
     }
     let directory = std::env::var_os("PLUGIN_UNIX_SOCKET_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-    let socket = Socket(directory.join(format!("rempart-{}.sock", std::process::id())));
-    let listener = UnixListener::bind(&socket.0)?;
+    // A random name: a provider that was killed leaves its socket behind, and process ids come again.
+    let path = directory.join(format!("rempart-{:016x}.sock", RandomState::new().hash_one(())));
+    let listener = UnixListener::bind(&path).map_err(|error| {
+        io::Error::other(format!(
+            "cannot listen at {}: {error}; set TMPDIR to another directory",
+            path.display()
+        ))
+    })?;
+    let socket = Socket(path);
     std::fs::set_permissions(&socket.0, std::fs::Permissions::from_mode(0o600))?;
     let tls = match std::env::var("PLUGIN_CLIENT_CERT") {
         Ok(client) if !client.is_empty() => Some(identity(&client)?),

@@ -56,7 +56,10 @@ impl Provider {
     }
 
     pub(crate) async fn start(dir: &Path, config: Json) -> Provider {
-        let mut command = Command::new(binary("terraform-provider-rempart").expect("it is built"));
+        // A provider of the same process id may have been killed, and have left its socket.
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", r#": >"rempart-$$.sock"; exec "$0""#]);
+        command.arg(binary("terraform-provider-rempart").expect("it is built"));
         command.env_clear().env("TF_PLUGIN_MAGIC_COOKIE", COOKIE).env("PLUGIN_UNIX_SOCKET_DIR", dir);
         command.current_dir(dir);
         let log = format!("provider-{}.log", std::fs::read_dir(dir).expect("a directory").count());

@@ -54,6 +54,8 @@ impl Person {
         fs::write(work.join("main.tf"), configuration).expect("written");
         let own = |name: &str, path: PathBuf| (name.to_owned(), path.display().to_string());
         let mut all = vec![own("TF_CLI_CONFIG_FILE", dir.join("terraform.rc")), own("HOME", dir.to_owned())];
+        // Where providers that a test kills leave their sockets.
+        all.push(own("TMPDIR", dir.to_owned()));
         all.extend(environment.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
         Person { dir: work, environment: all }
     }
