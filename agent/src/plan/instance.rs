@@ -177,7 +177,9 @@ impl Exchange {
                 && !guest.disks.iter().any(|disk| disk.path == *path)
         };
         let has_port = |disk: &&GuestDisk| {
-            disk.slot < has.slots && has.disks.iter().all(|(path, slot)| *slot != disk.slot || former(path))
+            disk.slot < has.slots
+                && !has.nic_slots.contains(&disk.slot)
+                && has.disks.iter().all(|(path, slot)| *slot != disk.slot || former(path))
         };
         let missing = |disk: &&GuestDisk| !has.disks.contains_key(&disk.path);
         let (possible, late): (Vec<_>, Vec<_>) = guest.disks.iter().filter(missing).partition(has_port);

@@ -351,6 +351,17 @@ fn a_running_guest_gets_a_volume_and_lets_go_of_it() {
     check(&stage, &["delete volume"]);
 }
 
+/// An adopted guest has an interface of which the controllers know nothing.
+#[test]
+fn a_disk_waits_for_a_restart_where_an_interface_has_its_port() {
+    let mut stage = Stage::settled();
+    stage.world.domains.as_mut().unwrap().get_mut(&INSTANCE).unwrap().attached.nic_slots.insert(1);
+    with_data(&mut stage, 1);
+    stage.drive_for(1);
+    check(&stage, &[]);
+    assert!(stage.plan()[&Object::Instance(INSTANCE)].awaits_restart);
+}
+
 #[test]
 fn a_disk_that_a_restore_forgot_stays_and_keeps_its_port() {
     let mut stage = Stage::settled();

@@ -18,6 +18,8 @@ pub struct Attached {
     pub limits: BTreeMap<PathBuf, VolumeLimits>,
     /// Taps of its network interfaces.
     pub taps: BTreeSet<String>,
+    /// Slots of its network interfaces.
+    pub nic_slots: BTreeSet<u32>,
     /// So many slots have a port. One cannot be added to a running guest.
     pub slots: u32,
 }
@@ -31,6 +33,7 @@ impl Attached {
             disks: guest.disks.iter().map(|disk| (disk.path.clone(), disk.slot)).collect(),
             limits: limited.map(|disk| (disk.path.clone(), disk.limits)).collect(),
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
+            nic_slots: guest.nics.iter().map(|nic| nic.slot).collect(),
             slots: pci::ports_of(slots.max().unwrap_or_default()),
         }
     }
@@ -63,15 +66,14 @@ impl Attached {
             }
             disks.insert(file.into(), slot);
         }
-        let taps = devices.interface.into_iter().filter_map(|interface| interface.target?.dev);
+        let (mut taps, mut nic_slots) = (BTreeSet::new(), BTreeSet::new());
+        for interface in devices.interface {
+            taps.extend(interface.target.and_then(|target| target.dev));
+            nic_slots.extend(slot(interface.address));
+        }
         let ports = devices.controller.into_iter().filter(|controller| controller.kind == "pci");
         let ports = ports.filter_map(|controller| pci::slot_of_bus(controller.index?));
-        Some(Self {
-            disks,
-            limits,
-            taps: taps.collect(),
-            slots: ports.max().map_or(0, |highest| highest + 1),
-        })
+        Some(Self { disks, limits, taps, nic_slots, slots: ports.max().map_or(0, |highest| highest + 1) })
     }
 }
 
@@ -127,6 +129,7 @@ struct Controller {
 #[derive(Deserialize)]
 struct Interface {
     target: Option<Target>,
+    address: Option<Address>,
 }
 
 #[derive(Deserialize)]

@@ -23,10 +23,12 @@ fn layers_below_a_disk_and_foreign_devices_are_passed_over() {
         <disk type='block' device='cdrom'><target dev='sda' bus='sata'/><address type='drive' controller='0' bus='0'/></disk>
         <controller type='usb' model='none'/><controller type='pci' index='0' model='pcie-root'/>
         <controller type='pci' index='11' model='pcie-root-port'/>
-        <interface type='ethernet'><mac address='52:54:00:00:00:01'/><target dev='t1'/></interface>
+        <interface type='ethernet'><mac address='52:54:00:00:00:01'/><target dev='t1'/>
+          <address type='pci' domain='0x0000' bus='0x05' slot='0x00' function='0x0'/></interface>
         <interface type='user'/></devices></domain>";
     let attached = Attached::read(document).unwrap();
     assert_eq!(attached.disks, [("/v/a.qcow2".into(), 0)].into());
+    assert_eq!(attached.nic_slots, [1].into());
     assert_eq!((attached.taps, attached.slots), (["t1".to_owned()].into(), 8));
     assert_eq!(Attached::read("<domain/>"), None);
     assert_eq!(Attached::read("<domain><devices/></domain>"), Some(Attached::default()));
