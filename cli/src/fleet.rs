@@ -122,7 +122,7 @@ async fn adopt(session: &Session<'_>, id: &str, named: Option<&str>, consent: &C
     session.screen.note(&format!("{id} is {to_be} again."));
     if !is_volume {
         session.screen.note(
-            "It has no network interface. Its tenant connects it again: stop it, set its primaryNicRef to a new NIC, start it.",
+            "It has no network. How its tenant connects it again: docs/operating/hosts.md, \"Adopt a guest\".",
         );
     }
     Ok(())

@@ -57,7 +57,7 @@ impl Tx {
         }
         let place = Place { host, zone: &spec.zone, detail };
         let (left, last) = place.find(*uid)?;
-        // Its tenant would take it for free, and might delete it.
+        // Its tenant would think it unused, and might delete it.
         if let Some(guest) = guest_on(detail, *uid).filter(|guest| guest.running) {
             return Err(Refusal::conflict(format!(
                 "{uid} is a disk of the running guest {host}:{}: adopt that, and it comes along",
