@@ -6,6 +6,10 @@ use std::time::{Duration, Instant};
 /// How often a fact is looked at.
 const INTERVAL: Duration = Duration::from_millis(50);
 
+/// How seldom at most, in a long wait: each look costs an unoptimised controller milliseconds that a booting guest needs. Release
+/// builds measure, and keep to [`INTERVAL`].
+const LONGEST_INTERVAL: Duration = if cfg!(debug_assertions) { Duration::from_millis(400) } else { INTERVAL };
+
 /// Waits until `fact` is there, and returns it.
 ///
 /// # Errors
@@ -22,7 +26,7 @@ where
             Err(seen) if start.elapsed() > patience => {
                 return Err(format!("waited {patience:?} for {what}; last seen: {seen}"));
             }
-            Err(_) => tokio::time::sleep(INTERVAL).await,
+            Err(_) => tokio::time::sleep((start.elapsed() / 10).clamp(INTERVAL, LONGEST_INTERVAL)).await,
         }
     }
 }
