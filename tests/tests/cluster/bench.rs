@@ -230,8 +230,12 @@ pub(crate) async fn history(bench: &Bench, last: Uuid) -> Vec<AuditRow> {
 }
 
 /// What replicas rightly say on a busy machine: another one is late to start or to answer, or the leader changed meanwhile.
-const SLOW: [&str; 3] =
-    ["the cluster is not complete yet", "a replica does not answer", "founding the cluster; trying again"];
+const SLOW: [&str; 4] = [
+    "this replica does not lead",
+    "the cluster is not complete yet",
+    "a replica does not answer",
+    "founding the cluster; trying again",
+];
 
 /// Replicas say nothing alarming while nothing alarming happens.
 pub(crate) fn quiet(bench: &Bench) {
