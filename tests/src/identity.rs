@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use rempart_identity::certificate::from_pem;
 use rempart_identity::pool::Behaviour;
 use rempart_identity::{Certificate, Credentials, Expect, Key, Lane, Pool};
 use tonic::transport::Channel;
+
+use crate::PATIENCE;
 
 /// What the controller of this directory shows its peers.
 ///
@@ -39,11 +40,11 @@ pub fn agent_credentials(data_dir: &Path) -> anyhow::Result<Credentials> {
 /// # Errors
 /// When the address is none.
 pub fn connection(credentials: &Credentials, expect: Expect, address: &str) -> anyhow::Result<Channel> {
-    let second = Duration::from_secs(1);
+    // A test asks once, where a controller would ask again: a busy machine may need seconds for a handshake.
     let behaviour = Behaviour {
-        connect_timeout: second,
-        keepalive_interval: second,
-        keepalive_timeout: 2 * second,
+        connect_timeout: PATIENCE,
+        keepalive_interval: PATIENCE,
+        keepalive_timeout: PATIENCE,
         keepalive_while_idle: true,
         window_bytes: None,
     };
