@@ -33,4 +33,4 @@ pub use outside::{Outside, POOL, ROUTER};
 pub use simulated_fleet::{Seen, SimulatedFleet, fleet_directory};
 pub use small_disk::{SmallDisk, has_own_mounts};
 pub use stored::{Stored, run};
-pub use wait::{awaited, until, until_some};
+pub use wait::{awaited, until, until_accepted, until_some};

@@ -3,6 +3,10 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use rempart_api::client::ClientError;
+
+use crate::lab::PATIENCE;
+
 /// How often a fact is looked at.
 const INTERVAL: Duration = Duration::from_millis(50);
 
@@ -51,6 +55,29 @@ pub async fn until<F: FnMut() -> bool>(what: &str, patience: Duration, mut fact:
     until_some(what, patience, || {
         let holds = fact();
         async move { if holds { Ok(()) } else { Err("not so".to_owned()) } }
+    })
+    .await;
+}
+
+/// Asks to remove a controller or to let one lead, and asks again while another one is too slow for that.
+///
+/// # Panics
+/// At any other refusal, and when they stay too slow.
+pub async fn until_accepted<F, Fut>(what: &str, mut ask: F)
+where
+    F: FnMut() -> Fut,
+    Fut: Future<Output = Result<(), ClientError>>,
+{
+    const TOO_SLOW: [&str; 3] = ["have to answer", "all of the log yet", "did not take over in time"];
+    until_some(what, PATIENCE, || {
+        let asked = ask();
+        async move {
+            let why = asked.await.map_err(|error| error.to_string());
+            if let Err(why) = &why {
+                assert!(TOO_SLOW.iter().any(|words| why.contains(words)), "{what}: {why}");
+            }
+            why
+        }
     })
     .await;
 }

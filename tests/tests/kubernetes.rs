@@ -8,7 +8,9 @@ use std::process::{Command, Output};
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Daemon, Layout, PATIENCE, SimulatedFleet, binary, fleet_directory, until_some};
+use rempart_tests::{
+    Daemon, Layout, PATIENCE, SimulatedFleet, binary, fleet_directory, until_accepted, until_some,
+};
 use serde_json::{Value, json};
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../helm");
@@ -258,7 +260,8 @@ async fn pods_found_a_cluster_are_updated_in_turn_and_one_that_lost_its_volume_i
     fs::create_dir_all(pods.volume(1)).expect("a new one");
     let why = pods.identify(1).expect_err("nobody gave it an identity");
     assert!(why.contains("rempart cluster replace"), "{why}");
-    client(0).remove_replica(2).await.expect("accepted");
+    let operator = client(0);
+    until_accepted("the removal", || operator.remove_replica(2)).await;
     let ids = async || match client(0).replicas().await {
         Ok(list) => list.items.iter().map(|one| one.id).collect::<Vec<_>>(),
         Err(_) => Vec::new(),

@@ -8,7 +8,7 @@ use rempart_proto::raft::v1::ReportRequest;
 use rempart_proto::raft::v1::leader_client::LeaderClient;
 use rempart_tests::database::{ANSWERS, RESOURCES, query};
 use rempart_tests::identity::{connection, controller_credentials};
-use rempart_tests::{Cluster, Layout, PATIENCE, until_some};
+use rempart_tests::{Cluster, Layout, PATIENCE, until_accepted, until_some};
 use serde_json::json;
 use tonic::Code;
 
@@ -114,7 +114,7 @@ async fn controllers_come_and_go() {
     // Leadership goes where it is asked to, and nowhere else.
     let first = leader(&operator).await;
     let second = first % 3 + 1;
-    operator.lead_replica(second as u64).await.expect("handed over");
+    until_accepted("the handover", || operator.lead_replica(second as u64)).await;
     assert_eq!(leader(&operator).await, second);
     refused(operator.lead_replica(9).await, 409, "does not vote");
 
@@ -146,7 +146,7 @@ async fn controllers_come_and_go() {
     assert!(joining.status.waiting_for.is_some_and(|why| why.contains("to run")));
     cluster.start_controller(4).expect("it joins and starts");
     until_one(&operator, 4, "voting", votes).await;
-    operator.remove_replica(dead as u64).await.expect("accepted");
+    until_accepted("the removal", || operator.remove_replica(dead as u64)).await;
     until_one(&operator, dead as u64, "gone", |one| one.is_none()).await;
     refused(operator.join_replica(dead as u64, "127.0.0.1:1").await, 409, "is not used again");
     refused(operator.remove_replica(7).await, 404, "there is no controller 7");
@@ -172,7 +172,7 @@ async fn controllers_come_and_go() {
     let mut trunk =
         LeaderClient::new(Trunk::new(connection(&its_own, Expect::AnyController, &at).expect("an address")));
     trunk.report(ReportRequest {}).await.expect("a controller may ask");
-    operator.remove_replica(leading as u64).await.expect("accepted");
+    until_accepted("the removal", || operator.remove_replica(leading as u64)).await;
     until_one(&operator, leading as u64, "gone", |one| one.is_none()).await;
     let denied = trunk.report(ReportRequest {}).await.expect_err("it was removed");
     assert_eq!(denied.code(), Code::Unauthenticated, "over a stream that stood before: {denied:?}");

@@ -3,6 +3,7 @@
 use rempart_api::client::Client;
 use rempart_api::cluster::{Replica, ReplicaRole};
 use rempart_tests::database::query as ask;
+use rempart_tests::until_accepted;
 
 use super::*;
 
@@ -45,7 +46,7 @@ async fn what_the_only_controller_had_is_with_the_one_that_replaces_it() {
     operator.join_replica(2, &layout.internal_address(2)).await.expect("accepted");
     let votes = |one: &Replica| matches!(one.status.role, ReplicaRole::Voter | ReplicaRole::Leader);
     until_one(&operator, 2, "voting", |one| one.is_some_and(votes)).await;
-    operator.remove_replica(1).await.expect("accepted");
+    until_accepted("the removal", || operator.remove_replica(1)).await;
     let operator = client(&stage, 2, "operator");
     until_one(&operator, 1, "gone", |one| one.is_none()).await;
     stage.cluster.kill(1);
