@@ -20,7 +20,7 @@ PACKAGES=(
 
 # Rempart's guests find their boot disk first; the file system is named by its UUID all the same, so that the image
 # boots from other buses, too. The kernel's self tests of its cryptography take a second under emulation.
-CMDLINE="ro console=tty0 console=ttyS0,115200 quiet cryptomgr.notests"
+CMDLINE="ro console=tty0 console=ttyS0,115200 quiet cryptomgr.notests no_timer_check"
 
 BIOS_MIB=1  # GRUB's core image for BIOS
 ESP_MIB=4   # GRUB for UEFI

@@ -14,7 +14,7 @@ MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio-rng button evdev
     vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 isofs)
 
 # The kernel would test its cryptography at every boot, which is more than a third of its time under emulation.
-CMDLINE="console=ttyS0 quiet panic=10 cryptomgr.notests"
+CMDLINE="console=ttyS0 quiet panic=10 cryptomgr.notests no_timer_check"
 
 ESP_MIB=28     # holds both GRUBs' files: kernel and initramfs
 COUNTER_MIB=1  # last partition: the boot counter, raw text
