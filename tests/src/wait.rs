@@ -68,13 +68,18 @@ where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<(), ClientError>>,
 {
-    const TOO_SLOW: [&str; 3] = ["have to answer", "all of the log yet", "did not take over in time"];
+    const TOO_SLOW: [&str; 2] = ["have to answer", "all of the log yet"];
+    let mut tries = 0;
     until_some(what, PATIENCE, || {
         let asked = ask();
+        // A failed handover starts an election: with many tries, luck would hide that handovers never work.
+        tries += 1;
+        let may_be_late = tries == 1;
         async move {
             let why = asked.await.map_err(|error| error.to_string());
             if let Err(why) = &why {
-                assert!(TOO_SLOW.iter().any(|words| why.contains(words)), "{what}: {why}");
+                let late = may_be_late && why.contains("did not take over in time");
+                assert!(late || TOO_SLOW.iter().any(|words| why.contains(words)), "{what}: {why}");
             }
             why
         }

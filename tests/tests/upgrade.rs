@@ -94,7 +94,7 @@ async fn a_guest_runs_on_while_all_programs_are_upgraded() {
     lab.operator.join_replica(4, &address).await.expect("accepted");
     lab.cluster.ready(4).await.expect("it serves");
     members(&lab.operator, &[1, 2, 3, 4]).await;
-    // A leader of `be371ab` shows a voter before its promotion has ended, and refuses until then.
+    // A leader of `be371ab` refuses until the promotion has ended, which is a moment after it shows the new voter.
     until_some("the removal", PATIENCE, || async {
         lab.operator.remove_replica(3).await.map_err(|error| error.to_string())
     })

@@ -169,10 +169,4 @@ impl Members {
     pub fn votes(&self, id: u64) -> bool {
         self.voters.iter().any(|voters| voters.contains(&id))
     }
-
-    /// Whether a member is in every set of voters: its promotion has ended, and its removal has not begun.
-    #[must_use]
-    pub fn is_full_voter(&self, id: u64) -> bool {
-        self.votes(id) && self.voters.iter().all(|voters| voters.contains(&id))
-    }
 }

@@ -207,12 +207,11 @@ impl Node {
     }
 }
 
-/// See [`Node::check_goes_on_without`]. More than one set of voters: a change is under way, and each has to agree.
+/// See [`Node::check_goes_on_without`]. While a change is in flight there are two sets of voters. The second one counts:
+/// [`Node::remove`] ends that change first.
 fn goes_on_without(voters: &[BTreeSet<u64>], at_hand: &BTreeSet<u64>, id: u64) -> Result<(), String> {
-    let [voters] = voters else {
-        return Err("another change of the members is under way; wait for its end".to_owned());
-    };
-    let stay: BTreeSet<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
+    let stay: BTreeSet<u64> =
+        voters.last().into_iter().flatten().copied().filter(|voter| *voter != id).collect();
     if stay.is_empty() {
         return Err(format!("controller {id} is the only one that votes"));
     }

@@ -78,9 +78,10 @@ async fn step(
 ) -> Result<Step, ChangeError> {
     let members = node.members().borrow().clone();
     let is_member = members.addresses.contains_key(&id);
+    let votes = members.voters.iter().all(|voters| voters.contains(&id));
     match intent {
         ReplicaIntent::Join { address } if !is_member => node.add_learner(id, address).await?,
-        ReplicaIntent::Join { .. } if members.is_full_voter(id) => return Ok(Step::Done),
+        ReplicaIntent::Join { .. } if votes => return Ok(Step::Done),
         // It was added under another one, and comes back under this.
         ReplicaIntent::Join { address }
             if !members.votes(id) && members.addresses.get(&id) != Some(address) =>

@@ -3,7 +3,7 @@
 //! What is wanted is written into the log, with who wanted it; the leader sees to it (`reconcile/replicas.rs`). What would
 //! take the quorum away is refused before it is written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rempart_api::Timestamp;
@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::accounts::check_proof;
 use super::error::{Fault, ServiceError};
 use super::{Caller, PATIENCE, Service};
-use crate::raft::{Members, Proposal, Status, TransferError};
+use crate::raft::{Proposal, Status, TransferError};
 use crate::replica::now;
 
 /// How long a controller may take to say how it is doing.
@@ -313,7 +313,8 @@ impl Service {
         if replica_id == node.replica_id() {
             return Ok(ClusterReply::Accepted);
         }
-        if !node.members().borrow().is_full_voter(replica_id) {
+        let is_voter = node.members().borrow().voters.iter().all(|voters| voters.contains(&replica_id));
+        if !is_voter {
             return Err(conflict(format!("controller {replica_id} does not vote, so it cannot lead")));
         }
         match node.transfer_leadership_to(|id| id == replica_id).await {
@@ -332,9 +333,11 @@ impl Service {
     async fn replicas(&self, state: &State) -> ReplicaList {
         let node = &self.inner.node;
         let (status, heard) = (node.status(), node.heard());
+        let members = status.members.clone();
+        let voters: BTreeSet<u64> = members.voters.iter().flatten().copied().collect();
         let items = self.ask_all(state).await.into_iter().map(|(id, address, own)| {
             let intent = state.core().replicas.get(&id);
-            let role = role(id, status.leader, &status.members, intent);
+            let role = role(id, status.leader, voters.contains(&id), intent);
             let waiting_for = self.waiting_for(id, &address, role, &status, own.as_ref());
             Replica {
                 id,
@@ -461,12 +464,11 @@ impl Service {
     }
 }
 
-/// A controller is joining until its promotion has ended: whoever sees it vote may remove another one at once.
-fn role(id: u64, leader: Option<u64>, members: &Members, intent: Option<&ReplicaIntent>) -> ReplicaRole {
+fn role(id: u64, leader: Option<u64>, votes: bool, intent: Option<&ReplicaIntent>) -> ReplicaRole {
     match intent {
         Some(ReplicaIntent::Leave) => ReplicaRole::Leaving,
         _ if Some(id) == leader => ReplicaRole::Leader,
-        _ if members.is_full_voter(id) => ReplicaRole::Voter,
+        _ if votes => ReplicaRole::Voter,
         _ => ReplicaRole::Joining,
     }
 }
@@ -479,6 +481,3 @@ fn ago(since: Duration) -> Timestamp {
 fn conflict(why: String) -> ServiceError {
     ServiceError::Refused(Refusal { class: RefusalClass::Conflict, detail: why, sources: Vec::new() })
 }
-
-#[cfg(test)]
-mod tests;

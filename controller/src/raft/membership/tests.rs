@@ -18,5 +18,8 @@ fn who_goes_leaves_a_quorum_behind() {
     assert_eq!(check(&[&[1, 2]], &[], 2), Ok(()));
     assert!(check(&[&[1, 2]], &[1], 2).is_err());
     assert!(check(&[&[1]], &[], 1).unwrap_err().contains("the only one"));
-    assert!(check(&[&[1, 2, 3], &[1, 2, 4]], &[], 3).unwrap_err().contains("under way"));
+    // Operators see a controller vote after the first of the two entries that promote it, and remove the one it replaces.
+    assert_eq!(check(&[&[1], &[1, 2]], &[], 1), Ok(()));
+    assert_eq!(check(&[&[1, 2, 3], &[1, 2, 3, 4]], &[3], 3), Ok(()));
+    assert!(check(&[&[1, 2, 3], &[1, 2, 3, 4]], &[3, 4], 2).unwrap_err().contains("[3, 4] do not"));
 }
