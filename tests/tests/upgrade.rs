@@ -12,7 +12,7 @@ use rempart_api::client::Client;
 use rempart_api::cluster::{Replica, ReplicaRole};
 use rempart_api::{Kind, Urn};
 use rempart_model::ClusterVersion;
-use rempart_tests::{Cluster, Lab, Layout, PATIENCE, until_some};
+use rempart_tests::{Cluster, Lab, Layout, PATIENCE, until_accepted, until_some};
 use serde_json::json;
 
 fn workspace(name: &str) -> Urn {
@@ -95,10 +95,15 @@ async fn a_guest_runs_on_while_all_programs_are_upgraded() {
     lab.cluster.ready(4).await.expect("it serves");
     members(&lab.operator, &[1, 2, 3, 4]).await;
     // A leader of `be371ab` refuses until the promotion has ended, which is a moment after it shows the new voter.
-    until_some("the removal", PATIENCE, || async {
-        lab.operator.remove_replica(3).await.map_err(|error| error.to_string())
-    })
-    .await;
+    let after_the_promotion = || async {
+        match lab.operator.remove_replica(3).await {
+            Err(error) if error.to_string().contains("another change of the members") => {
+                Err(error.to_string())
+            }
+            answer => Ok(answer),
+        }
+    };
+    until_accepted("the removal", || until_some("the promotion to end", PATIENCE, after_the_promotion)).await;
     members(&lab.operator, &[1, 2, 4]).await;
     drop(lab.cluster.take(3));
 
