@@ -170,6 +170,9 @@ impl Executor {
             Action::DropCapture { volume, image } => self.disks.drop_capture(*volume, *image)?,
             Action::CreateRunDir(uid) => self.disks.create_run_dir(*uid)?,
             Action::WriteSeed(uid, shared) => self.disks.write_seed(*uid, shared.seed())?,
+            Action::MarkFirstBoot { instance, volume } => {
+                self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
+            }
             Action::Define(guest) => {
                 self.hypervisor.define(guest)?;
                 self.ledger.lock().release_former_volumes(guest.uuid)?;

@@ -14,6 +14,7 @@
 //! instance  PRESENT  AttachDisk, then DetachDisk            it runs, and has other disks than it should
 //!                    LimitDisk                             it runs, and gets more or less from a disk than it should
 //!                    CreateRunDir -> WriteSeed -> Define   off, volumes ready, or made just before; then power (`plan::power`)
+//!                    MarkFirstBoot, before Define          its boot volume is another one, made from an image
 //!           ABSENT   PowerOff -> Undefine -> RemoveSeed -> RemoveRunDir
 //! ```
 //!
@@ -169,6 +170,13 @@ pub enum Action {
     CreateRunDir(Uuid),
     /// Writes a guest's cloud-init seed.
     WriteSeed(Uuid, SharedSeed),
+    /// Notes in a guest's serial log that it boots from a newly installed volume next.
+    MarkFirstBoot {
+        /// The guest.
+        instance: Uuid,
+        /// Its new boot volume.
+        volume: Uuid,
+    },
     /// Makes a guest known to the hypervisor.
     Define(Guest),
     /// Writes to the ledger how far a power generation got.
@@ -228,6 +236,7 @@ impl Action {
             Self::DropCapture { .. } => "drop capture",
             Self::CreateRunDir(_) => "create run directory",
             Self::WriteSeed(..) => "write seed",
+            Self::MarkFirstBoot { .. } => "mark first boot",
             Self::Define(_) => "define",
             Self::RecordPower(..) => "record power",
             Self::GiveKey(_) => "give key",

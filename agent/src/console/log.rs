@@ -1,4 +1,4 @@
-//! The log of a guest's serial port: reading its end, and keeping it small.
+//! The log of a guest's serial port: reading its end, marking a new first boot in it, and keeping it small.
 //!
 //! Whatever a guest says goes into `serial.log` by the hypervisor's own hand, also while no agent runs and nobody
 //! watches. Where libvirt uses virtlogd (its default), virtlogd writes and rotates it. Where QEMU writes it (as under
@@ -10,7 +10,7 @@ use crate::durable;
 use crate::layout::DataDir;
 use rustix::fs::OFlags;
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
@@ -63,6 +63,18 @@ fn open(path: &Path, write: bool) -> io::Result<File> {
     let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
     let file = OpenOptions::new().read(true).write(write).custom_flags(flags).open(path)?;
     if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("it is not a file")) }
+}
+
+/// Appends a line that says that the guest's next boot is a first boot again, `with` a new instance-id or boot volume.
+/// `rempart ssh` looks for it: the host keys above it are outdated. The guest has to be off, so that nobody else writes. Blocks.
+pub(crate) fn mark_first_boot(run_dir: &Path, with: &str) -> io::Result<()> {
+    let mut file = match open(&current(run_dir), true) {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(error),
+    };
+    file.seek(SeekFrom::End(0))?;
+    file.write_all(format!("\r\nrempart: first boot with {with}\r\n").as_bytes())
 }
 
 /// Cuts every guest's log that has grown beyond `at_bytes`. Blocks.

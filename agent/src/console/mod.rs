@@ -15,7 +15,7 @@
 //! leader knows), and any change to a guest.
 
 mod disk;
-mod log;
+pub(crate) mod log;
 mod ring;
 mod serial;
 

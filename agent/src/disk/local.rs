@@ -7,6 +7,7 @@ use super::pool::{self, Link, Pool};
 use super::volume::{self, VolumeFile};
 use super::{DiskError, Disks, capture, seed, snapshots, usage};
 use crate::backups::Backups;
+use crate::console;
 use crate::desired::{Blob, CopySource, Seed, VolumePool};
 use crate::durable;
 use crate::keys::Keys;
@@ -199,7 +200,18 @@ impl Disks for Local {
     }
 
     fn write_seed(&self, instance: Uuid, seed: &Seed) -> Result<(), DiskError> {
-        seed::write(&self.data.seed_file(instance), seed)
+        let path = self.data.seed_file(instance);
+        // Before the seed is replaced: after a crash the mark may be there twice, but is not missing.
+        if seed::has_other_instance_id(&path, seed) {
+            self.mark_first_boot(instance, &format!("instance-id {}", seed.instance_id));
+        }
+        seed::write(&path, seed)
+    }
+
+    fn mark_first_boot(&self, instance: Uuid, with: &str) {
+        if let Err(error) = console::log::mark_first_boot(&self.data.run_dir(instance), with) {
+            tracing::warn!(%instance, %error, "cannot mark a first boot in the serial log; rempart ssh may read old host keys");
+        }
     }
 
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {

@@ -85,6 +85,8 @@ pub trait Disks: Send + Sync + 'static {
     fn seed(&self, instance: Uuid) -> Option<String>;
     /// Writes an instance's seed.
     fn write_seed(&self, instance: Uuid, seed: &Seed) -> Result<(), DiskError>;
+    /// Notes in the serial log that the next boot is a first one, `with` something new. A failure is logged: it does not hold up a start.
+    fn mark_first_boot(&self, instance: Uuid, with: &str);
     /// Deletes an instance's seed; one that is not there is fine.
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError>;
 

@@ -28,7 +28,8 @@ mod tests;
 
 /// Size of the file system: fits the largest seed `desired::wire` lets in, even if every byte is escaped.
 const FILE_SYSTEM_BYTES: usize = 2 << 20;
-const TRAILER_BYTES: usize = 512;
+const SECTOR_BYTES: usize = 512;
+const TRAILER_BYTES: usize = SECTOR_BYTES;
 const TRAILER_PREFIX: &str = "rempart-seed-1 ";
 /// In lower case: cloud-init takes either, Ignition (Fedora CoreOS, Flatcar) only this.
 const VOLUME_LABEL: [u8; 11] = *b"cidata     ";
@@ -125,6 +126,17 @@ pub fn read_fingerprint(path: &Path) -> Option<String> {
     File::open(path).ok()?.read_exact_at(&mut trailer, FILE_SYSTEM_BYTES as u64).ok()?;
     let text = std::str::from_utf8(&trailer).ok()?;
     Some(text.strip_prefix(TRAILER_PREFIX)?.trim_end_matches('\0').to_owned())
+}
+
+/// Whether there is a seed at `path`, and its instance-id is not that of `seed`.
+///
+/// QEMU's user owns the file, so its file system is not parsed: every file in it begins at a sector, and `meta-data` with the id.
+pub fn has_other_instance_id(path: &Path, seed: &Seed) -> bool {
+    let mut bytes = vec![0; FILE_SYSTEM_BYTES];
+    let read = File::open(path).and_then(|file| file.read_exact_at(&mut bytes, 0));
+    let (Ok(()), Ok(id)) = (read, json(&seed.instance_id)) else { return false };
+    let beginning = [b"{\"instance-id\":", id.as_slice()].concat();
+    !bytes.chunks(SECTOR_BYTES).any(|sector| sector.starts_with(&beginning))
 }
 
 /// The bytes of the image.

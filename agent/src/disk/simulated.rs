@@ -216,6 +216,9 @@ impl Disks for SimulatedDisks {
         Ok(())
     }
 
+    /// Simulated guests have no serial log.
+    fn mark_first_boot(&self, _instance: Uuid, _with: &str) {}
+
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {
         self.lock().seeds.remove(&instance);
         Ok(())

@@ -226,9 +226,19 @@ fn preparation(input: Input<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
     if let Some(guest) = super::guest(&input.host.data, input.ledger, record)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
+        let volume = domain.and_then(|domain| newly_installed_boot_volume(input, record, domain));
+        actions.extend(volume.map(|volume| Action::MarkFirstBoot { instance: uid, volume }));
         actions.push(Action::Define(guest));
     }
     actions
+}
+
+/// The boot volume, if `domain` does not have it yet and it starts as an image. A copy from a snapshot or backup has booted before.
+fn newly_installed_boot_volume(input: Input<'_>, record: &InstanceRecord, domain: &Domain) -> Option<Uuid> {
+    let volume = &input.ledger.volumes.get(&record.instance.volumes().next()?)?.volume;
+    let is_new = !domain.attached.disks.contains_key(&input.host.data.volume_file(volume.uid));
+    let is_image = volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
+    (domain.definition.is_some() && is_new && is_image).then_some(volume.uid)
 }
 
 fn power_actions(input: Input<'_>, record: &InstanceRecord, moves: Vec<PowerMove>) -> Vec<Action> {

@@ -326,6 +326,7 @@ impl Stage {
                 }
             }
             Action::CreateRunDir(uid) => _ = self.world.run_dirs.insert(*uid),
+            Action::MarkFirstBoot { .. } => assert!(!self.is_running()),
             Action::WriteSeed(uid, shared) => {
                 assert!(!self.is_running());
                 self.world.seeds.insert(*uid, seed::fingerprint(shared.seed()));

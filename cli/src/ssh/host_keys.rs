@@ -2,6 +2,8 @@
 //!
 //! The console's log forgets its beginning, so what was read is kept in a file for each instance. One that was deleted and
 //! made again has another file.
+//!
+//! A guest makes new keys at each first boot: after `reinitialize` and `rebuild`. Its host marks that boot in the log.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -15,6 +17,8 @@ use crate::session::{Session, full_name};
 
 const BEGIN: &str = "-----BEGIN SSH HOST KEY KEYS-----";
 const END: &str = "-----END SSH HOST KEY KEYS-----";
+/// How the agent's mark begins.
+const FIRST_BOOT: &str = "rempart: first boot with ";
 
 /// How long a guest that boots may print nothing on its console. An emulated one needs minutes between two lines.
 const SILENT_FOR: Duration = Duration::from_secs(300);
@@ -52,6 +56,7 @@ pub(super) async fn find(
     let start = Instant::now();
     let (mut heard, mut last_log) = (start, String::new());
     let (mut answered, mut bytes) = (start, MAX_LOG_BYTES);
+    let mut awaited = None;
     let work = session.screen.work(&full_name(instance));
     loop {
         match session.client.serial_log(instance, bytes).await {
@@ -59,36 +64,69 @@ pub(super) async fn find(
                 (answered, bytes) = (Instant::now(), TAIL_BYTES);
                 let keys = in_log(&log);
                 if !keys.is_empty() {
-                    let alias = alias(instance);
-                    let lines: String = keys.iter().map(|key| format!("{alias} {key}\n")).collect();
-                    write_private(&file, &lines)?;
-                    return Ok(file);
+                    keep(&file, &alias(instance), &keys)?;
+                    awaited = None;
                 }
+                awaited = first_boot_without_keys(&log).map(str::to_owned).or(awaited);
                 if log != last_log {
                     (heard, last_log) = (Instant::now(), log);
                 }
             }
             // Not everybody may read consoles, but what was read once holds.
-            Err(_) if file.exists() => {}
+            Err(_) if awaited.is_none() && file.exists() => {}
             Err(error) if error.is_transient() && answered.elapsed() < AWAY_FOR => {}
             Err(error) => {
                 return Err(session.failure("read the host keys in the serial log of", instance, &error));
             }
         }
-        if file.exists() {
+        let is_late = heard.elapsed() > SILENT_FOR || start.elapsed() > PATIENCE;
+        if use_kept(&file, awaited.as_deref(), is_late)? {
             return Ok(file);
         }
-        if heard.elapsed() > SILENT_FOR || start.elapsed() > PATIENCE {
+        if is_late {
             let late = format!("{} does not say its SSH host keys on its console", full_name(instance));
             return Err(Failure::new(Exit::Unreachable, late).next(format!(
                 "What it does say: rempart console {} --log. cloud-init prints them unless it is told not to",
                 instance.name()
             )));
         }
-        work.say("waiting for its SSH host keys on its console");
+        work.say(if file.exists() {
+            "waiting for its new SSH host keys on its console; the old ones are used after 5 minutes of silence"
+        } else {
+            "waiting for its SSH host keys on its console"
+        });
         tokio::time::sleep(Duration::from_secs(1)).await;
         check_on(instance, &session.get(instance).await?)?;
     }
+}
+
+/// Writes the keys for `ssh`. If they are there already, the notes below them stay.
+fn keep(file: &Path, alias: &str, keys: &[String]) -> Result<()> {
+    let lines: String = keys.iter().map(|key| format!("{alias} {key}\n")).collect();
+    let kept = std::fs::read_to_string(file).unwrap_or_default();
+    if kept.split('#').next() == Some(&lines) { Ok(()) } else { write_private(file, &lines) }
+}
+
+/// Whether to go on with the keys in `file`, although the first boot that is `awaited` has printed none.
+///
+/// A guest whose cloud-init is turned off keeps its keys. The file notes a wait in vain, so that there is only one.
+fn use_kept(file: &Path, awaited: Option<&str>, is_late: bool) -> Result<bool> {
+    let Ok(kept) = std::fs::read_to_string(file) else { return Ok(false) };
+    let Some(boot) = awaited else { return Ok(true) };
+    let note = format!("# no new keys with {boot:?}\n");
+    if kept.contains(&note) {
+        return Ok(true);
+    }
+    if is_late {
+        write_private(file, &(kept + &note))?;
+    }
+    Ok(is_late)
+}
+
+/// The rest of the last mark, which names its first boot, if no keys follow it.
+fn first_boot_without_keys(log: &str) -> Option<&str> {
+    let (_, since) = log.rsplit_once(FIRST_BOOT)?;
+    since.lines().next().filter(|_| in_log(since).is_empty())
 }
 
 fn check_on(instance: &Urn, view: &ResourceView) -> Result<()> {
@@ -138,5 +176,34 @@ mod tests {
         assert!(in_log(&first.replace(BEGIN, "")).is_empty());
         assert!(in_log(&first.replace(END, "")).is_empty());
         assert!(in_log(&block("* ssh-ed25519 AAAAany\r\nssh-ed25519 not,a,key")).is_empty());
+    }
+
+    #[test]
+    fn keys_above_the_mark_of_a_first_boot_are_not_its_keys() {
+        let keys = format!("{BEGIN}\r\nssh-ed25519 AAAAkey\r\n{END}\r\n");
+        let mark = |id: &str| format!("\r\n{FIRST_BOOT}{id}\r\n");
+        assert_eq!(first_boot_without_keys(&keys), None);
+        let booting = format!("{keys}{}Linux", mark("a-1"));
+        assert_eq!(first_boot_without_keys(&booting), Some("a-1"));
+        assert_eq!(first_boot_without_keys(&format!("{booting}{keys}")), None);
+        assert_eq!(first_boot_without_keys(&format!("{booting}{keys}{}", mark("a-2"))), Some("a-2"));
+    }
+
+    #[test]
+    fn a_guest_that_keeps_its_keys_is_waited_for_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("web");
+        let uses = |awaited, is_late| use_kept(&file, awaited, is_late).unwrap();
+        assert!(!uses(None, true), "nothing is kept");
+        let reads = |key: &str| keep(&file, "web", &[key.to_owned()]).unwrap();
+        reads("ssh-ed25519 AAAAold");
+        assert!(uses(None, false));
+        assert!(!uses(Some("a-1"), false));
+        assert!(uses(Some("a-1"), true));
+        reads("ssh-ed25519 AAAAold");
+        assert!(uses(Some("a-1"), false));
+        assert!(!uses(Some("a-2"), false));
+        reads("ssh-ed25519 AAAAnew");
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), "web ssh-ed25519 AAAAnew\n");
     }
 }

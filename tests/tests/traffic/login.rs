@@ -54,6 +54,11 @@ pub(crate) async fn two_commands_and_one_is_in(stage: &Stage) {
         person.types("run web-1 --image tiny --ssh-key id.pub --public-ip --create-workspace");
         assert_eq!(person.types("ssh web-1 -i id -- hostname"), "web-1\n");
         assert_eq!(person.types("ssh web-1 -i id --via-controllers -- hostname"), "web-1\n");
+        // Both make new host keys, and the old ones are still in the console's log.
+        for first_boot in ["reinitialize web-1 --restart", "rebuild web-1 --yes"] {
+            person.types(first_boot);
+            assert_eq!(person.types("ssh web-1 -i id -- hostname"), "web-1\n", "after {first_boot}");
+        }
         // Nobody has to know that a group lets no SSH in.
         std::fs::write(person.home.join("closed"), CLOSED).expect("written");
         person.types("apply -f closed");

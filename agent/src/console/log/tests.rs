@@ -38,10 +38,21 @@ fn a_log_that_grew_too_large_is_cut_and_its_writer_goes_on() {
 }
 
 #[test]
+fn a_first_boot_is_marked_on_a_line_of_its_own() {
+    let dir = run_dir(b"login: ", b"");
+    mark_first_boot(dir.path(), "instance-id a-1").unwrap();
+    assert_eq!(tail(dir.path(), 99).unwrap(), b"login: \r\nrempart: first boot with instance-id a-1\r\n");
+    std::fs::remove_file(current(dir.path())).unwrap();
+    mark_first_boot(dir.path(), "instance-id a-2").unwrap();
+    assert!(!current(dir.path()).exists(), "the hypervisor makes the file");
+}
+
+#[test]
 fn what_is_no_file_is_not_read() {
     let dir = run_dir(b"secret", b"");
     std::fs::rename(current(dir.path()), dir.path().join("elsewhere")).unwrap();
     std::os::unix::fs::symlink(dir.path().join("elsewhere"), current(dir.path())).unwrap();
     assert!(tail(dir.path(), 9).is_err());
     assert!(cut(dir.path(), 0, 1).is_err());
+    assert!(mark_first_boot(dir.path(), "instance-id a-1").is_err());
 }

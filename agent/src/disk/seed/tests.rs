@@ -137,3 +137,22 @@ fn debug_shows_no_tenant_data() {
     let seed = Seed { user_data: "password: hunter2".into(), ..Seed::default() };
     assert!(!format!("{seed:?}").contains("hunter2"));
 }
+
+#[test]
+fn another_instance_id_is_told_from_other_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("seed.img");
+    let seed = |instance_id: &str, user_data: &str| Seed {
+        instance_id: instance_id.into(),
+        hostname: "web".into(),
+        user_data: user_data.into(),
+        ssh_keys: Vec::new(),
+        nics: Vec::new(),
+    };
+    assert!(!has_other_instance_id(&path, &seed("a", "")), "there is none yet");
+    write(&path, &seed("a-1", "")).unwrap();
+    assert!(!has_other_instance_id(&path, &seed("a-1", "#cloud-config")));
+    for other in ["a", "a-2", "a-10"] {
+        assert!(has_other_instance_id(&path, &seed(other, "")), "{other}");
+    }
+}

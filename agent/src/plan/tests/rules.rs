@@ -555,3 +555,24 @@ fn a_guest_with_an_encrypted_volume_waits_for_the_key_and_then_starts() {
     actions.for_each(|action| stage.take(&action));
     assert!(stage.is_running() && !stage.domain().paused);
 }
+
+#[test]
+fn a_first_boot_is_marked_for_a_new_boot_volume_from_an_image_only() {
+    let stage_with = |from_backup| {
+        let mut stage = Stage::settled();
+        stage.power(false, 2, false);
+        stage.drive();
+        let volume = Volume { uid: OTHER, from_backup, ..volume() };
+        let record = VolumeRecord { stamp: stamp(), listed: true, restored: None, volume };
+        stage.ledger.volumes.insert(OTHER, Arc::new(record));
+        let file = stage.world.volumes[&VOLUME].clone();
+        stage.world.volumes.insert(OTHER, file);
+        stage.want(|instance| instance.hardware.as_mut().unwrap().disks[0].volume = OTHER);
+        stage
+    };
+    check(&stage_with(true), &["define"]);
+    let mut stage = stage_with(false);
+    check(&stage, &["mark first boot", "define"]);
+    stage.world.domains.as_mut().unwrap().clear();
+    check(&stage, &["define"]);
+}
