@@ -59,7 +59,7 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// What is asked of the host, one after the other.
-const STAGES: [Part; 15] = [
+const STAGES: [Part; 16] = [
     Part::Make,
     Part::GrowRunning,
     Part::Limit,
@@ -74,6 +74,7 @@ const STAGES: [Part; 15] = [
     Part::GrowOff,
     Part::Capture,
     Part::Captured,
+    Part::Rebuild,
     Part::Remove,
 ];
 
@@ -98,6 +99,8 @@ enum Part {
     GrowOff,
     Capture,
     Captured,
+    /// A new boot volume from the image; the old one goes.
+    Rebuild,
     Remove,
 }
 
@@ -194,6 +197,8 @@ enum Death {
 struct Wanted {
     instance: Instance,
     volumes: Vec<Volume>,
+    /// The boot volume that it had before its rebuild.
+    replaced: Option<Volume>,
     image: Uuid,
     snapshot: Uuid,
 }
@@ -250,7 +255,7 @@ impl Wanted {
             origin: None,
             keep_seed: false,
         };
-        Self { instance, volumes, image: Uuid::now_v7(), snapshot: Uuid::now_v7() }
+        Self { instance, volumes, replaced: None, image: Uuid::now_v7(), snapshot: Uuid::now_v7() }
     }
 
     fn want_snapshot(&mut self, presence: Presence) {
@@ -301,6 +306,13 @@ impl Wanted {
             Part::GrowOff => self.volumes[0].size_bytes *= 2,
             Part::Capture => self.volumes[0].capture = Some(self.image),
             Part::Captured => self.volumes[0].capture = None,
+            Part::Rebuild => {
+                let old = self.volumes[0].clone();
+                let uid = Uuid::now_v7();
+                self.volumes[0] = Volume { uid, snapshots: vec![], restore: None, ..old.clone() };
+                self.replaced = Some(Volume { presence: Presence::Absent, ..old });
+                self.disks()[0].volume = uid;
+            }
             Part::Remove => {
                 self.instance.presence = Presence::Absent;
                 for volume in &mut self.volumes {
@@ -396,7 +408,12 @@ impl Stage {
     fn desire(&self, wanted: &Wanted, applied_index: u64) {
         let generation = applied_index;
         let stays = wanted.instance.presence == Presence::Present;
-        let volumes = wanted.volumes.iter().cloned().map(|volume| Volume { generation, ..volume });
+        let volumes = wanted
+            .volumes
+            .iter()
+            .chain(&wanted.replaced)
+            .cloned()
+            .map(|volume| Volume { generation, ..volume });
         let instance = Instance { generation, ..wanted.instance.clone() };
         let stamp = Stamp { cluster_id: "c".into(), incarnation: 1, restored_unix_ms: 0, applied_index };
         let desired = Desired {
@@ -500,6 +517,9 @@ impl Stage {
         if stage == Part::AttachRestored {
             backup::expect_content(&data.volume_file(wanted.volumes[3].uid));
         }
+        let log = fs::read(data.run_dir(wanted.instance.uid).join("serial.log")).unwrap();
+        let is_marked = String::from_utf8_lossy(&log).contains("rempart: first boot with volume");
+        assert_eq!(is_marked, stage == Part::Rebuild, "turn {turn}, {stage:?}");
         let copies = if stage == Part::Capture {
             vec![data.capture_file(wanted.volumes[0].uid, wanted.image)]
         } else {
@@ -507,7 +527,11 @@ impl Stage {
         };
         assert_eq!(content(&data.captures_dir()), copies, "turn {turn}, {stage:?}");
         let taken = self.controller.taken(&wanted.image.to_string());
-        assert_eq!(taken >= 1, matches!(stage, Part::Capture | Part::Captured), "turn {turn}, {stage:?}");
+        assert_eq!(
+            taken >= 1,
+            matches!(stage, Part::Capture | Part::Captured | Part::Rebuild),
+            "turn {turn}, {stage:?}"
+        );
     }
 
     fn expect_one_of_each(&self, wanted: &Wanted, running: bool, holds: bool, turn: usize) {
@@ -652,7 +676,7 @@ fn an_agent() {
     };
     let (mut steps, mut pressed, mut sent) = (0, BTreeMap::new(), false);
     // In one sequence of steps each is taken once.
-    let (mut attached, mut given) = (false, false);
+    let (mut attached, mut given, mut marked) = (false, false, false);
     // A guest without a system is asked in vain.
     let mut asked = false;
     loop {
@@ -666,6 +690,7 @@ fn an_agent() {
             plan.actions
                 .iter()
                 .filter(|action| !(given && matches!(action, Action::GiveKey(_))))
+                .filter(|action| !(marked && matches!(action, Action::MarkFirstBoot { .. })))
                 .find(|action| !(attached && matches!(action, Action::AttachNic { .. })))
                 .filter(|action| !(sent && matches!(action, Action::SendCapture { .. })))
                 .filter(|action| !(asked && matches!(action, Action::DetachDisk(..))))
@@ -691,6 +716,7 @@ fn an_agent() {
             Action::SendCapture { .. } => sent = true,
             Action::AttachNic { .. } => attached = true,
             Action::GiveKey(_) => given = true,
+            Action::MarkFirstBoot { .. } => marked = true,
             Action::DetachDisk(..) => asked = true,
             _ => {}
         }
