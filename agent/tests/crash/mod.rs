@@ -675,8 +675,8 @@ fn an_agent() {
         networks: Some(networks.clone()),
     };
     let (mut steps, mut pressed, mut sent) = (0, BTreeMap::new(), false);
-    // In one sequence of steps each is taken once.
-    let (mut attached, mut given, mut marked) = (false, false, false);
+    // Steps that leave nothing for the plan to see: in one sequence each kind is taken once.
+    let mut taken_once = BTreeSet::new();
     // A guest without a system is asked in vain.
     let mut asked = false;
     loop {
@@ -689,9 +689,7 @@ fn an_agent() {
         let first = |plan: &'_ plan::ObjectPlan| {
             plan.actions
                 .iter()
-                .filter(|action| !(given && matches!(action, Action::GiveKey(_))))
-                .filter(|action| !(marked && matches!(action, Action::MarkFirstBoot { .. })))
-                .find(|action| !(attached && matches!(action, Action::AttachNic { .. })))
+                .find(|action| !taken_once.contains(action.name()))
                 .filter(|action| !(sent && matches!(action, Action::SendCapture { .. })))
                 .filter(|action| !(asked && matches!(action, Action::DetachDisk(..))))
                 .cloned()
@@ -714,9 +712,9 @@ fn an_agent() {
                 pressed.insert(uid, Pressed { generation, ago, last_ago: Duration::ZERO });
             }
             Action::SendCapture { .. } => sent = true,
-            Action::AttachNic { .. } => attached = true,
-            Action::GiveKey(_) => given = true,
-            Action::MarkFirstBoot { .. } => marked = true,
+            Action::AttachNic { .. } | Action::GiveKey(_) | Action::MarkFirstBoot { .. } => {
+                taken_once.insert(action.name());
+            }
             Action::DetachDisk(..) => asked = true,
             _ => {}
         }
