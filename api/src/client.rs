@@ -29,6 +29,7 @@ mod unlock;
 mod upload;
 mod wait;
 mod watch;
+mod workflow;
 
 pub use download::Download;
 pub use list::{Deleted, Page};

@@ -3,6 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::Urn;
+
+mod code;
+mod released;
+
+pub use code::ErrorCode;
+
 /// The class of an error, independent of the HTTP status that an installation returns for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs)]
@@ -42,10 +49,13 @@ impl ProblemType {
 }
 
 /// The body of an error response.
+// A new field would break struct literals in released programs, so the code and its resources are kept in the fragment of `instance`.
+// On the wire they are members of their own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(from = "WireProblem", into = "WireProblem")]
+#[schemars(with = "WireProblem")]
 pub struct Problem {
     /// Error class.
-    #[serde(rename = "type")]
     pub class: ProblemType,
     /// [`ProblemType::title`].
     pub title: String,
@@ -59,6 +69,88 @@ pub struct Problem {
     pub sources: Vec<ProblemSource>,
 }
 
+impl Problem {
+    /// Adds a code, and the resources that the code describes.
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode, resources: &[Urn]) -> Problem {
+        let mut instance = format!("{}#{}", self.path(), code.name());
+        instance.extend(resources.iter().map(|urn| format!(" {urn}")));
+        Problem { instance, ..self }
+    }
+
+    /// Returns the stable code, if the error has one. Also recognises the errors of releases that predate codes.
+    pub fn code(&self) -> Option<ErrorCode> {
+        self.cause().map(|(code, _)| code)
+    }
+
+    /// Returns the resources that [`Problem::code`] describes; the first few if there are many.
+    pub fn resources(&self) -> Vec<Urn> {
+        self.cause().map(|(_, resources)| resources).unwrap_or_default()
+    }
+
+    fn cause(&self) -> Option<(ErrorCode, Vec<Urn>)> {
+        self.sent_cause().or_else(|| released::cause(self.class, &self.detail))
+    }
+
+    fn sent_cause(&self) -> Option<(ErrorCode, Vec<Urn>)> {
+        let mut words = self.instance.rsplit_once('#')?.1.split(' ');
+        let code = ErrorCode::from_name(words.next()?)?;
+        Some((code, words.filter_map(|word| word.parse().ok()).collect()))
+    }
+
+    fn path(&self) -> &str {
+        self.instance.split_once('#').map_or(&self.instance, |(path, _)| path)
+    }
+}
+
+/// The body of an error response.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Problem")]
+struct WireProblem {
+    /// Error class.
+    #[serde(rename = "type")]
+    class: ProblemType,
+    /// The fixed title of the class.
+    title: String,
+    /// HTTP status.
+    status: u16,
+    /// Human-readable description: the object, the cause and the next step. Its wording may change; test `code` instead.
+    detail: String,
+    /// Path of the request.
+    instance: String,
+    /// The invalid fields; may be empty.
+    sources: Vec<ProblemSource>,
+    /// Stable identifier of the cause, such as `quota-exceeded`. Later releases may add codes.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    code: Option<String>,
+    /// URNs of the resources that the code describes.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    resources: Vec<String>,
+}
+
+impl From<Problem> for WireProblem {
+    fn from(problem: Problem) -> WireProblem {
+        let (code, resources) = problem.sent_cause().unzip();
+        let instance = problem.path().to_owned();
+        let Problem { class, title, status, detail, sources, .. } = problem;
+        let code = code.map(|code| code.name().to_owned());
+        let resources = resources.iter().flatten().map(Urn::to_string).collect();
+        WireProblem { class, title, status, detail, instance, sources, code, resources }
+    }
+}
+
+impl From<WireProblem> for Problem {
+    fn from(wire: WireProblem) -> Problem {
+        let WireProblem { class, title, status, detail, instance, sources, code, resources } = wire;
+        let problem = Problem { class, title, status, detail, instance, sources };
+        let resources: Vec<Urn> = resources.iter().filter_map(|urn| urn.parse().ok()).collect();
+        match code.as_deref().and_then(ErrorCode::from_name) {
+            Some(code) => problem.with_code(code, &resources),
+            None => problem,
+        }
+    }
+}
+
 /// An invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProblemSource {
@@ -67,3 +159,6 @@ pub struct ProblemSource {
     /// Query parameter or field name.
     pub parameter: String,
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,63 @@
+//! Workflows and batches.
+
+use serde::Serialize;
+
+use super::{Client, ClientError, Idempotency, decode};
+use crate::workflow::{BATCHES, Batch, Mode, PROVIDER, Plan, Workflow};
+use crate::{ErrorCode, Problem, Urn};
+
+impl Client {
+    /// Runs or plans a workflow on `urn`.
+    ///
+    /// A cluster before version 4 refuses the call and changes nothing; see [`ClientError::is_unsupported`].
+    pub async fn workflow(&self, urn: &Urn, workflow: &Workflow, mode: &Mode) -> Result<Plan, ClientError> {
+        let url = format!("{}/providers/{PROVIDER}/v1/{}/{}", self.base_url(), urn.path(), workflow.name());
+        let is_idempotent = match workflow {
+            Workflow::Launch(launch) => launch.reuse,
+            Workflow::Resize(_) | Workflow::Move(_) => true,
+            _ => false,
+        };
+        self.post_plan(&url, &workflow.body(), mode, is_idempotent).await
+    }
+
+    /// Applies or plans several writes, all or none.
+    ///
+    /// A cluster before version 4 refuses the call and changes nothing; see [`ClientError::is_unsupported`].
+    pub async fn batch(&self, batch: &Batch, mode: &Mode) -> Result<Plan, ClientError> {
+        self.post_plan(&format!("{}{BATCHES}", self.base_url()), batch, mode, false).await
+    }
+
+    async fn post_plan(
+        &self,
+        url: &str,
+        body: &impl Serialize,
+        mode: &Mode,
+        is_idempotent: bool,
+    ) -> Result<Plan, ClientError> {
+        let request = self.http.post(url).json(body);
+        let request = match mode {
+            Mode::Run => request,
+            Mode::DryRun => request.query(&[("dryRun", "true")]),
+            Mode::Confirmed(id) => request.query(&[("plan", id)]),
+        };
+        let idempotency = match mode {
+            Mode::DryRun => Idempotency::Idempotent,
+            Mode::Run if is_idempotent => Idempotency::Idempotent,
+            _ => Idempotency::NonIdempotent,
+        };
+        let (status, body) = self.send_with_retries(request, url, idempotency).await?;
+        decode(status, url, body)
+    }
+}
+
+impl ClientError {
+    /// Returns the server's error code, if it sent one.
+    pub fn code(&self) -> Option<ErrorCode> {
+        self.problem().and_then(Problem::code)
+    }
+
+    /// Returns whether the call was refused because some controllers are too old to support it.
+    pub fn is_unsupported(&self) -> bool {
+        matches!(self.code(), Some(ErrorCode::UnknownRoute | ErrorCode::ClusterVersion))
+    }
+}

@@ -1,0 +1,279 @@
+//! Provider `rempart.workflow`: operations on several resources, which happen completely or not at all.
+//!
+//! ```text
+//!   POST /providers/rempart.workflow/v1/{path of the resource}/{workflow}    a Workflow's body
+//!   POST /providers/rempart.workflow/v1/batches                              a Batch
+//! ```
+//!
+//! Both return a [`Plan`], and accept the query parameters of [`Mode`]. The caller needs the permission for every change. Once the
+//! response is 202, the server completes the work without the client. Both need cluster version 4.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{Kind, Urn};
+
+mod instance;
+
+pub use instance::{
+    DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
+};
+
+/// Name of the provider.
+pub const PROVIDER: &str = "rempart.workflow";
+
+/// Path that accepts a [`Batch`].
+pub const BATCHES: &str = "/providers/rempart.workflow/v1/batches";
+
+/// Maximum number of writes in a batch.
+pub const MAX_WRITES: usize = 1000;
+
+/// Name of the network, its parts and the security group that a launch creates if the workspace has none.
+pub const DEFAULT_NETWORK: &str = "default";
+
+/// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
+pub const OWNER_ANNOTATION: &str = "rempart.run.made-for";
+
+/// A workflow with its request body.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "workflow", content = "body", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Workflow {
+    /// Creates an instance with its volumes and network resources, and starts it.
+    Launch(Box<Launch>),
+    /// Recreates an instance from a backup, with its settings and identity.
+    Restore(Box<Restore>),
+    /// Changes an instance's SKU. A running guest is shut down and started again.
+    Resize(Resize),
+    /// Replaces an instance's boot volume with a new one. A running guest is shut down and started again.
+    Rebuild(Rebuild),
+    /// Deletes an instance, network or workspace with its parts.
+    Delete(Delete),
+    /// Creates a network with a subnet, a route table and an internet gateway, all of its name.
+    CreateNetwork(CreateNetwork),
+    /// Attaches a NIC to an instance, which may be running.
+    AttachNic(AttachNic),
+    /// Detaches a NIC from a stopped instance.
+    DetachNic(DetachNic),
+    /// Moves a public IP to another NIC, or detaches it.
+    Move(MoveAddress),
+}
+
+impl Workflow {
+    /// Every workflow's name, with the kinds that have it.
+    pub const ROUTES: [(&str, &[Kind]); 9] = [
+        ("launch", &[Kind::Instance]),
+        ("restore", &[Kind::Instance]),
+        ("resize", &[Kind::Instance]),
+        ("rebuild", &[Kind::Instance]),
+        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace]),
+        ("create-network", &[Kind::Network]),
+        ("attach-nic", &[Kind::Instance]),
+        ("detach-nic", &[Kind::Instance]),
+        ("move", &[Kind::PublicIp]),
+    ];
+
+    /// Returns the last segment of the workflow's path.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Workflow::Launch(_) => "launch",
+            Workflow::Restore(_) => "restore",
+            Workflow::Resize(_) => "resize",
+            Workflow::Rebuild(_) => "rebuild",
+            Workflow::Delete(_) => "delete",
+            Workflow::CreateNetwork(_) => "create-network",
+            Workflow::AttachNic(_) => "attach-nic",
+            Workflow::DetachNic(_) => "detach-nic",
+            Workflow::Move(_) => "move",
+        }
+    }
+
+    /// Returns the request body.
+    pub fn body(&self) -> Value {
+        serde_json::to_value(self).map(|mut tagged| tagged["body"].take()).unwrap_or_default()
+    }
+}
+
+/// Request body of `create-network`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct CreateNetwork {
+    /// Name of the network SKU; defaults to the default one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sku: Option<String>,
+    /// IPv4 block of the network, of which the subnet takes a sixteenth; defaults to a /16 that the server chooses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cidr: Option<String>,
+}
+
+/// Request body of `attach-nic`: an existing NIC, or the settings of a new one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct AttachNic {
+    /// Name of the NIC, which is created if it does not exist; defaults to a free name that begins with the instance's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nic: Option<String>,
+    /// Settings of a new NIC.
+    pub network: NetworkOptions,
+}
+
+/// Request body of `detach-nic`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DetachNic {
+    /// Name of the NIC. It is kept, with its addresses.
+    pub nic: String,
+}
+
+/// Request body of `move`. Without a destination, the address is detached and kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct MoveAddress {
+    /// Name of the instance whose primary NIC gets the address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub instance: Option<String>,
+    /// Name of the NIC that gets the address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nic: Option<String>,
+}
+
+/// Writes that are applied in order, all or none. Each sees the preceding ones.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Batch {
+    /// 1 to 1000 items.
+    #[schemars(length(min = 1, max = 1000))]
+    pub writes: Vec<BatchWrite>,
+}
+
+/// A PUT or DELETE in a batch.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BatchWrite {
+    /// Path of the resource: `/providers/...`.
+    pub path: String,
+    /// Body of the PUT; required unless `delete` is set.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub body: Option<Value>,
+    /// Deletes the resource.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub delete: bool,
+    /// The resource version that the resource must have.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// Refuses the batch if the resource exists.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub create_only: bool,
+}
+
+/// Whether a workflow or batch is carried out.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mode {
+    /// Carries it out.
+    #[default]
+    Run,
+    /// `?dryRun=true`: returns the plan and changes nothing.
+    DryRun,
+    /// `?plan=ID`: carries it out only if its plan still has this [`Plan::id`].
+    Confirmed(String),
+}
+
+/// The changes that a workflow or batch made, or would make.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Plan {
+    /// Identifies these changes to these resources. Pass it as `?plan=` to carry out exactly what a dry run listed.
+    pub id: String,
+    /// The changes, in order. Empty if there is nothing to do, or if the response to an earlier attempt was lost.
+    pub changes: Vec<Change>,
+    /// Deviations from the request that the user should know of.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub warnings: Vec<String>,
+}
+
+impl Plan {
+    /// Returns the resources with this action, in order.
+    pub fn resources(&self, action: ChangeAction) -> impl Iterator<Item = &Urn> {
+        self.changes.iter().filter(move |change| change.action == action).map(|change| &change.urn)
+    }
+}
+
+/// An item of a plan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PlannedChange")]
+#[non_exhaustive]
+pub struct Change {
+    /// The effect on the resource.
+    pub action: ChangeAction,
+    /// URN of the resource.
+    #[serde(rename = "ref")]
+    #[schemars(with = "String")]
+    pub urn: Urn,
+    /// The reason that a part is kept.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub reason: Option<KeepReason>,
+}
+
+impl Change {
+    /// Creates an item.
+    pub fn new(action: ChangeAction, urn: Urn, reason: Option<KeepReason>) -> Change {
+        Change { action, urn, reason }
+    }
+}
+
+/// The effect of a workflow on one resource.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ChangeAction {
+    /// It is created.
+    Create,
+    /// It is changed.
+    Update,
+    /// It is deleted, with any data.
+    Delete,
+    /// It exists already, and is used unchanged.
+    Reuse,
+    /// It is not deleted.
+    Keep,
+    /// The instance is started.
+    Start,
+    /// The running guest is shut down, and started again afterwards.
+    Restart,
+}
+
+/// The reason that a part outlives its instance or network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum KeepReason {
+    /// The request keeps it.
+    Requested,
+    /// It was created separately.
+    NotOwned,
+    /// It has deletion protection.
+    Protected,
+    /// Another resource uses it.
+    InUse,
+    /// It has snapshots, or a backup of it is in progress.
+    HasSnapshots,
+}
+
+impl KeepReason {
+    /// Returns the reason as a clause: "it has deletion protection".
+    pub const fn describe(self) -> &'static str {
+        match self {
+            KeepReason::Requested => "you chose to keep it",
+            KeepReason::NotOwned => "it was created separately",
+            KeepReason::Protected => "it has deletion protection",
+            KeepReason::InUse => "another resource uses it",
+            KeepReason::HasSnapshots => "it has snapshots or a backup in progress",
+        }
+    }
+}
