@@ -4,7 +4,7 @@
 //! before display: see [`crate::screen::sanitise`].
 
 use rempart_api::client::ClientError;
-use rempart_api::{Problem, ProblemType, Urn};
+use rempart_api::{ErrorCode, Problem, ProblemType, Urn};
 
 use crate::kinds::word;
 use crate::screen::sanitise;
@@ -36,6 +36,8 @@ pub(crate) struct Failure {
     pub(crate) text: String,
     /// Whether the caller is authenticated but lacks permission.
     pub(crate) forbidden: bool,
+    /// The server's error code, if it sent one.
+    pub(crate) code: Option<ErrorCode>,
 }
 
 /// The result of a command.
@@ -43,7 +45,7 @@ pub(crate) type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
     pub(crate) fn new(exit: Exit, text: impl Into<String>) -> Failure {
-        Failure { exit, text: text.into(), forbidden: false }
+        Failure { exit, text: text.into(), forbidden: false, code: None }
     }
 
     pub(crate) fn failed(text: impl Into<String>) -> Failure {
@@ -177,7 +179,7 @@ fn of_problem(operation: &str, problem: &Problem) -> Failure {
     if !unsaid.is_empty() {
         text.push_str(&format!(" (invalid: {})", sanitise(&unsaid.join(", "))));
     }
-    Failure { forbidden: problem.class == ProblemType::Forbidden, ..Failure::new(exit, text) }
+    Failure { exit, text, forbidden: problem.class == ProblemType::Forbidden, code: problem.code() }
 }
 
 /// Returns the scheme, host and port of a URL, or of each in a list.
