@@ -16,7 +16,7 @@ pub const RESTORED_FROM: &str = "rempart.storage/backup";
 #[serde(rename_all = "camelCase")]
 pub struct BackupTargetSpec {
     /// `s3://BUCKET/PREFIX`, or the absolute path of a directory that is mounted on every host; immutable, up to 255 characters.
-    #[schemars(length(min = 1, max = 255))]
+    #[schemars(length(min = 1, max = 255), extend("x-immutable" = true))]
     pub place: String,
     /// URL of the S3 endpoint; defaults to AWS.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -40,7 +40,7 @@ pub struct BackupTargetSpec {
 #[serde(rename_all = "camelCase")]
 pub struct BackupBucketSpec {
     /// `s3://BUCKET/PREFIX`; immutable, up to 255 characters.
-    #[schemars(length(min = 1, max = 255))]
+    #[schemars(length(min = 1, max = 255), extend("x-immutable" = true))]
     pub place: String,
     /// URL of the S3 endpoint: `https://`, at a public address. Redirects are not followed.
     #[schemars(length(min = 1, max = 255))]
@@ -76,21 +76,27 @@ impl BackupBucketSpec {
 pub struct BackupSpec {
     /// The volume to back up; immutable. It may be in use, and can be deleted once the backup is active.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-immutable" = true, "x-reference" = ["block-storage"]))]
     pub block_storage_ref: Option<Reference>,
     /// The instance to back up; immutable. It may be running.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-immutable" = true, "x-reference" = ["instance"]))]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    #[schemars(extend("x-immutable" = true))]
     pub quiesce: bool,
     /// Name of the operator's backup target; immutable. Defaults to the first in alphabetical order.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-immutable" = true))]
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-immutable" = true, "x-reference" = ["backup-bucket"]))]
     pub bucket_ref: Option<Reference>,
-    /// Name of the schedule that created the backup and deletes it once enough newer ones exist; immutable.
+    /// Name of the schedule that created the backup and deletes it according to its retention policy; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-immutable" = true))]
     pub schedule: Option<String>,
 }
 
@@ -105,7 +111,134 @@ impl BackupSpec {
     }
 }
 
-/// A schedule and retention policy for backups.
+/// A schedule and retention policy for backups. A backup is kept if any of the `keep` fields selects it.
+// Stored in the log. Fields of cluster version 3 keep their order; later ones are omitted unless set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "BackupScheduleSpec")]
+#[non_exhaustive]
+pub struct ScheduleSpec {
+    /// Interval between backups of a volume or instance in hours, 1 to 8760; defaults to 24. With `at`, it must be a divisor or a
+    /// multiple of 24.
+    #[schemars(range(min = 1, max = 8760))]
+    #[serde(default = "default_every_hours")]
+    pub every_hours: u32,
+    /// Number of most recent verified backups to keep per volume or instance, 1 to 1000; defaults to 1.
+    #[schemars(range(min = 1, max = 1000))]
+    #[serde(default = "default_keep")]
+    pub keep: u32,
+    /// Volumes to back up, up to 64. If neither volumes nor instances are selected, all current and future volumes of the workspace
+    /// are backed up.
+    #[schemars(length(max = 64), extend("x-reference" = ["block-storage"]))]
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub block_storage_refs: Vec<Reference>,
+    /// Instances to back up, up to 64. All volumes of an instance are captured at the same point in time.
+    #[schemars(length(max = 64), extend("x-reference" = ["instance"]))]
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub instance_refs: Vec<Reference>,
+    /// Flushes and freezes the file systems of running guests. Requires qemu-guest-agent.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub quiesce: bool,
+    /// Name of the operator's backup target. Defaults to the first in alphabetical order.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub target: Option<String>,
+    /// Your own bucket, to use instead of the operator's backup target.
+    #[schemars(extend("x-reference" = ["backup-bucket"]))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bucket_ref: Option<Reference>,
+    /// Backs up all current and future instances of the workspace, each with all its volumes. Cannot be combined with
+    /// `instanceRefs`.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub all_instances: bool,
+    /// Local time of day of the backups, as `HH:MM`. If omitted, the first backup starts at once.
+    #[schemars(regex(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$"))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub at: Option<String>,
+    /// IANA time zone for `at` and for the days, weeks and months of retention, such as `Europe/Paris`; defaults to UTC.
+    #[schemars(length(min = 1, max = 64))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub time_zone: Option<String>,
+    /// Keeps the newest verified backup of each of the last N days that have one, 0 to 1000.
+    #[schemars(range(min = 0, max = 1000))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub keep_daily: Option<u32>,
+    /// Keeps the newest verified backup of each of the last N weeks (Monday to Sunday) that have one, 0 to 1000.
+    #[schemars(range(min = 0, max = 1000))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub keep_weekly: Option<u32>,
+    /// Keeps the newest verified backup of each of the last N months that have one, 0 to 1000.
+    #[schemars(range(min = 0, max = 1000))]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub keep_monthly: Option<u32>,
+}
+
+fn default_every_hours() -> u32 {
+    24
+}
+
+fn default_keep() -> u32 {
+    1
+}
+
+impl ScheduleSpec {
+    /// Returns whether any field is set that requires cluster version 4.
+    pub fn uses_calendar(&self) -> bool {
+        self.all_instances
+            || self.at.is_some()
+            || self.time_zone.is_some()
+            || self.keep_daily.is_some()
+            || self.keep_weekly.is_some()
+            || self.keep_monthly.is_some()
+    }
+
+    /// Returns `at` in minutes after midnight, if it is set and valid.
+    pub fn minute_of_day(&self) -> Option<u32> {
+        let two_digits = |text: &str| match text.as_bytes() {
+            [b'0'..=b'9', b'0'..=b'9'] => text.parse::<u32>().ok(),
+            _ => None,
+        };
+        let (hour, minute) = self.at.as_deref()?.split_once(':')?;
+        let (hour, minute) = (two_digits(hour)?, two_digits(minute)?);
+        (hour < 24 && minute < 60).then_some(hour * 60 + minute)
+    }
+}
+
+impl Default for ScheduleSpec {
+    fn default() -> ScheduleSpec {
+        ScheduleSpec {
+            every_hours: default_every_hours(),
+            keep: default_keep(),
+            block_storage_refs: Vec::new(),
+            instance_refs: Vec::new(),
+            quiesce: false,
+            target: None,
+            bucket_ref: None,
+            all_instances: false,
+            at: None,
+            time_zone: None,
+            keep_daily: None,
+            keep_weekly: None,
+            keep_monthly: None,
+        }
+    }
+}
+
+impl From<BackupScheduleSpec> for ScheduleSpec {
+    fn from(spec: BackupScheduleSpec) -> ScheduleSpec {
+        ScheduleSpec {
+            every_hours: spec.every_hours,
+            keep: spec.keep,
+            block_storage_refs: spec.block_storage_refs,
+            instance_refs: spec.instance_refs,
+            quiesce: spec.quiesce,
+            target: spec.target,
+            bucket_ref: spec.bucket_ref,
+            ..ScheduleSpec::default()
+        }
+    }
+}
+
+/// The fields of [`ScheduleSpec`] that release 0.2.0 has. Reading a schedule into this type and writing it back drops the others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupScheduleSpec {
@@ -117,11 +250,11 @@ pub struct BackupScheduleSpec {
     pub keep: u32,
     /// Volumes to back up, up to 64. If neither volumes nor instances are listed, all current and future volumes of the workspace are
     /// backed up.
-    #[schemars(length(max = 64))]
+    #[schemars(length(max = 64), extend("x-reference" = ["block-storage"]))]
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub block_storage_refs: Vec<Reference>,
     /// Instances to back up, up to 64. All volumes of an instance are captured at the same point in time.
-    #[schemars(length(max = 64))]
+    #[schemars(length(max = 64), extend("x-reference" = ["instance"]))]
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub instance_refs: Vec<Reference>,
     /// Flushes and freezes the file systems of running guests. Requires qemu-guest-agent.
@@ -132,6 +265,7 @@ pub struct BackupScheduleSpec {
     pub target: Option<String>,
     /// Your own bucket, to use instead of the operator's backup target.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["backup-bucket"]))]
     pub bucket_ref: Option<Reference>,
 }
 

@@ -1,4 +1,4 @@
-//! Scheduled volume backups.
+//! Scheduled backups of volumes and instances.
 
 use std::time::Duration;
 
@@ -8,8 +8,11 @@ use uuid::Uuid;
 use crate::raft::Node;
 use crate::replica::{Replica, now, propose_as_system};
 
-/// Interval between schedule checks.
-const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// Returns the delay until the next check: one second into the next minute, so that a backup starts in the minute that its schedule
+/// names.
+fn until_next_check() -> Duration {
+    Duration::from_millis(61_000 - now().unix_ms().unsigned_abs() % 60_000)
+}
 
 /// Proposes due backups and deletions until the task is dropped.
 pub(super) async fn run(node: &Node, replica: &Replica) {
@@ -42,6 +45,6 @@ pub(super) async fn run(node: &Node, replica: &Replica) {
                 Err(error) => tracing::warn!(%urn, %error, "scheduled action postponed"),
             }
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(until_next_check()).await;
     }
 }

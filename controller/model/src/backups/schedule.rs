@@ -1,20 +1,35 @@
-//! Evaluates backup schedules: which backups are due, and which are superseded by newer ones.
+//! Evaluates backup schedules: which backups are due, and which have expired.
+//!
+//! A schedule has no state of its own; everything follows from its spec and from the backups that exist. Nothing here runs in
+//! `apply`, because local times depend on the time zone database of the release.
 
-use std::collections::BTreeSet;
-
-use rempart_api::backup::{BackupScheduleSpec, BackupSpec};
-use rempart_api::{Kind, Reference, Timestamp, Urn};
-
-use super::workspace_backups;
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, Detail, Object};
-use crate::state::State;
-
+mod cadence;
+mod overdue;
+mod retention;
+mod sources;
 #[cfg(test)]
 mod tests;
+mod zone;
+
+use std::collections::BTreeMap;
+
+use rempart_api::backup::{BackupSpec, ScheduleSpec};
+use rempart_api::{Kind, Reference, Timestamp, Urn};
+
+use self::cadence::Cadence;
+pub(crate) use self::overdue::overdue_volumes;
+pub use self::overdue::volumes_without_backup;
+use self::sources::{SeriesIndex, instances, volumes};
+use self::zone::LocalZone;
+use crate::command::PutCommand;
+use crate::kinds::Spec;
+use crate::object::{BackupDetail, Object};
+use crate::refusal::{FieldError, Refusal};
+use crate::state::State;
 
 const HOUR_MS: i64 = 3_600_000;
-/// Maximum number of characters of a volume's name in a backup's name. Leaves space for the timestamp suffix.
+const DAY_MS: i64 = 24 * HOUR_MS;
+/// Maximum number of characters of a source's name in a backup's name. Leaves space for the time and a counter.
 const MAX_NAME_PART: usize = 100;
 
 /// An action that a schedule requires.
@@ -22,148 +37,126 @@ const MAX_NAME_PART: usize = 100;
 pub enum ScheduledAction {
     /// A new backup.
     Create(Urn, BackupSpec),
-    /// Delete a backup: enough newer ones are verified, or it blocks the next one.
+    /// Delete a backup: it has expired, or it blocks the next one.
     Delete(Urn),
 }
 
-/// Returns the actions that all schedules require at `now`. While a backup of a volume is in progress, no other is due for that
-/// volume.
+/// Refuses a schedule whose time zone does not exist. Runs at admission only. The zone that the schedule already has is exempt.
+///
+/// # Errors
+/// Names the zone, and the most similar one that exists.
+pub fn check_time_zone(state: &State, put: &PutCommand) -> Result<(), Refusal> {
+    let Spec::BackupSchedule(spec) = &put.spec else { return Ok(()) };
+    let Some(name) = spec.time_zone.as_deref() else { return Ok(()) };
+    let is_unchanged =
+        |old: &Spec| matches!(old, Spec::BackupSchedule(old) if old.time_zone == spec.time_zone);
+    if zone::exists(name) || state.get(&put.urn).is_some_and(|old| is_unchanged(&old.spec)) {
+        return Ok(());
+    }
+    let name: String = name.chars().take(64).collect();
+    let why = match zone::suggest(&name) {
+        Some(similar) => format!("time zone {name:?} does not exist; did you mean {similar:?}?"),
+        None => format!("time zone {name:?} does not exist; use an IANA name, such as Europe/Paris"),
+    };
+    Err(Refusal::invalid(vec![FieldError::new("/spec/timeZone", why)]))
+}
+
+/// Returns the actions that all schedules require at `now`. While a schedule's backup of a volume or instance is in progress, it
+/// starts no other of that source.
 pub fn scheduled(state: &State, now: Timestamp) -> Vec<ScheduledAction> {
-    let schedules = state
+    let schedules: Vec<_> = state
         .of_kind(Kind::BackupSchedule)
-        .filter(|schedule| !schedule.is_deleting() && !state.is_suspended(schedule.urn.tenant()));
+        .filter(|schedule| !schedule.is_deleting() && !state.is_suspended(schedule.urn.tenant()))
+        .collect();
     let mut actions = Vec::new();
-    for schedule in schedules {
-        let Spec::BackupSchedule(spec) = &schedule.spec else { continue };
-        for source in volumes(state, schedule, spec).chain(instances(state, schedule)) {
-            let backups = backups(state, schedule, source);
-            let newest = backups.first();
-            let is_due = newest.is_none_or(|(newest, _)| {
-                now.unix_ms() - newest.created_at.unix_ms() >= i64::from(spec.every_hours) * HOUR_MS
-            });
-            match newest.filter(|(_, detail)| !detail.is_stored()) {
-                None if is_due => actions.push(new_backup(schedule, spec, source, now)),
-                Some((stuck, detail)) if is_due && is_outdated(state, stuck, detail, spec) => {
-                    actions.push(ScheduledAction::Delete(stuck.urn.clone()));
-                }
-                _ => {}
-            }
-            let is_verified = |(_, detail): &&(&Object, &BackupDetail)| detail.is_verified();
-            let last = backups
-                .iter()
-                .filter(is_verified)
-                .nth(spec.keep as usize - 1)
-                .map(|(last, _)| last.created_at);
-            let old = backups.iter().filter(|(backup, _)| last.is_some_and(|last| backup.created_at < last));
-            actions.extend(old.map(|(backup, _)| ScheduledAction::Delete(backup.urn.clone())));
+    for of_workspace in schedules.chunk_by(|one, other| {
+        (one.urn.tenant(), one.urn.workspace()) == (other.urn.tenant(), other.urn.workspace())
+    }) {
+        let index = SeriesIndex::new(state, &of_workspace[0].urn);
+        let mut names = BackupNames::default();
+        for schedule in of_workspace {
+            evaluate(state, schedule, &index, &mut names, now, &mut actions);
         }
     }
     actions
 }
 
+/// Appends the actions that one schedule requires.
+fn evaluate(
+    state: &State,
+    schedule: &Object,
+    index: &SeriesIndex<'_>,
+    names: &mut BackupNames,
+    now: Timestamp,
+    actions: &mut Vec<ScheduledAction>,
+) {
+    let Spec::BackupSchedule(spec) = &schedule.spec else { return };
+    let zone = LocalZone::of(spec);
+    let cadence = Cadence::new(spec, &zone, schedule.created_at);
+    for source in volumes(state, schedule, spec).chain(instances(state, schedule, spec)) {
+        let series = index.series(schedule, source);
+        let newest = series.first();
+        if now >= cadence.due_at(source.created_at, newest.map(|(backup, _)| backup.created_at)) {
+            match newest.filter(|(_, detail)| !detail.is_stored()) {
+                None => {
+                    let urn = names.allocate(state, source, zone.wall_clock(now));
+                    actions.push(ScheduledAction::Create(urn, backup_spec(schedule, spec, source)));
+                }
+                Some((stuck, detail)) if is_outdated(state, stuck, detail, spec) => {
+                    actions.push(ScheduledAction::Delete(stuck.urn.clone()));
+                }
+                Some(_) => {}
+            }
+        }
+        let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
+        let expired = retention::expired(spec, &zone, history).into_iter();
+        actions.extend(expired.map(|position| ScheduledAction::Delete(series[position].0.urn.clone())));
+    }
+}
+
 /// Returns whether a new backup would be made differently from this unfinished one, which may never complete.
-fn is_outdated(state: &State, backup: &Object, detail: &BackupDetail, schedule: &BackupScheduleSpec) -> bool {
+fn is_outdated(state: &State, backup: &Object, detail: &BackupDetail, schedule: &ScheduleSpec) -> bool {
     let Spec::Backup(spec) = &backup.spec else { return false };
     state.get(&detail.target_urn()).is_none()
+        // An instance outlives its volumes, for example when it is rebuilt.
+        || detail.disks().any(|disk| state.by_uid(disk.volume_uid).is_none())
         || detail.failure.as_ref().is_some_and(|failure| failure.reason == super::VOLUME_GROWN)
         || (spec.quiesce, &spec.target, &spec.bucket_ref)
             != (schedule.quiesce, &schedule.target, &schedule.bucket_ref)
 }
 
-/// Counts the volumes of all schedules that have no verified backup within twice their schedule's interval.
-pub fn volumes_without_backup(state: &State) -> usize {
-    let schedules = state.of_kind(Kind::BackupSchedule).filter(|schedule| !schedule.is_deleting());
-    let overdue = schedules.filter_map(|schedule| match &schedule.spec {
-        Spec::BackupSchedule(spec) => Some(overdue_volumes(state, schedule, spec)),
-        _ => None,
-    });
-    overdue.flatten().collect::<BTreeSet<_>>().len()
-}
-
-/// Returns the volumes of a schedule that have no verified backup within twice its interval.
-pub(crate) fn overdue_volumes<'a>(
-    state: &'a State,
-    schedule: &'a Object,
-    spec: &'a BackupScheduleSpec,
-) -> Vec<&'a Urn> {
-    let since = state.core().clock.unix_ms() - 2 * i64::from(spec.every_hours) * HOUR_MS;
-    let is_behind = |volume: &&Object| {
-        let detail = if let Detail::Volume(detail) = &volume.detail { detail.backed_up_at() } else { None };
-        volume.created_at.unix_ms() < since && detail.is_none_or(|at| at.unix_ms() < since)
-    };
-    let old = schedule.created_at.unix_ms() < since;
-    let of_instances =
-        instances(state, schedule).flat_map(|instance| state.targets(instance, Kind::BlockStorage));
-    let of_instances = of_instances.filter_map(|volume| state.get(&volume).map(|volume| &**volume));
-    volumes(state, schedule, spec)
-        .chain(of_instances)
-        .filter(|_| old)
-        .filter(is_behind)
-        .map(|volume| &volume.urn)
-        .collect()
-}
-
-/// Returns the schedule's volumes that have data.
-fn volumes<'a>(
-    state: &'a State,
-    schedule: &'a Object,
-    spec: &'a BackupScheduleSpec,
-) -> impl Iterator<Item = &'a Object> + 'a {
-    let chosen: Vec<Urn> = state.targets(schedule, Kind::BlockStorage).collect();
-    let all = state.collection(&schedule.urn.sibling(Kind::BlockStorage, ""));
-    all.map(|volume| &**volume).filter(move |volume| {
-        let has_data =
-            matches!(&volume.detail, Detail::Volume(detail) if detail.work.is_provisioned() && !detail.gone);
-        has_data
-            && !volume.is_deleting()
-            && (spec.block_storage_refs.is_empty() && spec.instance_refs.is_empty()
-                || chosen.contains(&volume.urn))
-    })
-}
-
-/// Returns the schedule's instances that a host has created.
-fn instances<'a>(state: &'a State, schedule: &'a Object) -> impl Iterator<Item = &'a Object> + 'a {
-    let referenced = state.targets(schedule, Kind::Instance).filter_map(|instance| state.get(&instance));
-    referenced.map(|instance| &**instance).filter(|instance| {
-        !instance.is_deleting()
-            && matches!(&instance.detail, Detail::Instance(detail) if detail.work.is_provisioned())
-    })
-}
-
-/// Returns the schedule's backups of a volume or instance, newest first. Excludes those of an earlier resource with the same name.
-fn backups<'a>(state: &'a State, schedule: &Object, source: &Object) -> Vec<(&'a Object, &'a BackupDetail)> {
-    let is_own = |(backup, detail): &(&Object, &BackupDetail)| {
-        let is_of_it = match state.targets(backup, Kind::Instance).next() {
-            Some(instance) => instance == source.urn && backup.created_at >= source.created_at,
-            None => detail.first.volume_uid == source.uid,
-        };
-        is_of_it
-            && !backup.is_deleting()
-            && matches!(&backup.spec, Spec::Backup(spec) if spec.schedule.as_deref() == Some(schedule.urn.name()))
-    };
-    let mut own: Vec<_> = workspace_backups(state, &schedule.urn).filter(is_own).collect();
-    own.sort_by_key(|(backup, _)| std::cmp::Reverse(backup.created_at));
-    own
-}
-
-fn new_backup(
-    schedule: &Object,
-    spec: &BackupScheduleSpec,
-    source: &Object,
-    now: Timestamp,
-) -> ScheduledAction {
-    // 2026-12-23T01:02:03.456Z becomes 2026-12-23-0102.
-    let time: String = now.to_string().chars().take(16).filter(|digit| *digit != ':').collect();
-    let name: String = source.urn.name().chars().take(MAX_NAME_PART).collect();
-    let name = format!("{}-{}", name.trim_end_matches(['-', '.']), time.replace('T', "-"));
+fn backup_spec(schedule: &Object, spec: &ScheduleSpec, source: &Object) -> BackupSpec {
     let source_ref = |kind| (source.urn.kind() == kind).then(|| Reference::to_urn(&source.urn));
-    let backup = BackupSpec {
+    BackupSpec {
         block_storage_ref: source_ref(Kind::BlockStorage),
         instance_ref: source_ref(Kind::Instance),
         quiesce: spec.quiesce,
         target: spec.target.clone(),
         bucket_ref: spec.bucket_ref.clone(),
         schedule: Some(schedule.urn.name().to_owned()),
-    };
-    ScheduledAction::Create(schedule.urn.sibling(Kind::Backup, &name), backup)
+    }
+}
+
+/// The names given out in one evaluation of a workspace, each with its last counter.
+#[derive(Default)]
+struct BackupNames(BTreeMap<String, u32>);
+
+impl BackupNames {
+    /// Returns a free name such as `db-2026-12-23-0230`, or `db-2026-12-23-0230-2` if that is taken: two schedules can run at the same
+    /// time, and an instance and a volume can have the same name.
+    fn allocate(&mut self, state: &State, source: &Object, wall_clock: i64) -> Urn {
+        let time = Timestamp::from_unix_ms(wall_clock).to_string();
+        let time: String = time.chars().take(16).filter(|digit| *digit != ':').collect();
+        let name: String = source.urn.name().chars().take(MAX_NAME_PART).collect();
+        let name = format!("{}-{}", name.trim_end_matches(['-', '.']), time.replace('T', "-"));
+        let counter = self.0.entry(name.clone()).or_default();
+        loop {
+            *counter += 1;
+            let suffix = if *counter == 1 { String::new() } else { format!("-{counter}") };
+            let urn = source.urn.sibling(Kind::Backup, &format!("{name}{suffix}"));
+            if state.get(&urn).is_none() {
+                return urn;
+            }
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Rules for backups and their destinations: operators' targets and tenants' buckets.
 
-use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
 use rempart_api::{Kind, Reference};
 
 use super::snapshot::links_to_source;
@@ -121,13 +121,52 @@ impl SpecRules for BackupSpec {
     }
 }
 
-impl SpecRules for BackupScheduleSpec {
+/// Checks only the syntax of the time zone: the zone database differs between releases, so admission checks that the zone exists.
+fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
+    if spec.at.is_some() {
+        if spec.minute_of_day().is_none() {
+            faults.push(FieldError::new(
+                "/spec/at",
+                "must be a time of day from 00:00 to 23:59, such as 02:30",
+            ));
+        }
+        let hours = spec.every_hours;
+        if !hours.is_multiple_of(24) && !24_u32.is_multiple_of(hours) {
+            let why = format!(
+                "must be 1, 2, 3, 4, 6, 8, 12 or a multiple of 24 when a time of day is set; got {hours}"
+            );
+            faults.push(FieldError::new("/spec/everyHours", why));
+        }
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte);
+    let is_name = |zone: &str| (1..=64).contains(&zone.len()) && zone.bytes().all(is_allowed);
+    if !spec.time_zone.as_deref().is_none_or(is_name) {
+        faults
+            .push(FieldError::new("/spec/timeZone", "must be an IANA time zone name, such as Europe/Paris"));
+    }
+    for (pointer, count) in [
+        ("/spec/keepDaily", spec.keep_daily),
+        ("/spec/keepWeekly", spec.keep_weekly),
+        ("/spec/keepMonthly", spec.keep_monthly),
+    ] {
+        check_range(faults, pointer, count.unwrap_or(0).into(), 0, 1000);
+    }
+}
+
+impl SpecRules for ScheduleSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());
         check_range(faults, "/spec/everyHours", self.every_hours.into(), 1, 8760);
         check_range(faults, "/spec/keep", self.keep.into(), 1, 1000);
         check_count(faults, "/spec/blockStorageRefs", self.block_storage_refs.len(), 0, 64);
         check_count(faults, "/spec/instanceRefs", self.instance_refs.len(), 0, 64);
+        if self.all_instances && !self.instance_refs.is_empty() {
+            faults.push(FieldError::new(
+                "/spec/instanceRefs",
+                "cannot be combined with allInstances; omit one of them",
+            ));
+        }
+        check_calendar(self, faults);
     }
 
     fn links(&self) -> Vec<Link<'_>> {

@@ -1,4 +1,8 @@
-use serde_json::json;
+mod calendar;
+mod outages;
+mod validation;
+
+use serde_json::{Value, json};
 
 use super::*;
 use crate::command::BackupEvent;
@@ -6,6 +10,41 @@ use crate::fixture::*;
 
 fn schedule() -> Urn {
     in_workspace(Kind::BackupSchedule, "nightly")
+}
+
+fn spec(json: Value) -> ScheduleSpec {
+    serde_json::from_value(json).unwrap()
+}
+
+/// Parses `MM-DD HH:MM` as a time in 2027, in UTC. A `World` starts on `01-15 08:00`.
+fn utc(time: &str) -> Timestamp {
+    serde_json::from_value(json!(format!("2027-{}:00Z", time.replace(' ', "T")))).unwrap()
+}
+
+/// Returns a cluster of version 4 with a running instance and a backup target.
+fn world() -> World {
+    let mut world = World::with_running_instance();
+    world.upgrade(4);
+    world.created(&Urn::global(Kind::BackupTarget, "main"), json!({ "place": "/mnt" }));
+    world
+}
+
+/// Performs the actions that are due at `time`, and completes them. Returns the names of the backups: `+created` or `-deleted`.
+fn run_at(world: &mut World, time: &str) -> Vec<String> {
+    world.clock = utc(time).unix_ms();
+    let actions = scheduled(&world.state, utc(time));
+    let perform = |action| match action {
+        ScheduledAction::Create(urn, spec) => {
+            world.created(&urn, json!(spec));
+            complete(world, &urn);
+            format!("+{}", urn.name())
+        }
+        ScheduledAction::Delete(urn) => {
+            world.deleted(&urn);
+            format!("-{}", urn.name())
+        }
+    };
+    actions.into_iter().map(perform).collect()
 }
 
 /// Returns the names of the backups to create and to delete.
@@ -25,10 +64,14 @@ fn due_actions(world: &World, hours: i64) -> (Vec<String>, Vec<String>) {
 fn back_up(world: &mut World, name: &str) {
     let urn = in_workspace(Kind::Backup, name);
     world.created(&urn, json!({ "blockStorageRef": "block-storages/boot", "schedule": "nightly" }));
+    complete(world, &urn);
+}
+
+fn complete(world: &mut World, backup: &Urn) {
     world.report("h1");
-    world.back_up(&urn, BackupEvent::Stored(1));
+    world.back_up(backup, BackupEvent::Stored(1));
     world.report("h1");
-    world.back_up(&urn, BackupEvent::Checked(true));
+    world.back_up(backup, BackupEvent::Checked(true));
 }
 
 #[test]
@@ -77,4 +120,66 @@ fn instance_schedule_backs_up_only_its_instances() {
     world.created(urn, json!(spec));
     assert_eq!(world.status(urn)["instance"]["name"], "vm");
     assert_eq!(due_actions(&world, 1), (vec![], vec![]));
+}
+
+#[test]
+fn nightly_schedule_covers_all_instances_at_local_time() {
+    let mut world = world();
+    let nightly = json!({ "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 2 });
+    world.created(&schedule(), nightly);
+    assert!(run_at(&mut world, "01-16 01:29").is_empty());
+    assert_eq!(run_at(&mut world, "01-16 01:30"), ["+vm-2027-01-16-0230"]);
+
+    world.clock = utc("01-16 12:00").unix_ms();
+    world.created(&volume("db-boot"), volume_spec(1));
+    world.created(&instance("db"), instance_spec("db-boot"));
+    world.report("h1");
+    assert!(run_at(&mut world, "01-16 13:00").is_empty());
+    assert_eq!(run_at(&mut world, "01-17 01:30"), ["+db-2027-01-17-0230", "+vm-2027-01-17-0230"]);
+
+    // An outage of several days is made up once.
+    assert_eq!(run_at(&mut world, "01-21 15:00"), ["+db-2027-01-21-1600", "+vm-2027-01-21-1600"]);
+    assert_eq!(run_at(&mut world, "01-21 15:01"), ["-vm-2027-01-16-0230"]);
+    assert_eq!(run_at(&mut world, "01-22 01:30"), ["+db-2027-01-22-0230", "+vm-2027-01-22-0230"]);
+}
+
+#[test]
+fn instance_without_recent_backup_is_reported() {
+    let mut world = world();
+    world.created(&schedule(), json!({ "allInstances": true, "at": "02:00" }));
+    for (time, missing) in [("01-17 07:00", 0), ("01-17 09:00", 1)] {
+        world.clock = utc(time).unix_ms();
+        world.report("h1");
+        assert_eq!(volumes_without_backup(&world.state), missing, "{time}");
+        assert_eq!(world.explanation(&schedule()).is_some(), missing > 0, "{time}");
+    }
+}
+
+#[test]
+fn rebuilt_instance_keeps_its_series() {
+    let mut world = world();
+    world.created(&schedule(), json!({ "instanceRefs": ["instances/vm"], "at": "02:00" }));
+    assert_eq!(run_at(&mut world, "01-16 02:00"), ["+vm-2027-01-16-0200"]);
+    world.stop(&instance("vm")).unwrap();
+    world.report("h1");
+    world.created(&volume("boot-2"), volume_spec(1));
+    world.updated(&instance("vm"), instance_spec("boot-2"));
+    world.report("h1");
+    assert!(run_at(&mut world, "01-16 12:00").is_empty());
+    assert_eq!(run_at(&mut world, "01-17 02:00"), ["+vm-2027-01-17-0200"]);
+    assert_eq!(run_at(&mut world, "01-17 02:01"), ["-vm-2027-01-16-0200"]);
+}
+
+#[test]
+fn simultaneous_backups_get_distinct_names() {
+    let mut world = world();
+    let manual = in_workspace(Kind::Backup, "vm-2027-01-16-0200-2");
+    world.created(&manual, json!({ "instanceRef": "instances/vm" }));
+    complete(&mut world, &manual);
+    for name in ["nightly", "offsite"] {
+        let spec = json!({ "allInstances": true, "at": "02:00" });
+        world.created(&in_workspace(Kind::BackupSchedule, name), spec);
+    }
+    assert_eq!(run_at(&mut world, "01-16 02:00"), ["+vm-2027-01-16-0200", "+vm-2027-01-16-0200-3"]);
+    assert!(run_at(&mut world, "01-16 02:01").is_empty(), "each schedule has its own series");
 }
