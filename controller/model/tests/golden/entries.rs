@@ -2,7 +2,7 @@
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
-use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
+use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
 use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, VolumeBus, VolumeReference};
 use rempart_api::fleet::{
@@ -841,7 +841,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             instance_ref: Some(reference("instances/vm")),
             quiesce: true,
         }),
-        Spec::from(BackupScheduleSpec {
+        Spec::from(ScheduleSpec::from(BackupScheduleSpec {
             every_hours: 1,
             keep: 1,
             block_storage_refs: vec![],
@@ -849,8 +849,8 @@ pub(crate) fn specs() -> Vec<Spec> {
             quiesce: true,
             target: None,
             bucket_ref: Some(reference("backup-buckets/b")),
-        }),
-        Spec::from(BackupScheduleSpec {
+        })),
+        Spec::from(ScheduleSpec::from(BackupScheduleSpec {
             every_hours: 24,
             keep: 14,
             block_storage_refs: vec![reference("block-storages/v")],
@@ -858,7 +858,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             instance_refs: Vec::new(),
             quiesce: false,
             bucket_ref: None,
-        }),
+        })),
     ]
 }
 
