@@ -25,9 +25,11 @@ pub struct InstanceSkuSpec {
 #[serde(rename_all = "camelCase")]
 pub struct InstanceSpec {
     /// Instance SKU; immutable.
+    #[schemars(extend("x-reference" = ["instance-sku"], "x-immutable" = true))]
     pub sku_ref: Reference,
     /// Zone; immutable.
     #[schemars(with = "String", length(min = 1, max = 32))]
+    #[schemars(extend("x-immutable" = true))]
     pub zone: CompactString,
     /// Boot volume; can be changed only while the instance is off.
     pub boot_volume: VolumeReference,
@@ -37,13 +39,16 @@ pub struct InstanceSpec {
     pub data_volumes: Option<ThinVec<VolumeReference>>,
     /// Primary NIC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true))]
     pub primary_nic_ref: Option<Box<Reference>>,
     /// Additional NICs, at most 16.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<Vec<Reference>>", length(max = 16))]
+    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true))]
     pub additional_nic_refs: Option<ThinVec<Reference>>,
     /// Security group that applies in addition to those of the NICs.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["security-group"]))]
     pub security_group_ref: Option<Box<Reference>>,
     /// SSH public keys, installed at first boot; at most 32, each 1..4096 characters.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -94,6 +99,7 @@ impl std::fmt::Debug for InstanceSpec {
 #[serde(rename_all = "camelCase")]
 pub struct VolumeReference {
     /// The block storage.
+    #[schemars(extend("x-reference" = ["block-storage"], "x-exclusive" = true))]
     pub device_ref: Reference,
     /// Disk bus; defaults to `virtio`.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none", default)]

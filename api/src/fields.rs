@@ -1,4 +1,4 @@
-//! Detection of unknown fields in a spec.
+//! The schemas of specs and statuses, the rules that they declare, and the detection of unknown fields.
 //!
 //! The API ignores unknown fields, so that newer clients work with older servers. A misspelt field would be dropped silently by the
 //! same rule, so the API warns about it and `rempart apply` fails.
@@ -13,39 +13,26 @@ use serde_json::Value;
 
 use crate::Kind;
 
+/// Schema extension of a spec field: `true` if an update cannot change it.
+pub const IMMUTABLE: &str = "x-immutable";
+
+/// Schema extension of a numeric spec field: `true` if an update cannot decrease it.
+pub const ONLY_GROWS: &str = "x-only-grows";
+
+/// Schema extension of a reference or a list of references: the kinds (`metadata.kind`) that it may name.
+pub const REFERENCE: &str = "x-reference";
+
+/// Schema extension next to [`REFERENCE`]: `true` if the target can have only one user.
+pub const EXCLUSIVE: &str = "x-exclusive";
+
 /// Returns the JSON Schema of a kind's spec.
 pub fn schema(kind: Kind, generator: &mut SchemaGenerator) -> Schema {
-    match kind {
-        Kind::Region => generator.subschema_for::<crate::region::RegionSpec>(),
-        Kind::Workspace => generator.subschema_for::<crate::workspace::WorkspaceSpec>(),
-        Kind::InstanceSku => generator.subschema_for::<crate::compute::InstanceSkuSpec>(),
-        Kind::Instance => generator.subschema_for::<crate::compute::InstanceSpec>(),
-        Kind::StorageSku => generator.subschema_for::<crate::storage::StorageSkuSpec>(),
-        Kind::BlockStorage => generator.subschema_for::<crate::storage::BlockStorageSpec>(),
-        Kind::Image => generator.subschema_for::<crate::storage::ImageSpec>(),
-        Kind::Snapshot => generator.subschema_for::<crate::snapshot::SnapshotSpec>(),
-        Kind::BackupTarget => generator.subschema_for::<crate::backup::BackupTargetSpec>(),
-        Kind::Backup => generator.subschema_for::<crate::backup::BackupSpec>(),
-        Kind::BackupBucket => generator.subschema_for::<crate::backup::BackupBucketSpec>(),
-        Kind::BackupSchedule => generator.subschema_for::<crate::backup::BackupScheduleSpec>(),
-        Kind::NetworkSku => generator.subschema_for::<crate::network::NetworkSkuSpec>(),
-        Kind::Network => generator.subschema_for::<crate::network::NetworkSpec>(),
-        Kind::Subnet => generator.subschema_for::<crate::network::SubnetSpec>(),
-        Kind::RouteTable => generator.subschema_for::<crate::network::RouteTableSpec>(),
-        Kind::InternetGateway => generator.subschema_for::<crate::network::InternetGatewaySpec>(),
-        Kind::Tenant => generator.subschema_for::<crate::tenancy::TenantSpec>(),
-        Kind::Host => generator.subschema_for::<crate::fleet::HostSpec>(),
-        Kind::ServiceAccount => generator.subschema_for::<crate::identity::ServiceAccountSpec>(),
-        Kind::TokenRevocation => generator.subschema_for::<crate::identity::TokenRevocationSpec>(),
-        Kind::Nic => generator.subschema_for::<crate::network::NicSpec>(),
-        Kind::PublicIp => generator.subschema_for::<crate::network::PublicIpSpec>(),
-        Kind::SecurityGroup => generator.subschema_for::<crate::network::SecurityGroupSpec>(),
-        Kind::SecurityGroupRule => generator.subschema_for::<crate::network::SecurityGroupRuleSpec>(),
-        Kind::AddressPool => generator.subschema_for::<crate::catalogue::AddressPoolSpec>(),
-        Kind::Role => generator.subschema_for::<crate::authorization::RoleSpec>(),
-        Kind::RoleAssignment => generator.subschema_for::<crate::authorization::RoleAssignmentSpec>(),
-        Kind::WorkspaceQuota => generator.subschema_for::<crate::tenancy::WorkspaceQuotaSpec>(),
-    }
+    kind.spec_schema(generator)
+}
+
+/// Returns the JSON Schema of a kind's status; `None` if the kind has no state.
+pub fn status_schema(kind: Kind, generator: &mut SchemaGenerator) -> Option<Schema> {
+    kind.status_schema(generator)
 }
 
 /// A field that the kind's spec does not define.
@@ -76,7 +63,7 @@ impl std::fmt::Display for UnknownField {
 }
 
 /// Returns the schema of a kind's spec with all definitions inlined.
-fn inlined_schema(kind: Kind) -> Option<&'static Value> {
+pub fn inlined_schema(kind: Kind) -> Option<&'static Value> {
     static SCHEMAS: OnceLock<BTreeMap<Kind, Value>> = OnceLock::new();
     let schemas = SCHEMAS.get_or_init(|| {
         let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);

@@ -19,6 +19,7 @@ pub use pool::{HostPool, PoolStatus, VolumePool};
 #[serde(rename_all = "camelCase")]
 pub struct HostSpec {
     /// Zone of the host; immutable once the host has connected. If empty, the host supplies it.
+    #[schemars(extend("x-immutable" = true))]
     pub zone: String,
     /// Excludes the host from new placements.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]

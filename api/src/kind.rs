@@ -1,363 +1,226 @@
-//! The table of all resource kinds. Routing, metadata, lists, authorisation and storage read it; nothing else
-//! enumerates kinds. Source: SECA v1.7, sections 1, 6, 8; own kinds follow the same style.
+//! The table of all resource kinds. Routing, storage, the cluster-version gate, the OpenAPI document, exports and the clients derive
+//! their lists from it. Source: SECA v1.7, sections 1, 6, 8; own kinds follow the same style.
+//!
+//! | field | meaning |
+//! |---|---|
+//! | `name`, `collection` | `metadata.kind`, which is also the stored name; the last path segment of the collection |
+//! | `noun` | the name in messages |
+//! | `words` | the name on the command line, its plural, then other aliases |
+//! | `provider`, `scope`, `metadata` | see [`Provider`], [`Scope`] and [`MetadataVariant`] |
+//! | `since` | the first cluster version whose controllers can read the kind; for a new kind, the unreleased one |
+//! | `export` | see [`Export`] |
+//! | `spec`, `status` | the types of both; `None` for a kind without a state |
+//! | `with` | options: the methods of `Declaration` |
+//!
+//! The order of the rows is the order of storage: append only.
 
+mod declare;
+mod info;
+mod provider;
+
+use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
-/// A kind of resource. The order is the order of storage and never changes: append only.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[allow(missing_docs)] // each is described by its row in TABLE
-pub enum Kind {
-    Region,
-    Role,
-    RoleAssignment,
-    Workspace,
-    InstanceSku,
-    Instance,
-    StorageSku,
-    BlockStorage,
-    Image,
-    NetworkSku,
-    Network,
-    Subnet,
-    // SECA's metadata.kind differs from its collection name (`route-tables`).
-    #[serde(rename = "routing-table")]
-    RouteTable,
-    InternetGateway,
-    Nic,
-    PublicIp,
-    SecurityGroup,
-    SecurityGroupRule,
-    Tenant,
-    Host,
-    ServiceAccount,
-    TokenRevocation,
-    AddressPool,
-    WorkspaceQuota,
-    Snapshot,
-    BackupTarget,
-    Backup,
-    BackupSchedule,
-    BackupBucket,
-}
+use crate::{Status, backup, compute, effective_rules, network, snapshot, storage, workspace};
+use declare::kinds;
+use info::Declaration;
+pub use info::{Export, KindInfo, MetadataVariant, Scope, Verbs};
+pub use provider::Provider;
 
-/// A provider: a group of kinds under one base path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs)]
-pub enum Provider {
-    Region,
-    Authorization,
-    Workspace,
-    Compute,
-    Storage,
-    Network,
-    /// Rempart's own: tenants, their owners and quotas.
-    Tenancy,
-    /// Rempart's own: hypervisor hosts.
-    Fleet,
-    /// Rempart's own: service accounts and token revocations.
-    Identity,
-    /// Rempart's own: operator-managed offerings that SECA has no kind for.
-    Catalogue,
-    /// Rempart's own: storage resources that SECA has no kind for.
-    Snapshots,
-}
-
-impl Provider {
-    /// Every provider, SECA's first.
-    pub const ALL: [Provider; 11] = [
-        Provider::Region,
-        Provider::Authorization,
-        Provider::Workspace,
-        Provider::Compute,
-        Provider::Storage,
-        Provider::Network,
-        Provider::Tenancy,
-        Provider::Fleet,
-        Provider::Identity,
-        Provider::Catalogue,
-        Provider::Snapshots,
-    ];
-
-    /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Provider::Region => "seca.region",
-            Provider::Authorization => "seca.authorization",
-            Provider::Workspace => "seca.workspace",
-            Provider::Compute => "seca.compute",
-            Provider::Storage => "seca.storage",
-            Provider::Network => "seca.network",
-            Provider::Tenancy => "rempart.tenancy",
-            Provider::Fleet => "rempart.fleet",
-            Provider::Identity => "rempart.identity",
-            Provider::Catalogue => "rempart.catalogue",
-            Provider::Snapshots => "rempart.storage",
-        }
+kinds! {
+    Region {
+        name: "region", collection: "regions", noun: "region",
+        words: ["region", "regions"],
+        provider: Region, scope: Global, metadata: Global, since: 1, export: No,
+        spec: region::RegionSpec, status: None,
+        with: [short_name, read_only, kept_under(Provider::Catalogue)],
     }
-
-    /// Returns the name with version, as in `metadata.provider` and URNs: `seca.compute/v1`.
-    pub const fn id(self) -> &'static str {
-        match self {
-            Provider::Region => "seca.region/v1",
-            Provider::Authorization => "seca.authorization/v1",
-            Provider::Workspace => "seca.workspace/v1",
-            Provider::Compute => "seca.compute/v1",
-            Provider::Storage => "seca.storage/v1",
-            Provider::Network => "seca.network/v1",
-            Provider::Tenancy => "rempart.tenancy/v1",
-            Provider::Fleet => "rempart.fleet/v1",
-            Provider::Identity => "rempart.identity/v1",
-            Provider::Catalogue => "rempart.catalogue/v1",
-            Provider::Snapshots => "rempart.storage/v1",
-        }
+    Role {
+        name: "role", collection: "roles", noun: "role",
+        words: ["role", "roles"],
+        provider: Authorization, scope: Tenant, metadata: GlobalTenant, since: 1, export: ForReview(20),
+        spec: authorization::RoleSpec, status: Some(Status),
+        with: [short_name],
     }
-
-    /// Looks up a provider by its name without version.
-    pub fn from_name(name: &str) -> Option<Provider> {
-        Provider::ALL.into_iter().find(|provider| provider.name() == name)
+    RoleAssignment {
+        name: "role-assignment", collection: "role-assignments", noun: "role assignment",
+        words: ["role-assignment", "role-assignments"],
+        provider: Authorization, scope: Tenant, metadata: GlobalTenant, since: 1, export: ForReview(30),
+        spec: authorization::RoleAssignmentSpec, status: Some(Status),
     }
-}
-
-/// The scope of a kind, which determines the path segments before its collection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Scope {
-    /// `/v1/{collection}`
-    Global,
-    /// `/v1/tenants/{tenant}/{collection}`
-    Tenant,
-    /// `/v1/tenants/{tenant}/workspaces/{workspace}/{collection}`
-    Workspace,
-    /// `.../workspaces/{workspace}/networks/{network}/{collection}`
-    Network,
-}
-
-/// The set of fields in `metadata`. SECA has one variant for each path depth.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum MetadataVariant {
-    Global,
-    GlobalTenant,
-    Regional,
-    RegionalWorkspace,
-    RegionalNetwork,
-    /// Tenant and region, without timestamps or version.
-    Sku,
-}
-
-/// The verbs that a kind's public route allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verbs {
-    /// list, get, put, delete.
-    All,
-    /// list and get; written by the operator or by the control plane itself.
-    ReadOnly,
-}
-
-/// One row of the table.
-#[derive(Debug, Clone, Copy)]
-pub struct KindInfo {
-    /// The kind that this row describes.
-    pub kind: Kind,
-    /// `metadata.kind`.
-    pub name: &'static str,
-    /// Provider that serves it.
-    pub provider: Provider,
-    /// Last path segment of its collection.
-    pub collection: &'static str,
-    /// Path segments before the collection.
-    pub scope: Scope,
-    /// Metadata fields.
-    pub metadata: MetadataVariant,
-    /// Verbs of the public route.
-    pub verbs: Verbs,
-    /// POST actions on an item.
-    pub actions: &'static [&'static str],
-    /// Whether it has a status with conditions.
-    pub has_status: bool,
-    /// Whether objects of the shared catalogue tenant are also visible under every tenant's own path.
-    pub catalogue: bool,
-    /// Provider under whose path operators update objects that are read-only under the kind's own path. Objects cannot be created or
-    /// deleted there.
-    pub kept_under: Option<Provider>,
-}
-
-const fn row(
-    kind: Kind,
-    name: &'static str,
-    provider: Provider,
-    collection: &'static str,
-    scope: Scope,
-    metadata: MetadataVariant,
-) -> KindInfo {
-    KindInfo {
-        kind,
-        name,
-        provider,
-        collection,
-        scope,
-        metadata,
-        verbs: Verbs::All,
-        actions: &[],
-        has_status: true,
-        catalogue: false,
-        kept_under: None,
+    Workspace {
+        name: "workspace", collection: "workspaces", noun: "workspace",
+        words: ["workspace", "workspaces", "ws"],
+        provider: Workspace, scope: Tenant, metadata: Regional, since: 1, export: ForReview(10),
+        spec: workspace::WorkspaceSpec, status: Some(workspace::WorkspaceStatus),
+        with: [short_name],
     }
-}
-
-impl KindInfo {
-    const fn read_only(mut self) -> KindInfo {
-        self.verbs = Verbs::ReadOnly;
-        self
+    InstanceSku {
+        name: "instance-sku", collection: "skus", noun: "instance SKU",
+        words: ["sku", "skus", "instance-sku", "instance-skus"],
+        provider: Compute, scope: Tenant, metadata: Sku, since: 1, export: No,
+        spec: compute::InstanceSkuSpec, status: None,
+        with: [catalogue],
     }
-    const fn kept_under(mut self, provider: Provider) -> KindInfo {
-        self.kept_under = Some(provider);
-        self
+    Instance {
+        name: "instance", collection: "instances", noun: "instance",
+        words: ["instance", "instances", "vm", "vms"],
+        provider: Compute, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(190),
+        spec: compute::InstanceSpec, status: Some(compute::InstanceStatus),
+        with: [actions(&["start", "stop", "restart"])],
     }
-    const fn without_status(mut self) -> KindInfo {
-        self.has_status = false;
-        self
+    StorageSku {
+        name: "storage-sku", collection: "skus", noun: "storage SKU",
+        words: ["storage-sku", "storage-skus"],
+        provider: Storage, scope: Tenant, metadata: Sku, since: 1, export: No,
+        spec: storage::StorageSkuSpec, status: None,
+        with: [catalogue],
     }
-    const fn sku(mut self) -> KindInfo {
-        self.catalogue = true;
-        self.read_only().without_status()
+    BlockStorage {
+        name: "block-storage", collection: "block-storages", noun: "volume",
+        words: ["volume", "volumes", "vol", "block-storage", "block-storages"],
+        provider: Storage, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(180),
+        spec: storage::BlockStorageSpec, status: Some(storage::VolumeStatus),
     }
-    const fn with_actions(mut self, actions: &'static [&'static str]) -> KindInfo {
-        self.actions = actions;
-        self
+    // Exported as a file, not as a definition.
+    Image {
+        name: "image", collection: "images", noun: "image",
+        words: ["image", "images", "img"],
+        provider: Storage, scope: Tenant, metadata: Regional, since: 1, export: No,
+        spec: storage::ImageSpec, status: Some(storage::ImageStatus),
+    }
+    NetworkSku {
+        name: "network-sku", collection: "skus", noun: "network SKU",
+        words: ["network-sku", "network-skus"],
+        provider: Network, scope: Tenant, metadata: Sku, since: 1, export: No,
+        spec: network::NetworkSkuSpec, status: None,
+        with: [catalogue],
+    }
+    Network {
+        name: "network", collection: "networks", noun: "network",
+        words: ["network", "networks", "net"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(100),
+        spec: network::NetworkSpec, status: Some(network::NetworkStatus),
+        with: [short_name],
+    }
+    Subnet {
+        name: "subnet", collection: "subnets", noun: "subnet",
+        words: ["subnet", "subnets"],
+        provider: Network, scope: Network, metadata: RegionalNetwork, since: 1, export: Imported(130),
+        spec: network::SubnetSpec, status: Some(network::SubnetStatus),
+    }
+    // SECA's metadata.kind differs from its collection name.
+    RouteTable {
+        name: "routing-table", collection: "route-tables", noun: "route table",
+        words: ["route-table", "route-tables", "routing-table", "routing-tables", "rt"],
+        provider: Network, scope: Network, metadata: RegionalNetwork, since: 1, export: Imported(120),
+        spec: network::RouteTableSpec, status: Some(network::RouteTableStatus),
+    }
+    InternetGateway {
+        name: "internet-gateway", collection: "internet-gateways", noun: "internet gateway",
+        words: ["internet-gateway", "internet-gateways", "gateway", "gateways", "igw"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(110),
+        spec: network::InternetGatewaySpec, status: Some(Status),
+    }
+    Nic {
+        name: "nic", collection: "nics", noun: "NIC",
+        words: ["nic", "nics"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(170),
+        spec: network::NicSpec, status: Some(network::NicStatus),
+    }
+    PublicIp {
+        name: "public-ip", collection: "public-ips", noun: "public IP",
+        words: ["public-ip", "public-ips", "ip"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(160),
+        spec: network::PublicIpSpec, status: Some(network::PublicIpStatus),
+    }
+    SecurityGroup {
+        name: "security-group", collection: "security-groups", noun: "security group",
+        words: ["security-group", "security-groups", "sg"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(150),
+        spec: network::SecurityGroupSpec, status: Some(effective_rules::EffectiveGroupStatus),
+    }
+    SecurityGroupRule {
+        name: "security-group-rule", collection: "security-group-rules", noun: "security group rule",
+        words: ["security-group-rule", "security-group-rules"],
+        provider: Network, scope: Workspace, metadata: RegionalWorkspace, since: 1, export: Imported(140),
+        spec: network::SecurityGroupRuleSpec, status: Some(Status),
+    }
+    // The status also has `usage` (`tenancy::UsageStatus`); the released OpenAPI document names only the common part.
+    Tenant {
+        name: "tenant", collection: "tenants", noun: "tenant",
+        words: ["tenant", "tenants"],
+        provider: Tenancy, scope: Global, metadata: Global, since: 1, export: No,
+        spec: tenancy::TenantSpec, status: Some(Status),
+        with: [short_name],
+    }
+    // The status also has the fields of `fleet::HostStatus`.
+    Host {
+        name: "host", collection: "hosts", noun: "host",
+        words: ["host", "hosts"],
+        provider: Fleet, scope: Global, metadata: Global, since: 1, export: No,
+        spec: fleet::HostSpec, status: Some(Status),
+        with: [short_name, actions(&["cordon", "uncordon", "revoke"])],
+    }
+    ServiceAccount {
+        name: "service-account", collection: "service-accounts", noun: "service account",
+        words: ["service-account", "service-accounts", "sa"],
+        provider: Identity, scope: Tenant, metadata: GlobalTenant, since: 1, export: ForReview(40),
+        spec: identity::ServiceAccountSpec, status: Some(Status),
+        with: [short_name],
+    }
+    TokenRevocation {
+        name: "token-revocation", collection: "token-revocations", noun: "token revocation",
+        words: ["token-revocation", "token-revocations"],
+        provider: Identity, scope: Global, metadata: Global, since: 1, export: No,
+        spec: identity::TokenRevocationSpec, status: Some(Status),
+    }
+    AddressPool {
+        name: "address-pool", collection: "address-pools", noun: "address pool",
+        words: ["address-pool", "address-pools", "pool", "pools"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 1, export: No,
+        spec: catalogue::AddressPoolSpec, status: Some(Status),
+    }
+    // The status also has `usage`, as a tenant's does.
+    WorkspaceQuota {
+        name: "workspace-quota", collection: "workspace-quotas", noun: "workspace quota",
+        words: ["workspace-quota", "workspace-quotas", "quota", "quotas"],
+        provider: Tenancy, scope: Tenant, metadata: GlobalTenant, since: 1, export: ForReview(50),
+        spec: tenancy::WorkspaceQuotaSpec, status: Some(Status),
+        with: [short_name],
+    }
+    Snapshot {
+        name: "snapshot", collection: "snapshots", noun: "snapshot",
+        words: ["snapshot", "snapshots", "snap", "snaps"],
+        provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: No,
+        spec: snapshot::SnapshotSpec, status: Some(snapshot::SnapshotStatus),
+        with: [actions(&["restore"])],
+    }
+    BackupTarget {
+        name: "backup-target", collection: "backup-targets", noun: "backup target",
+        words: ["backup-target", "backup-targets"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 3, export: No,
+        spec: backup::BackupTargetSpec, status: Some(Status),
+    }
+    Backup {
+        name: "backup", collection: "backups", noun: "backup",
+        words: ["backup", "backups"],
+        provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: No,
+        spec: backup::BackupSpec, status: Some(backup::BackupStatus),
+    }
+    BackupSchedule {
+        name: "backup-schedule", collection: "backup-schedules", noun: "backup schedule",
+        words: ["backup-schedule", "backup-schedules"],
+        provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: Imported(200),
+        spec: backup::ScheduleSpec, status: Some(Status),
+    }
+    BackupBucket {
+        name: "backup-bucket", collection: "backup-buckets", noun: "backup bucket",
+        words: ["backup-bucket", "backup-buckets"],
+        provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: No,
+        spec: backup::BackupBucketSpec, status: Some(Status),
     }
 }
-
-use MetadataVariant as M;
-use Provider as P;
-use Scope as S;
-
-/// One row per kind, in the order of [`Kind`].
-static TABLE: [KindInfo; 29] = [
-    row(Kind::Region, "region", P::Region, "regions", S::Global, M::Global)
-        .read_only()
-        .without_status()
-        .kept_under(P::Catalogue),
-    row(Kind::Role, "role", P::Authorization, "roles", S::Tenant, M::GlobalTenant),
-    row(
-        Kind::RoleAssignment,
-        "role-assignment",
-        P::Authorization,
-        "role-assignments",
-        S::Tenant,
-        M::GlobalTenant,
-    ),
-    row(Kind::Workspace, "workspace", P::Workspace, "workspaces", S::Tenant, M::Regional),
-    row(Kind::InstanceSku, "instance-sku", P::Compute, "skus", S::Tenant, M::Sku).sku(),
-    row(Kind::Instance, "instance", P::Compute, "instances", S::Workspace, M::RegionalWorkspace)
-        .with_actions(&["start", "stop", "restart"]),
-    row(Kind::StorageSku, "storage-sku", P::Storage, "skus", S::Tenant, M::Sku).sku(),
-    row(
-        Kind::BlockStorage,
-        "block-storage",
-        P::Storage,
-        "block-storages",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-    row(Kind::Image, "image", P::Storage, "images", S::Tenant, M::Regional),
-    row(Kind::NetworkSku, "network-sku", P::Network, "skus", S::Tenant, M::Sku).sku(),
-    row(Kind::Network, "network", P::Network, "networks", S::Workspace, M::RegionalWorkspace),
-    row(Kind::Subnet, "subnet", P::Network, "subnets", S::Network, M::RegionalNetwork),
-    row(Kind::RouteTable, "routing-table", P::Network, "route-tables", S::Network, M::RegionalNetwork),
-    row(
-        Kind::InternetGateway,
-        "internet-gateway",
-        P::Network,
-        "internet-gateways",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-    row(Kind::Nic, "nic", P::Network, "nics", S::Workspace, M::RegionalWorkspace),
-    row(Kind::PublicIp, "public-ip", P::Network, "public-ips", S::Workspace, M::RegionalWorkspace),
-    row(
-        Kind::SecurityGroup,
-        "security-group",
-        P::Network,
-        "security-groups",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-    row(
-        Kind::SecurityGroupRule,
-        "security-group-rule",
-        P::Network,
-        "security-group-rules",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-    row(Kind::Tenant, "tenant", P::Tenancy, "tenants", S::Global, M::Global),
-    row(Kind::Host, "host", P::Fleet, "hosts", S::Global, M::Global)
-        .with_actions(&["cordon", "uncordon", "revoke"]),
-    row(Kind::ServiceAccount, "service-account", P::Identity, "service-accounts", S::Tenant, M::GlobalTenant),
-    row(Kind::TokenRevocation, "token-revocation", P::Identity, "token-revocations", S::Global, M::Global),
-    row(Kind::AddressPool, "address-pool", P::Catalogue, "address-pools", S::Global, M::Global),
-    row(Kind::WorkspaceQuota, "workspace-quota", P::Tenancy, "workspace-quotas", S::Tenant, M::GlobalTenant),
-    row(Kind::Snapshot, "snapshot", P::Snapshots, "snapshots", S::Workspace, M::RegionalWorkspace)
-        .with_actions(&["restore"]),
-    row(Kind::BackupTarget, "backup-target", P::Catalogue, "backup-targets", S::Global, M::Global),
-    row(Kind::Backup, "backup", P::Snapshots, "backups", S::Workspace, M::RegionalWorkspace),
-    row(
-        Kind::BackupSchedule,
-        "backup-schedule",
-        P::Snapshots,
-        "backup-schedules",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-    row(
-        Kind::BackupBucket,
-        "backup-bucket",
-        P::Snapshots,
-        "backup-buckets",
-        S::Workspace,
-        M::RegionalWorkspace,
-    ),
-];
-
-impl Kind {
-    /// Returns the rows of all kinds.
-    pub fn table() -> &'static [KindInfo] {
-        &TABLE
-    }
-
-    /// Returns this kind's row.
-    pub fn info(self) -> &'static KindInfo {
-        &TABLE[self as usize]
-    }
-
-    /// Returns the kind that `provider` serves as `collection` at `scope`.
-    pub fn of_collection(provider: Provider, collection: &str, scope: Scope) -> Option<Kind> {
-        TABLE
-            .iter()
-            .find(|row| row.provider == provider && row.collection == collection && row.scope == scope)
-            .map(|row| row.kind)
-    }
-
-    /// Returns the global kind that operators update under `provider` as `collection`, and that another provider serves read-only.
-    pub fn kept_under(provider: Provider, collection: &str) -> Option<Kind> {
-        let is_match = |row: &&KindInfo| row.kept_under == Some(provider) && row.collection == collection;
-        TABLE.iter().find(is_match).map(|row| row.kind)
-    }
-
-    /// Returns the kind that `provider` serves as `collection`, in any scope (collections are unique per provider).
-    pub fn of_provider(provider: Provider, collection: &str) -> Option<Kind> {
-        TABLE.iter().find(|row| row.provider == provider && row.collection == collection).map(|row| row.kind)
-    }
-}
-
-impl std::fmt::Display for Kind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.info().name)
-    }
-}
-
-mod aliases;
 
 #[cfg(test)]
 mod tests;

@@ -36,12 +36,14 @@ pub struct Cidr {
 #[serde(rename_all = "camelCase")]
 pub struct NetworkSpec {
     /// Primary CIDR block; immutable.
+    #[schemars(extend("x-immutable" = true))]
     pub cidr: Cidr,
     /// Additional CIDR blocks, at most 32.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 32))]
     pub additional_cidrs: Option<Vec<Cidr>>,
     /// Default network SKU of the network's NICs; immutable.
+    #[schemars(extend("x-reference" = ["network-sku"], "x-immutable" = true))]
     pub sku_ref: Reference,
 }
 
@@ -64,14 +66,17 @@ pub struct NetworkStatus {
 #[serde(rename_all = "camelCase")]
 pub struct SubnetSpec {
     /// CIDR block, within a block of the network; immutable.
+    #[schemars(extend("x-immutable" = true))]
     pub cidr: Cidr,
     /// Route table of the same network.
+    #[schemars(extend("x-reference" = ["routing-table"]))]
     pub route_table_ref: Reference,
     /// Zone of the instances that use the subnet; empty for any zone. Can be changed only while the subnet has no NICs.
     #[schemars(length(max = 32))]
     pub zone: String,
     /// Default network SKU of the subnet's NICs.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["network-sku"]))]
     pub sku_ref: Option<Reference>,
 }
 
@@ -116,6 +121,7 @@ pub struct Route {
     #[schemars(length(min = 1, max = 43))]
     pub destination_cidr_block: String,
     /// Next hop: an internet gateway, an instance, or an address within the network.
+    #[schemars(extend("x-reference" = ["internet-gateway", "instance"]))]
     pub target_ref: Reference,
 }
 
@@ -138,17 +144,21 @@ pub struct NicSpec {
     #[schemars(length(max = 32), inner(length(min = 1, max = 39)))]
     pub addresses: Option<Vec<String>>,
     /// The NIC's subnet; immutable.
+    #[schemars(extend("x-reference" = ["subnet"], "x-immutable" = true))]
     pub subnet_ref: Reference,
     /// Public addresses associated with the NIC, up to 16. Each can be associated with only one NIC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
+    #[schemars(extend("x-reference" = ["public-ip"], "x-exclusive" = true))]
     pub public_ip_refs: Option<Vec<Reference>>,
     /// Security groups, up to 16. Without any, all inbound traffic is denied.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 16))]
+    #[schemars(extend("x-reference" = ["security-group"]))]
     pub security_group_refs: Option<Vec<Reference>>,
     /// Network SKU; defaults to that of the subnet or network. Can be set only once.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["network-sku"]))]
     pub sku_ref: Option<Reference>,
 }
 
@@ -192,6 +202,7 @@ impl std::fmt::Display for IpVersion {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PublicIpSpec {
     /// Address family; immutable.
+    #[schemars(extend("x-immutable" = true))]
     pub version: IpVersion,
     /// A specific address to allocate. If absent, any free address is allocated for the lifetime of the resource. Can be changed only
     /// while no NIC uses it.
@@ -225,6 +236,7 @@ pub struct SecurityGroupSpec {
     /// Shared rules, up to 500.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 500))]
+    #[schemars(extend("x-reference" = ["security-group-rule"]))]
     pub rule_refs: Option<Vec<Reference>>,
 }
 
@@ -260,6 +272,7 @@ pub struct SecurityGroupRuleSpec {
     /// Peers, up to 32: CIDR blocks, addresses, gateways, instances or security groups. Any peer when absent.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 32))]
+    #[schemars(extend("x-reference" = ["internet-gateway", "instance", "security-group"]))]
     pub source_ref: Option<Vec<Reference>>,
     /// Annotations; keys of 1..256 characters, values of up to 1024.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -15,12 +15,15 @@ pub const COPIED_FROM: &str = "rempart.storage/snapshot";
 pub struct SnapshotSpec {
     /// The volume to snapshot; immutable.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["block-storage"], "x-immutable" = true))]
     pub block_storage_ref: Option<Reference>,
     /// The instance whose volumes to snapshot; immutable. It may be running, and can be deleted afterwards.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["instance"], "x-immutable" = true))]
     pub instance_ref: Option<Reference>,
     /// Flushes and freezes the file systems of a running guest for the snapshot; immutable. Requires qemu-guest-agent.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    #[schemars(extend("x-immutable" = true))]
     pub quiesce: bool,
 }
 

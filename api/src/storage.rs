@@ -52,11 +52,14 @@ pub struct BlockStorageSpec {
     /// Virtual size in GB (GiB), 1..1000000; only grows.
     #[serde(rename = "sizeGB")]
     #[schemars(range(min = 1, max = 1_000_000))]
+    #[schemars(extend("x-only-grows" = true))]
     pub size_gb: u32,
     /// Storage SKU; immutable.
+    #[schemars(extend("x-reference" = ["storage-sku"], "x-immutable" = true))]
     pub sku_ref: Reference,
     /// Source image; immutable. Without one, the volume is blank.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["image"], "x-immutable" = true))]
     pub source_image_ref: Option<Box<Reference>>,
 }
 
@@ -130,6 +133,7 @@ pub struct VolumeLimits {
 #[serde(rename_all = "camelCase")]
 pub struct ImageSpec {
     /// Source volume; immutable.
+    #[schemars(extend("x-reference" = ["block-storage"], "x-immutable" = true))]
     pub block_storage_ref: Reference,
     /// CPU architecture of the image.
     pub cpu_architecture: CpuArchitecture,

@@ -55,14 +55,7 @@ impl ValueEnum for KindName {
 
 /// Returns the kind's noun for messages: `volume`, `internet gateway`.
 pub(crate) fn noun(kind: Kind) -> String {
-    match kind {
-        Kind::InstanceSku => "instance SKU".to_owned(),
-        Kind::StorageSku => "storage SKU".to_owned(),
-        Kind::NetworkSku => "network SKU".to_owned(),
-        Kind::Nic => "NIC".to_owned(),
-        Kind::PublicIp => "public IP".to_owned(),
-        other => other.words().0.replace('-', " "),
-    }
+    kind.noun().to_owned()
 }
 
 /// Returns the kind's name on the command line.

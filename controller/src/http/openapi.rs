@@ -1,25 +1,19 @@
 //! The OpenAPI 3.1 document, generated from the server's own table of kinds and spec types.
 //!
-//! Invariants: its paths are exactly the routes (`tests`); `docs/openapi.json` is this module's output. Rules that the types do not
-//! express (required references, mutability) are in the field descriptions and in `docs/reference/seca.md`.
+//! Invariants: its paths are exactly the routes (`tests`); `docs/openapi.json` is this module's output. Immutability and the targets of
+//! references are schema extensions (`rempart_api::fields`); other rules are in the field descriptions and in `docs/reference/seca.md`.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use rempart_api::backup::BackupStatus;
 use rempart_api::catalogue::RegionZones;
-use rempart_api::compute::InstanceStatus;
 use rempart_api::console::{ConsoleAccess, MAX_LOG_BYTES};
-use rempart_api::effective_rules::EffectiveGroupStatus;
-use rempart_api::network::{NetworkStatus, NicStatus, PublicIpStatus, RouteTableStatus, SubnetStatus};
 use rempart_api::sku::SkuStatus;
-use rempart_api::snapshot::SnapshotStatus;
 use rempart_api::standing::{self, Standing};
-use rempart_api::storage::{BlobSpec, ImageStatus, VolumeStatus};
+use rempart_api::storage::BlobSpec;
 use rempart_api::tenancy::{Countable, Usage};
 use rempart_api::trace::Trace;
-use rempart_api::workspace::WorkspaceStatus;
-use rempart_api::{Kind, KindInfo, ListMetadata, Metadata, Problem, Provider, Scope, Status, Verbs, fields};
+use rempart_api::{Kind, KindInfo, ListMetadata, Metadata, Problem, Provider, Scope, Verbs, fields};
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
@@ -133,7 +127,7 @@ fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut Schema
     path.push_str(&format!("/{}", row.collection));
     let title = title(row.kind);
     let spec = fields::schema(row.kind, schemas).to_value();
-    let status = row.has_status.then(|| status(row.kind, schemas));
+    let status = status(row.kind, schemas);
     let mut response_schema = resource(spec.clone(), status);
     if row.catalogue {
         response_schema["properties"]["status"] = schemas.subschema_for::<SkuStatus>().to_value();
@@ -272,28 +266,14 @@ fn resource(spec: Value, status: Option<Value>) -> Value {
     json!({ "type": "object", "required": required, "properties": properties })
 }
 
-/// Returns the status schema of a kind.
-fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Value {
-    let of = match kind {
-        Kind::Workspace => schemas.subschema_for::<WorkspaceStatus>(),
-        Kind::Instance => schemas.subschema_for::<InstanceStatus>(),
-        Kind::BlockStorage => schemas.subschema_for::<VolumeStatus>(),
-        Kind::Image => schemas.subschema_for::<ImageStatus>(),
-        Kind::Network => schemas.subschema_for::<NetworkStatus>(),
-        Kind::Subnet => schemas.subschema_for::<SubnetStatus>(),
-        Kind::RouteTable => schemas.subschema_for::<RouteTableStatus>(),
-        Kind::Nic => schemas.subschema_for::<NicStatus>(),
-        Kind::PublicIp => schemas.subschema_for::<PublicIpStatus>(),
-        Kind::SecurityGroup => schemas.subschema_for::<EffectiveGroupStatus>(),
-        Kind::Snapshot => schemas.subschema_for::<SnapshotStatus>(),
-        Kind::Backup => schemas.subschema_for::<BackupStatus>(),
-        _ => schemas.subschema_for::<Status>(),
-    };
+/// Returns the status schema of a kind, if it has a state.
+fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
+    let of = fields::status_schema(kind, schemas)?;
     let mut status = json!({ "allOf": [of] });
     if matches!(kind, Kind::Tenant | Kind::WorkspaceQuota) {
         status["properties"] = json!({ "usage": { "$ref": "#/components/schemas/UsageByCountable" } });
     }
-    status
+    Some(status)
 }
 
 /// Adds the paths that are not in the table of kinds.
@@ -470,17 +450,7 @@ fn responses(successes: &[(&str, &str, Option<String>)]) -> Value {
 }
 
 fn max_name_length(kind: Kind) -> u32 {
-    match kind {
-        Kind::Tenant
-        | Kind::WorkspaceQuota
-        | Kind::Workspace
-        | Kind::Network
-        | Kind::Role
-        | Kind::Host
-        | Kind::ServiceAccount
-        | Kind::Region => 64,
-        _ => 128,
-    }
+    if kind.has_short_name() { 64 } else { 128 }
 }
 
 /// Converts `security-group-rule` to the type name `SecurityGroupRule`.

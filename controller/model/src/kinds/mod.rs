@@ -38,25 +38,10 @@ pub use ssh_keys::check_ssh_keys;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use rempart_api::authorization::{RoleAssignmentSpec, RoleSpec};
-use rempart_api::backup::{BackupBucketSpec, BackupScheduleSpec, BackupSpec, BackupTargetSpec};
-use rempart_api::catalogue::AddressPoolSpec;
-use rempart_api::compute::{InstanceSkuSpec, InstanceSpec};
-use rempart_api::fleet::HostSpec;
-use rempart_api::identity::{ServiceAccountSpec, TokenRevocationSpec};
-use rempart_api::network::{
-    InternetGatewaySpec, NetworkSkuSpec, NetworkSpec, NicSpec, PublicIpSpec, RouteTableSpec,
-    SecurityGroupRuleSpec, SecurityGroupSpec, SubnetSpec,
-};
-use rempart_api::region::RegionSpec;
-use rempart_api::snapshot::SnapshotSpec;
-use rempart_api::storage::{BlockStorageSpec, ImageSpec, StorageSkuSpec};
-use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
-use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{Kind, Reference};
 use serde::{Deserialize, Serialize};
 
-use crate::object::Detail;
+use crate::object::{Detail, Object};
 use crate::refusal::FieldError;
 use crate::state::State;
 use crate::version::ClusterVersion;
@@ -87,6 +72,16 @@ pub(crate) trait SpecRules {
     /// Returns the initial internal state of an object of this kind.
     fn new_detail(&self) -> Detail {
         Detail::None
+    }
+
+    /// Returns the resources that a composite kind consists of; `None` for other kinds.
+    fn parts(&self, _state: &State, _owner: &Object) -> Option<Vec<crate::composite::Part>> {
+        None
+    }
+
+    /// Returns the status fields that follow from the spec alone, by their JSON names.
+    fn derived_status(&self) -> Vec<(&'static str, serde_json::Value)> {
+        Vec::new()
     }
 }
 
@@ -179,7 +174,7 @@ pub enum LinkStrength {
     Weak,
 }
 
-/// Declares the specs the core stores: one line per kind.
+/// Defines [`Spec`] with one variant per kind, and dispatches to its [`SpecRules`].
 macro_rules! specs {
     ($($kind:ident($spec:ty)),+ $(,)?) => {
         /// Desired state of a resource of any kind. Shared, not copied, between versions of an object that differ only in status.
@@ -249,41 +244,19 @@ macro_rules! specs {
             pub(crate) fn new_detail(&self) -> Detail {
                 match self { $(Spec::$kind(spec) => spec.new_detail()),+ }
             }
+
+            pub(crate) fn parts(&self, state: &State, owner: &Object) -> Option<Vec<crate::composite::Part>> {
+                match self { $(Spec::$kind(spec) => spec.parts(state, owner)),+ }
+            }
+
+            pub(crate) fn derived_status(&self) -> Vec<(&'static str, serde_json::Value)> {
+                match self { $(Spec::$kind(spec) => spec.derived_status()),+ }
+            }
         }
     };
 }
 
-specs! {
-    Region(RegionSpec),
-    Workspace(WorkspaceSpec),
-    InstanceSku(InstanceSkuSpec),
-    Instance(InstanceSpec),
-    StorageSku(StorageSkuSpec),
-    BlockStorage(BlockStorageSpec),
-    Image(ImageSpec),
-    NetworkSku(NetworkSkuSpec),
-    Network(NetworkSpec),
-    Subnet(SubnetSpec),
-    RouteTable(RouteTableSpec),
-    InternetGateway(InternetGatewaySpec),
-    Tenant(TenantSpec),
-    Host(HostSpec),
-    ServiceAccount(ServiceAccountSpec),
-    TokenRevocation(TokenRevocationSpec),
-    Nic(NicSpec),
-    PublicIp(PublicIpSpec),
-    SecurityGroup(SecurityGroupSpec),
-    SecurityGroupRule(SecurityGroupRuleSpec),
-    AddressPool(AddressPoolSpec),
-    Role(RoleSpec),
-    RoleAssignment(RoleAssignmentSpec),
-    WorkspaceQuota(WorkspaceQuotaSpec),
-    Snapshot(SnapshotSpec),
-    BackupTarget(BackupTargetSpec),
-    Backup(BackupSpec),
-    BackupSchedule(BackupScheduleSpec),
-    BackupBucket(BackupBucketSpec),
-}
+rempart_api::with_spec_types!(specs);
 
 /// Records a fault unless a list has `low..=high` items.
 fn check_count(faults: &mut Vec<FieldError>, pointer: &str, count: usize, low: usize, high: usize) {
@@ -338,3 +311,6 @@ fn check_same<T: PartialEq>(faults: &mut Vec<FieldError>, pointer: &str, old: &T
         faults.push(FieldError::new(pointer, IMMUTABLE));
     }
 }
+
+#[cfg(test)]
+mod tests;
