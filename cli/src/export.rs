@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   DIR/manifest.json, SHA256SUMS, README.md
+//!       tenant.yaml                   roles, SSH keys and other resources outside workspaces
 //!       images/NAME.qcow2, NAME.raw   the tenant's own images
 //!       WORKSPACE/definitions.yaml    for rempart apply and import
 //!                 disks/VOLUME.qcow2  standalone; all disks of an instance are from the same point in time
@@ -32,7 +33,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use rempart_api::storage::BootMode;
-use rempart_api::{Kind, Reference, ResourceView, Urn};
+use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
@@ -72,8 +73,6 @@ const SOURCE_ANNOTATION: &str = "rempart.export.of";
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum wait for the previous instance's snapshot to be deleted before the next one is taken.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// Phrase in the server's error for a volume that was never created on a host.
-const UNUSED: &str = "has no data of its own yet";
 
 /// Returns whether a snapshot was taken by an export.
 fn is_export_snapshot(view: &ResourceView) -> bool {
@@ -202,7 +201,7 @@ async fn export_all(
     if export.instances.is_empty() && any.name().is_empty() {
         let found = definitions::of_tenant(session, any.tenant(), &mut work.manifest).await?;
         let documents: Vec<_> = found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
-        work.write("tenant.yaml", definitions::yaml(&documents)?)?;
+        work.write(manifest::TENANT_FILE, definitions::yaml(&documents)?)?;
         work.images().await?;
     }
     for workspace in &workspaces {
@@ -325,7 +324,7 @@ impl Exporter<'_> {
             Ok(taken) => taken,
             Err(failure) if failure.exit == Exit::Refused => {
                 self.hold(None);
-                if source.kind() == Kind::BlockStorage && failure.text.contains(UNUSED) {
+                if source.kind() == Kind::BlockStorage && failure.code == Some(ErrorCode::NotProvisioned) {
                     return self.unused_volume(source, resources).await.map(|()| true);
                 }
                 self.refuse(source, failure);

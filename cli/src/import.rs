@@ -13,6 +13,7 @@ mod images;
 mod ovf;
 mod preflight;
 mod steps;
+mod tenant;
 mod volume;
 mod xml;
 
@@ -21,6 +22,7 @@ pub(crate) use ovf::appliance_notes;
 
 use std::path::PathBuf;
 
+use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::{ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -144,11 +146,19 @@ fn mark_as_imported(body: &mut Value, mark: &str) {
     set_entry(body, "annotations", SOURCE_ANNOTATION, mark);
 }
 
-/// Returns a copy of `body` that a repeated import recognises as incomplete.
+/// Returns a copy of `body` that a repeated import recognises as incomplete. It has no deletion protection, so that an abandoned
+/// import can be cleaned up.
 fn unfinished(body: &Value) -> Value {
     let mut body = body.clone();
     set_entry(&mut body, "annotations", UNFINISHED, "true");
+    remove_protection(&mut body);
     body
+}
+
+/// Removes the deletion protection extension. Returns whether it was on.
+fn remove_protection(body: &mut Value) -> bool {
+    let extensions = body.get_mut("extensions").and_then(Value::as_object_mut);
+    extensions.and_then(|all| all.remove(DELETION_PROTECTION)).is_some_and(|value| value == ON)
 }
 
 fn is_unfinished(view: &ResourceView) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use rempart_api::{Kind, ResourceView, Scope, Urn, portability};
+use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, portability};
 use serde_json::{Map, Value, json};
 
 use super::manifest::Manifest;
@@ -14,24 +14,6 @@ use crate::failure::{Exit, Failure, Result};
 use crate::kinds::plural;
 use crate::output::yaml_text;
 use crate::session::{Session, full_name};
-
-/// Exported kinds of a workspace, each after the kinds that it refers to.
-const KINDS: [Kind; 11] = [
-    Kind::Network,
-    Kind::InternetGateway,
-    Kind::RouteTable,
-    Kind::Subnet,
-    Kind::SecurityGroupRule,
-    Kind::SecurityGroup,
-    Kind::PublicIp,
-    Kind::Nic,
-    Kind::BlockStorage,
-    Kind::Instance,
-    Kind::BackupSchedule,
-];
-/// Exported kinds at tenant level.
-const TENANT_KINDS: [Kind; 5] =
-    [Kind::Workspace, Kind::Role, Kind::RoleAssignment, Kind::ServiceAccount, Kind::WorkspaceQuota];
 
 /// Extensions that name a volume's source. They are dropped, because the export contains the data.
 const ORIGINS: [&str; 2] = [rempart_api::snapshot::COPIED_FROM, rempart_api::backup::RESTORED_FROM];
@@ -44,7 +26,7 @@ pub(super) async fn of_workspace(
 ) -> Result<Vec<(Urn, ResourceView)>> {
     let (tenant, name) = (workspace.tenant(), workspace.name());
     let mut found: Vec<(Urn, ResourceView)> = Vec::new();
-    for kind in KINDS {
+    for kind in Kind::exported().into_iter().filter(|kind| kind.info().scope >= Scope::Workspace) {
         let mut collections = vec![Urn::in_workspace(kind, tenant, name, "")];
         if kind.info().scope == Scope::Network {
             let networks = found.iter().filter(|(urn, _)| urn.kind() == Kind::Network);
@@ -66,18 +48,21 @@ pub(super) async fn of_tenant(
     manifest: &mut Manifest,
 ) -> Result<Vec<(Urn, ResourceView)>> {
     let mut found = Vec::new();
-    for kind in TENANT_KINDS {
+    for kind in Kind::exported().into_iter().filter(|kind| kind.info().scope == Scope::Tenant) {
         let collection = Urn::in_tenant(kind, tenant, "");
         if let Some(views) = readable(session, &collection, manifest).await? {
             // System roles exist in every tenant and are read-only.
-            let own = views.into_iter().filter(|view| !view.metadata.name.starts_with("seca."));
+            let own = views
+                .into_iter()
+                .filter(|view| kind != Kind::Role || !view.metadata.name.starts_with("seca."));
             found.extend(own.map(|view| (collection.with_name(&view.metadata.name), view)));
         }
     }
     Ok(found)
 }
 
-/// Lists a collection without resources that are being deleted; returns `None` if the caller lacks permission.
+/// Lists a collection without resources that are being deleted; returns `None` if the caller lacks permission, or if the
+/// server is older than the kind.
 pub(super) async fn readable(
     session: &Session<'_>,
     collection: &Urn,
@@ -85,6 +70,7 @@ pub(super) async fn readable(
 ) -> Result<Option<Vec<ResourceView>>> {
     match session.list_at(collection).await {
         Ok(views) => Ok(Some(views.into_iter().filter(|view| view.metadata.deleted_at.is_none()).collect())),
+        Err(failure) if failure.code == Some(ErrorCode::UnknownRoute) => Ok(None),
         Err(failure) if failure.exit == Exit::Refused => {
             manifest.record_missing(
                 format!("{} of {}", plural(collection.kind()), scope_name(collection)),
@@ -121,7 +107,7 @@ pub(super) fn add_earlier(file: &Path, documents: &mut Vec<Value>) -> Result<Vec
     let present: BTreeSet<_> = documents.iter().map(key).collect();
     earlier.retain(|one| !present.contains(&key(one)));
     documents.extend(earlier.iter().cloned());
-    documents.sort_by_key(|one| KINDS.iter().position(|kind| one["metadata"]["kind"] == kind.info().name));
+    documents.sort_by_key(|one| Kind::from_word(one["metadata"]["kind"].as_str()?)?.export().order());
     Ok(earlier)
 }
 

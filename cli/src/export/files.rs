@@ -3,7 +3,7 @@
 
 use rempart_api::client::ClientError;
 use rempart_api::portability::SERIAL;
-use rempart_api::{Kind, Timestamp, Urn};
+use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 
 use super::manifest::{Disk, Image};
 use super::{Exporter, Resources, create_directory, definitions, disk};
@@ -14,8 +14,6 @@ use crate::session::full_name;
 
 /// The qcow2 magic number. The server rejects raw files that start with it.
 const QCOW2: &[u8] = b"QFI\xfb";
-/// Phrase in the server's error for a volume without content.
-const EMPTY: &str = "is an empty disk";
 
 /// Metadata of a file on the server.
 struct RemoteFile {
@@ -67,7 +65,7 @@ impl Exporter<'_> {
                 };
                 self.manifest.disks.add(disk);
             }
-            Err(refusal) if refusal.text.contains(EMPTY) => {
+            Err(refusal) if refusal.code == Some(ErrorCode::Blank) => {
                 let why = "it has never been used, and is recreated empty on import";
                 self.manifest.record_missing(format!("data of {}", full_name(volume)), why);
             }

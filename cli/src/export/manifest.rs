@@ -13,6 +13,8 @@ use crate::failure::{Failure, Result};
 
 /// File name of the manifest.
 pub(crate) const FILE: &str = "manifest.json";
+/// File name of the definitions outside workspaces. Only the export of a whole tenant has it.
+pub(crate) const TENANT_FILE: &str = "tenant.yaml";
 /// The format version that this program writes. It also reads all earlier ones.
 const FORMAT: u32 = 1;
 

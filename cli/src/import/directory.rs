@@ -12,10 +12,10 @@ use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
     Import, UNFINISHED, check_file, check_owned, dangling, identity, images, is_unfinished, mark_as_imported,
-    preflight, print_line, set_entry, within,
+    preflight, print_line, remove_protection, set_entry, tenant, within,
 };
 use crate::apply;
-use crate::export::manifest::{Disk, Manifest};
+use crate::export::manifest::{Disk, Manifest, TENANT_FILE};
 use crate::failure::{Failure, Result};
 use crate::image::SourceFile;
 use crate::launch;
@@ -77,6 +77,10 @@ pub(super) async fn run(
         needs: Vec::new(),
         steps: Vec::new(),
     };
+    for (urn, body) in tenant::plan(session, format, import).await? {
+        plan.resources.push((urn.clone(), body.is_some()));
+        plan.steps.extend(body.map(|body| Step { urn, body, action: Action::Create }));
+    }
     plan.add_workspaces(workspace).await?;
     steps::sort(&mut plan.steps);
     preflight::check(session, plan.steps.iter().map(|step| (step.urn.clone(), step.body.clone())).collect())
@@ -101,11 +105,11 @@ pub(super) async fn run(
     for step in &plan.steps {
         step.run(session).await?;
     }
-    if manifest.files.contains_key("tenant.yaml") {
+    if manifest.files.contains_key(TENANT_FILE) {
         session.screen.note(&format!(
             "Roles, service accounts and quotas are not imported, because they would replace the current ones. To preview the \
              changes: rempart apply --dry-run -f {}",
-            import.from.join("tenant.yaml").display()
+            import.from.join(TENANT_FILE).display()
         ));
     }
     Ok(plan.resources)
@@ -237,6 +241,10 @@ impl ImportPlan<'_> {
     /// Adds the identity of a resource to its body. Returns the parts that are lost.
     async fn keep_identity(&self, from: &str, urn: &Urn, body: &mut Value) -> Result<Vec<String>> {
         let (manifest, mut losses) = (self.manifest, Vec::new());
+        // Deletion protection needs the same cluster version as the identity extensions.
+        if !self.keeps_identity && remove_protection(body) {
+            losses.push("its deletion protection".to_owned());
+        }
         match urn.kind() {
             Kind::BlockStorage => {
                 let serial = manifest.disk(from, urn.name()).map_or("", |disk| &disk.serial);

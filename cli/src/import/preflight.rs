@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::dry_run::MAX_WRITES;
 use rempart_api::portability::SERIAL;
 use rempart_api::tenancy::Countable;
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::{Value, json};
 
 use crate::apply;
@@ -35,7 +35,7 @@ pub(super) async fn keeps_identity(session: &Session<'_>) -> Result<bool> {
     let body = json!({ "extensions": { SERIAL: "0".repeat(20) }, "spec": { "sizeGB": 1, "skuRef": { "resource": "skus/any" } } });
     match session.client.dry_run(&with_workspaces(session, vec![(volume.clone(), body)]).await?).await {
         Ok(problems) => {
-            Ok(!problems.iter().flatten().any(|problem| problem.detail.contains("is not known here")))
+            Ok(!problems.iter().flatten().any(|problem| problem.code() == Some(ErrorCode::UnknownExtension)))
         }
         Err(error) if error.status() == Some(404) => Ok(false),
         Err(error) => Err(session.failure("try", &volume, &error)),

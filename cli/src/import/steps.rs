@@ -1,6 +1,6 @@
 //! Orders and executes the writes of an import, so that each finds the resources that it refers to.
 //!
-//! Kinds refer to each other in a fixed order. The only cycles go through security groups, so a group that refers to groups or to
+//! The table of kinds gives the order. The only cycles go through security groups, so a group that refers to groups or to
 //! shared rules is created empty and gets its rules in a later step.
 
 use rempart_api::{Kind, Urn};
@@ -10,22 +10,6 @@ use super::unfinished;
 use super::volume::{self, VolumeContent};
 use crate::failure::{Exit, Result};
 use crate::session::{Session, full_name};
-
-/// The kinds of an export, each after those that it refers to. Groups appear again for their rules.
-const ORDER: [Kind; 12] = [
-    Kind::Network,
-    Kind::InternetGateway,
-    Kind::PublicIp,
-    Kind::RouteTable,
-    Kind::Subnet,
-    Kind::SecurityGroup,
-    Kind::SecurityGroupRule,
-    Kind::SecurityGroup,
-    Kind::Nic,
-    Kind::BlockStorage,
-    Kind::Instance,
-    Kind::BackupSchedule,
-];
 
 /// One write of an import.
 pub(super) struct Step {
@@ -98,15 +82,14 @@ fn has_references(group: &Value) -> bool {
 
 pub(super) fn sort(steps: &mut [Step]) {
     steps.sort_by_cached_key(|step| {
-        let is_kind = |kind: &Kind| *kind == step.urn.kind();
-        let rank = match step.action {
-            Action::Complete => ORDER.iter().rposition(is_kind),
-            _ => ORDER.iter().position(is_kind),
-        };
+        let kind = step.urn.kind();
+        // Shared rules may refer to groups, so groups are created just before them, and completed at their own position.
+        let is_new_group = kind == Kind::SecurityGroup && !matches!(step.action, Action::Complete);
+        let rank = if is_new_group { Kind::SecurityGroupRule } else { kind }.export().order();
         // A NIC that takes any address must not take one that another NIC asks for.
         let mut addresses = step.body["spec"]["addresses"].as_array().into_iter().flatten();
         let is_fixed = addresses.any(|address| address != "0.0.0.0" && address != "::");
-        (rank.unwrap_or(ORDER.len()), !is_fixed)
+        (rank.unwrap_or(u16::MAX), !is_new_group, !is_fixed)
     });
 }
 
