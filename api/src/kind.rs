@@ -21,7 +21,7 @@ mod provider;
 use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
-use crate::{Status, backup, compute, effective_rules, network, snapshot, storage, workspace};
+use crate::{Status, backup, compute, effective_rules, network, snapshot, ssh_key, storage, workspace};
 use declare::kinds;
 use info::Declaration;
 pub use info::{Export, KindInfo, MetadataVariant, Scope, Verbs};
@@ -219,6 +219,13 @@ kinds! {
         words: ["backup-bucket", "backup-buckets"],
         provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: No,
         spec: backup::BackupBucketSpec, status: Some(Status),
+    }
+    SshKey {
+        name: "ssh-key", collection: "ssh-keys", noun: "SSH key",
+        words: ["ssh-key", "ssh-keys", "keypair", "keypairs"],
+        provider: Identity, scope: Tenant, metadata: GlobalTenant, since: 4, export: Imported(60),
+        spec: ssh_key::SshKeySpec, status: Some(ssh_key::SshKeyStatus),
+        with: [readable_by_members],
     }
 }
 

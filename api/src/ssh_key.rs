@@ -1,5 +1,147 @@
-//! Validation of public SSH keys in `authorized_keys` format. Errors name the format found and the fix. Private keys matter most,
-//! because they must never leave the user's computer.
+//! SSH keys: the resource of provider `rempart.identity`, and the validation of public keys in `authorized_keys` format.
+//!
+//! Errors name the format found and the fix, and never quote the input. Private keys matter most, because they must never leave the
+//! user's computer.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::Status;
+
+/// Maximum length of a public key in characters, including its comment.
+const MAX_CHARACTERS: usize = 4096;
+
+/// A named SSH public key of a tenant. A launch copies it into the instance, so deleting it does not affect existing instances.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SshKeySpec {
+    /// One public key in OpenSSH format, as in a `.pub` file; immutable, up to 4096 characters.
+    #[schemars(length(min = 1, max = 4096), extend("x-immutable" = true))]
+    pub public_key: String,
+}
+
+/// Status of an SSH key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct SshKeyStatus {
+    /// State and history.
+    #[serde(flatten)]
+    pub status: Status,
+    /// Fingerprint as printed by `ssh-keygen -l`: `SHA256:...`.
+    pub fingerprint: String,
+}
+
+/// The reason why text is not exactly one usable public key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidPublicKey {
+    /// Another format.
+    #[error(transparent)]
+    Format(#[from] NotPublicKey),
+    /// More than 4096 characters.
+    #[error("is too long; an SSH public key has at most 4096 characters")]
+    TooLong,
+    /// Several keys.
+    #[error("contains several keys; create one SSH key for each")]
+    Several,
+    /// DSA, a certificate, an unknown type, or options before the type.
+    #[error("must start with a supported key type: Ed25519, ECDSA or RSA, without options or a certificate")]
+    Unsupported,
+    /// An RSA key that OpenSSH refuses.
+    #[error("is an RSA key of fewer than 1024 bits; create a new key: ssh-keygen -t ed25519")]
+    TooWeak,
+    /// Invalid base64, or data that does not match the key type.
+    #[error("is damaged or incomplete; copy the whole line from the .pub file again")]
+    Damaged,
+}
+
+impl SshKeySpec {
+    /// Returns the key as a line for `authorized_keys`, without the byte order mark, line ending and comment lines of its file.
+    pub fn line(&self) -> &str {
+        public_keys(self.text()).next().unwrap_or_default()
+    }
+
+    fn text(&self) -> &str {
+        self.public_key.trim_start_matches('\u{feff}')
+    }
+
+    /// Validates the key and returns its fingerprint.
+    ///
+    /// Controllers replay the log with this check, so a change to the accepted keys requires a new cluster version.
+    ///
+    /// # Errors
+    /// The text is not exactly one well-formed public key of a supported type.
+    pub fn fingerprint(&self) -> Result<String, InvalidPublicKey> {
+        match check_public_keys(self.text()) {
+            // A key that was wrapped onto several lines.
+            Err(NotPublicKey::Other) if is_key(self.line()) => return Err(InvalidPublicKey::Damaged),
+            checked => checked?,
+        }
+        if public_keys(self.text()).count() > 1 {
+            return Err(InvalidPublicKey::Several);
+        } else if self.public_key.chars().count() > MAX_CHARACTERS {
+            return Err(InvalidPublicKey::TooLong);
+        } else if self.line().chars().any(|character| character.is_control() && character != '\t') {
+            return Err(InvalidPublicKey::Damaged);
+        }
+        let mut words = self.line().split_ascii_whitespace();
+        let (key_type, encoded) = words.next().zip(words.next()).ok_or(InvalidPublicKey::Damaged)?;
+        let blob = STANDARD.decode(encoded).unwrap_or_default();
+        check_blob(key_type, &blob)?;
+        Ok(format!("SHA256:{}", STANDARD_NO_PAD.encode(Sha256::digest(blob))))
+    }
+}
+
+/// Checks the structure of a key in the SSH wire format. Whether a point is on its curve is left to the guest.
+fn check_blob(key_type: &str, blob: &[u8]) -> Result<(), InvalidPublicKey> {
+    let all = wire_fields(blob).unwrap_or_default();
+    let fields = all.strip_prefix(&[key_type.as_bytes()]).unwrap_or_default();
+    // An uncompressed point: 4, then both coordinates.
+    let is_point = |fields: &[&[u8]], curve: &[u8], bytes: usize| matches!(fields, [name, [4, coordinates @ ..]] if *name == curve && coordinates.len() == 2 * bytes);
+    // The key of a hardware authenticator ends with an application name.
+    let is_valid = match key_type {
+        "ssh-ed25519" => matches!(fields, [key] if key.len() == 32),
+        "sk-ssh-ed25519@openssh.com" => matches!(fields, [key, _] if key.len() == 32),
+        "ecdsa-sha2-nistp256" => is_point(fields, b"nistp256", 32),
+        "ecdsa-sha2-nistp384" => is_point(fields, b"nistp384", 48),
+        "ecdsa-sha2-nistp521" => is_point(fields, b"nistp521", 66),
+        "sk-ecdsa-sha2-nistp256@openssh.com" => fields.len() == 3 && is_point(&fields[..2], b"nistp256", 32),
+        "ssh-rsa" => match fields {
+            [exponent, modulus] if bit_length(exponent).is_some() => match bit_length(modulus) {
+                Some(..1024) => return Err(InvalidPublicKey::TooWeak),
+                bits => bits.is_some(),
+            },
+            _ => false,
+        },
+        _ => return Err(InvalidPublicKey::Unsupported),
+    };
+    if is_valid { Ok(()) } else { Err(InvalidPublicKey::Damaged) }
+}
+
+/// Splits a key into its length-prefixed fields; `None` if it is truncated.
+fn wire_fields(mut rest: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut fields = Vec::new();
+    while !rest.is_empty() {
+        let (length, after) = rest.split_first_chunk()?;
+        let (field, after) = after.split_at_checked(u32::from_be_bytes(*length).try_into().ok()?)?;
+        fields.push(field);
+        rest = after;
+    }
+    Some(fields)
+}
+
+/// Returns the size of a positive integer in its shortest encoding. OpenSSH would give any other encoding a different fingerprint.
+fn bit_length(integer: &[u8]) -> Option<usize> {
+    match integer {
+        [0, first @ 0x80..=0xff, rest @ ..] | [first @ 1..=0x7f, rest @ ..] => {
+            Some(8 * rest.len() + first.ilog2() as usize + 1)
+        }
+        _ => None,
+    }
+}
 
 /// The format of input that is not an OpenSSH public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -62,31 +204,4 @@ fn is_key(line: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn invalid_public_keys_are_classified() {
-        for valid in [
-            "ssh-ed25519 AAAA a@b",
-            "ssh-rsa AAAA\n",
-            "# mine\r\n\r\necdsa-sha2-nistp256 AAAA\r\nsk-ssh-ed25519@openssh.com AAAA x",
-            "restrict,command=\"echo a b\" ssh-ed25519 AAAA",
-        ] {
-            assert_eq!(check_public_keys(valid), Ok(()), "{valid}");
-        }
-        for (bad, expected) in [
-            ("-----BEGIN OPENSSH PRIVATE KEY-----\nx", NotPublicKey::Private),
-            ("-----BEGIN ENCRYPTED PRIVATE KEY-----", NotPublicKey::Private),
-            ("PuTTY-User-Key-File-3: ssh-ed25519\nPublic-Lines: 2\n", NotPublicKey::PrivateOfPutty),
-            ("---- BEGIN SSH2 PUBLIC KEY ----\nComment: \"x\"\n", NotPublicKey::Rfc4716),
-            ("-----BEGIN PUBLIC KEY-----\nMIIB", NotPublicKey::Pem),
-            ("hello", NotPublicKey::Other),
-            ("", NotPublicKey::Other),
-            ("ssh-ed25519", NotPublicKey::Other),
-            ("ssh-ed25519 AAAA\nhello", NotPublicKey::Other),
-        ] {
-            assert_eq!(check_public_keys(bad), Err(expected), "{bad}");
-        }
-    }
-}
+mod tests;

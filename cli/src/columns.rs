@@ -299,6 +299,9 @@ fn columns(kind: Kind) -> &'static [Column] {
             }),
             ("DISK-FREE", disk_free),
         ],
+        Kind::SshKey => {
+            &[NAME, STATE, AGE, ("FINGERPRINT", |row| format_value(row.status("/fingerprint")).into())]
+        }
         _ => &[NAME, STATE, AGE],
     }
 }

@@ -10,6 +10,25 @@ fn table_follows_the_enum_order() {
 }
 
 #[test]
+fn released_kinds_keep_their_cluster_version() {
+    for row in Kind::table() {
+        let expected = match row.kind as usize {
+            0..24 => 1..=1,
+            24..29 => 3..=3,
+            _ => 4..=u32::MAX,
+        };
+        assert!(expected.contains(&row.kind.since()), "{}: older controllers cannot read it", row.name);
+    }
+}
+
+#[test]
+fn exported_kinds_belong_to_a_tenant_and_have_distinct_positions() {
+    let exported = Kind::exported();
+    assert!(exported.iter().all(|kind| kind.info().scope != Scope::Global));
+    assert!(exported.is_sorted_by(|one, next| one.export().order() < next.export().order()));
+}
+
+#[test]
 fn table_has_all_seca_kinds_and_unique_collections() {
     let seca = Kind::table().iter().filter(|row| row.provider.name().starts_with("seca.")).count();
     assert_eq!(seca, 18);

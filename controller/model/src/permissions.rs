@@ -1,8 +1,8 @@
 //! Permissions within a tenant: SECA's roles and role assignments, evaluated from `State` alone.
 //!
-//! Invariants: access is denied unless an assignment or tenant ownership allows it, and there are no deny rules. Roles are compiled
-//! once ([`Permissions`]); a permission check reads the assignments of two subjects (the caller and `*`) and never a role's spec. See
-//! `docs/design/0006-roles.md` for the rationale.
+//! Invariants: access is denied unless an assignment or tenant ownership allows it, or the kind is readable by all members. There are
+//! no deny rules. Roles are compiled once ([`Permissions`]); a permission check reads the assignments of two subjects (the caller and
+//! `*`) and never a role's spec. See `docs/design/0006-roles.md` for the rationale.
 
 mod assigned;
 mod system;
@@ -208,6 +208,10 @@ impl State {
         let tenant = if urn.kind() == Kind::Tenant { urn.name() } else { urn.tenant() };
         // Fast path: most callers own the tenant, so skip building the names.
         if self.owns(tenant, subject) {
+            return true;
+        }
+        if urn.kind().is_readable_by_members() && VerbSet::READ.contains(verbs) && self.knows(tenant, subject)
+        {
             return true;
         }
         let access_in = |workspace| AccessScope { tenant, workspace, global: is_global(urn.kind()) };

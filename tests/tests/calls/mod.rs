@@ -175,6 +175,7 @@ fn setup_calls(key: &str) -> Vec<Call> {
             ..put(OWNER, in_workspace(Kind::Instance, "i0"), json!({}))
         },
         put(OWNER, Urn::in_tenant(Kind::ServiceAccount, "acme", "robot"), account),
+        put(OWNER, Urn::in_tenant(Kind::SshKey, "acme", "ada"), json!({ "publicKey": spec::SSH_KEY })),
         assigned("ed", "seca.workspace-editor", callers::EDITOR, json!({ "workspaces": ["w"] })),
         assigned("vic", "seca.workspace-viewer", callers::VIEWER, json!({ "workspaces": ["w"] })),
         assigned("robot", "seca.region-admin", callers::SERVICE_ACCOUNT, json!({})),

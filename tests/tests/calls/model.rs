@@ -10,7 +10,7 @@ use rempart_model::{
     Answer, ClusterVersion, Command, DeleteCommand, ENVELOPE_FORMAT, Envelope, FoundCommand, HostAction,
     HostCommand, Object, Outcome, PowerAction, PowerCommand, PutCommand, Refusal, RefusalClass,
     RevertCommand, Spec, SpecErrorKind, State, UpgradeCommand, VerbSet, ViewOptions, Visibility,
-    check_references, system_roles, view, view_context, view_in,
+    check_references, check_ssh_keys, system_roles, view, view_context, view_in,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -224,6 +224,7 @@ impl Model {
                 };
                 put.spec.check_clear_secrets().map_err(ExpectedError::from_refusal)?;
                 check_references(&self.state, &put).map_err(ExpectedError::from_refusal)?;
+                check_ssh_keys(&self.state, &put).map_err(ExpectedError::from_refusal)?;
                 let put = Box::new(put);
                 let command = match &call.operation {
                     Operation::Create(_) => Command::Create(put),

@@ -82,7 +82,7 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 28] = [
+    const ORDER: [Kind; 29] = [
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -103,6 +103,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::RoleAssignment,
         Kind::Role,
         Kind::ServiceAccount,
+        Kind::SshKey,
         Kind::TokenRevocation,
         Kind::AddressPool,
         Kind::BackupTarget,
@@ -165,12 +166,13 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 22] = [
+    const TENANT_KINDS: [(usize, Kind); 23] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
         (2, Kind::WorkspaceQuota),
         (2, Kind::ServiceAccount),
+        (2, Kind::SshKey),
         (9, Kind::Instance),
         (6, Kind::BlockStorage),
         (2, Kind::Snapshot),
@@ -220,6 +222,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Tenant => &["acme", "globex", "initech", "hooli"],
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
+        Kind::SshKey => &["ada"],
         Kind::TokenRevocation => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.

@@ -6,6 +6,9 @@ use serde_json::{Value, json};
 use crate::calls::callers::{EDITOR, KEY, NEIGHBOUR, OUTSIDER, OWNER, REVOKED, SERVICE_ACCOUNT, VIEWER};
 use rempart_tests::SeededRng;
 
+pub(crate) const SSH_KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1";
+
 /// Generates a spec for `urn`. `key` is the service account's public key.
 pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
     match urn.kind() {
@@ -28,6 +31,8 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             let other = json!({ "kid": "other", "kty": "OKP", "crv": "Ed25519", "x": "A".repeat(43) });
             json!({ "keys": rng.pick_weighted(&[(4, json!([own])), (2, json!([own, other])), (1, json!([])), (1, json!([other]))]) })
         }
+        // The second one is truncated.
+        Kind::SshKey => json!({ "publicKey": rng.pick_weighted(&[(5, SSH_KEY), (1, &SSH_KEY[..40])]) }),
         Kind::Role => {
             let resources =
                 rng.pick(&["*", "instances/*", "nics/c0", "block-storages", "networks/n/subnets/*"]);

@@ -125,6 +125,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.tenancy", false, "tenants", "") => AccessClass::Tenants,
         ("rempart.tenancy", false, "workspace-quotas", "") => AccessClass::Administration,
         ("rempart.identity", false, "service-accounts", "") => AccessClass::Administration,
+        ("rempart.identity", false, "ssh-keys", "") => AccessClass::Catalogue,
         ("seca.authorization", false, "roles" | "role-assignments", "") => AccessClass::Administration,
         ("seca.storage", false, "images", "") => AccessClass::Administration,
         ("rempart.storage", false, "images", "/content") => AccessClass::Administration,

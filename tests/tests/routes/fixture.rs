@@ -164,6 +164,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (tenant(Kind::RoleAssignment, name), spec)
     };
     let route = json!({ "destinationCidrBlock": "0.0.0.0/0", "targetRef": "internet-gateways/item" });
+    let public_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1";
     let permission = json!({ "provider": "seca.compute", "resources": ["*"], "verb": ["get"] });
     let image = json!({ "blockStorageRef": "workspaces/ws/block-storages/item", "cpuArchitecture": "amd64", "boot": "UEFI" });
     vec![
@@ -173,6 +174,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (tenant(Kind::Workspace, "ws"), json!({})),
         (tenant(Kind::WorkspaceQuota, "ws"), json!({ "quota": {} })),
         (tenant(Kind::ServiceAccount, ITEM), json!({ "keys": [] })),
+        (tenant(Kind::SshKey, ITEM), json!({ "publicKey": public_key })),
         (tenant(Kind::Role, ITEM), json!({ "permissions": [permission] })),
         assigned(ITEM, "seca.workspace-viewer", Caller::Viewer, json!({ "workspaces": ["ws"] })),
         assigned("editor", "seca.workspace-editor", Caller::Editor, json!({ "workspaces": ["ws"] })),

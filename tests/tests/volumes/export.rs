@@ -253,7 +253,15 @@ async fn images_and_empty_workspaces_import_into_another_tenant() {
     succeeds(&lab, home, "image upload gold.raw --name gold --boot bios -w w");
     succeeds(&lab, home, "label image gold os=ours");
     succeeds(&lab, home, "create workspace empty");
-    let spare = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le5k", "sourceImageRef": "images/gold" } });
+    let key = json!({ "publicKey": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1" });
+    lab.alice
+        .put(&Urn::in_tenant(Kind::SshKey, "acme", "ada"), &json!({ "spec": key }))
+        .await
+        .expect("a key");
+    let spare = json!({
+        "extensions": { rempart_api::protection::DELETION_PROTECTION: "on" },
+        "spec": { "sizeGB": 1, "skuRef": "skus/le5k", "sourceImageRef": "images/gold" },
+    });
     lab.alice.put(&volume("spare"), &spare).await.expect("a volume that nothing uses");
     assert!(succeeds(&lab, home, "export out").contains("1 image ("));
     assert!(succeeds(&lab, home, "export one -w w").contains("1 disk, 0 images"));
@@ -272,6 +280,15 @@ async fn images_and_empty_workspaces_import_into_another_tenant() {
     let image = lab.alice.get(&Urn::in_tenant(Kind::Image, "next", "gold")).await.expect("it exists");
     assert_eq!((&image.spec["boot"], json!(image.labels)), (&json!("BIOS"), json!({ "os": "ours" })));
     assert!(succeeds(&lab, home, "get volume spare -t next -w w -o json").contains("le5k"));
+    let protected =
+        lab.alice.delete(&volume("spare").with_tenant("next")).await.expect_err("it is protected");
+    assert_eq!(protected.code(), Some(rempart_api::ErrorCode::Protected));
+    assert!(
+        succeeds(&lab, home, "list ssh-keys -t next")
+            .contains("SHA256:EQZHwumbN9A9O/qY94XlWB3BZwowkR0oK7bIga2BYew")
+    );
+    succeeds(&lab, home, "delete ssh-key ada -t next --yes");
+    assert_eq!(succeeds(&lab, home, "list ssh-keys -t next"), "");
     assert_eq!(succeeds(&lab, home, "list volumes -t next -w empty"), "", "nothing is left on the way");
     assert!(succeeds(&lab, home, "export again -t next").contains("1 image ("));
     assert!(std::fs::read(home.join("again/images/gold.raw")).expect("its file") == disk);

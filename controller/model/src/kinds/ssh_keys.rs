@@ -1,19 +1,50 @@
-//! Validates SSH public keys in a request. Runs at admission only, like `references`: stored data is unaffected.
+//! Rules for SSH keys, and the admission check of the public keys in a request.
 
-use rempart_api::ssh_key::check_public_keys;
+use rempart_api::Urn;
+use rempart_api::compute::InstanceSpec;
+use rempart_api::ssh_key::{SshKeySpec, check_public_keys};
+use serde_json::Value;
 
-use super::Spec;
+use super::{Spec, SpecRules, check_same};
 use crate::command::PutCommand;
+use crate::object::Detail;
 use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
 
+const PUBLIC_KEY: &str = "/spec/publicKey";
+
+impl SpecRules for SshKeySpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        faults.extend(self.fingerprint().err().map(|why| FieldError::new(PUBLIC_KEY, why.to_string())));
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, PUBLIC_KEY, &old.line(), &self.line());
+    }
+
+    fn derived_status(&self) -> Vec<(&'static str, Value)> {
+        vec![("fingerprint", self.fingerprint().unwrap_or_default().into())]
+    }
+}
+
 /// Refuses private keys and anything else that is not a public key. Keys that the instance already has are exempt.
+///
+/// Runs at admission, so that a private key never enters the log.
 ///
 /// # Errors
 /// Names every key at fault, by its position only.
 pub fn check_ssh_keys(state: &State, put: &PutCommand) -> Result<(), Refusal> {
-    let Spec::Instance(new) = &put.spec else { return Ok(()) };
-    let old = match state.get(&put.urn).map(|old| &old.spec) {
+    let mut faults = Vec::new();
+    match &put.spec {
+        Spec::SshKey(key) => key.check(state, &mut faults),
+        Spec::Instance(instance) => faults = instance_faults(state, &put.urn, instance),
+        _ => {}
+    }
+    if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+}
+
+fn instance_faults(state: &State, urn: &Urn, new: &InstanceSpec) -> Vec<FieldError> {
+    let old = match state.get(urn).map(|old| &old.spec) {
         Some(Spec::Instance(old)) => old.ssh_keys.as_deref().unwrap_or_default(),
         _ => &[],
     };
@@ -22,6 +53,8 @@ pub fn check_ssh_keys(state: &State, put: &PutCommand) -> Result<(), Refusal> {
         let why = check_public_keys(key).err()?;
         Some(FieldError::new(format!("/spec/sshKeys/{position}"), why.to_string()))
     };
-    let faults: Vec<_> = keys.filter_map(fault).collect();
-    if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    keys.filter_map(fault).collect()
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,50 @@
+use rempart_api::Kind;
+use serde_json::json;
+
+use super::*;
+use crate::fixture::World;
+use crate::permissions::VerbSet;
+
+const KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1 ada@laptop";
+
+fn urn() -> Urn {
+    Urn::in_tenant(Kind::SshKey, "t1", "ada")
+}
+
+#[test]
+fn key_needs_version_4_and_is_immutable() {
+    let mut world = World::hostless();
+    world.upgrade(3);
+    assert!(world.put(&urn(), json!({ "publicKey": KEY })).is_err());
+    world.upgrade(4);
+    world.created(&urn(), json!({ "publicKey": format!("\u{feff}{KEY}\r\n") }));
+    assert_eq!(world.status(&urn())["fingerprint"], "SHA256:EQZHwumbN9A9O/qY94XlWB3BZwowkR0oK7bIga2BYew");
+    world.updated(&urn(), json!({ "publicKey": KEY }));
+    let refusal = world.put(&urn(), json!({ "publicKey": KEY.replace("7B1", "7B2") })).unwrap_err();
+    assert_eq!(refusal.sources[0].pointer, PUBLIC_KEY);
+    assert!(refusal.detail.contains("cannot be changed"), "{}", refusal.detail);
+    world.deleted(&urn());
+    assert!(world.is_gone(&urn()));
+}
+
+#[test]
+fn private_key_is_refused_at_admission_without_being_quoted() {
+    let mut world = World::hostless();
+    let put =
+        world.put_command(&urn(), json!({ "publicKey": "-----BEGIN OPENSSH PRIVATE KEY-----\ncanary" }));
+    let detail = check_ssh_keys(&world.state, &put).unwrap_err().detail;
+    assert!(detail.contains("must stay secret") && !detail.contains("canary"), "{detail}");
+}
+
+#[test]
+fn members_read_keys_but_cannot_replace_them() {
+    let mut world = World::hostless();
+    let assignment =
+        json!({ "roles": ["seca.workspace-admin"], "subs": ["bob"], "scopes": [{ "workspaces": ["w1"] }] });
+    world.created(&Urn::in_tenant(Kind::RoleAssignment, "t1", "bob"), assignment);
+    let may = |subject, verbs| world.state.is_allowed(subject, &urn(), verbs);
+    assert!(may("bob", VerbSet::GET) && may("bob", VerbSet::LIST));
+    assert!(!may("bob", VerbSet::PUT) && !may("bob", VerbSet::DELETE) && !may("bob", VerbSet::ALL));
+    assert!(!may("mallory", VerbSet::GET));
+}
