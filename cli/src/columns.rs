@@ -101,6 +101,21 @@ fn limits(row: &Row<'_>) -> Cell {
     extension(row, BANDWIDTH).map_or(iops.clone(), |bandwidth| format!("{iops}, {bandwidth} MB/s")).into()
 }
 
+/// Formats a schedule's time of day with its time zone.
+fn time_of_day(row: &Row<'_>) -> Cell {
+    let zone = row.spec("/timeZone").as_str().unwrap_or("UTC");
+    row.spec("/at").as_str().map_or_else(String::new, |at| format!("{at} {zone}")).into()
+}
+
+/// Formats a schedule's daily, weekly and monthly retention.
+fn retention(row: &Row<'_>) -> Cell {
+    let periods = [("/keepDaily", "daily"), ("/keepWeekly", "weekly"), ("/keepMonthly", "monthly")];
+    let format = |(pointer, period)| {
+        Some(format!("{} {period}", number(row.spec(pointer)).filter(|count| *count > 0)?))
+    };
+    periods.into_iter().filter_map(format).collect::<Vec<_>>().join(", ").into()
+}
+
 fn state_cell(state: String) -> Cell {
     let tone = match state.as_str() {
         "active" | "ready" | "on" => Tone::Good,
@@ -209,7 +224,12 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("KEEP", |row| format_value(row.spec("/keep")).into()),
             ("VOLUMES", |row| targets(row.spec("/blockStorageRefs"))),
             REASON,
-            ("INSTANCES", |row| targets(row.spec("/instanceRefs"))),
+            ("INSTANCES", |row| match row.spec("/allInstances") {
+                Value::Bool(true) => "(all)".into(),
+                _ => targets(row.spec("/instanceRefs")),
+            }),
+            ("AT", time_of_day),
+            ("ALSO-KEEP", retention),
         ],
         Kind::BackupTarget | Kind::BackupBucket => {
             &[NAME, ("PLACE", |row| format_value(row.spec("/place")).into()), AGE, STATE, REASON]

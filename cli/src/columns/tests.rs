@@ -151,3 +151,12 @@ fn volume_row_shows_its_source() {
     assert_eq!(from(json!({ "rempart.storage/backup": "monday" })), "backup monday");
     assert_eq!(from(json!({ "rempart.storage/snapshot": "s/data" })), "snapshot s/data");
 }
+
+#[test]
+fn schedule_row_shows_time_of_day_and_retention() {
+    let spec =
+        json!({ "allInstances": true, "at": "02:30", "keepDaily": 7, "keepWeekly": 0, "keepMonthly": 6 });
+    let cells = row(Kind::BackupSchedule, &view(spec, Value::Null), NOW_MS);
+    let texts: Vec<_> = cells[6..].iter().map(|cell| cell.text.as_str()).collect();
+    assert_eq!(texts, ["(all)", "02:30 UTC", "7 daily, 6 monthly"]);
+}
