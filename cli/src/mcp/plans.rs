@@ -4,7 +4,10 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use rempart_api::Urn;
+use rempart_api::workflow::{self, Mode, Workflow};
 use rempart_mcp::plan::{CarryOutArgs, PLAN_TTL, Plan, PlanArgs, Step};
+use rempart_mcp::workflow::warnings;
 
 use super::queries::kind;
 use crate::apply;
@@ -17,10 +20,16 @@ pub(super) struct Plans(Mutex<HashMap<String, (Instant, Plan)>>);
 impl Plans {
     pub(super) async fn create(&self, session: &Session<'_>, desired: PlanArgs) -> Result<String> {
         let urn = session.urn(kind(&desired.kind)?, &desired.name)?;
+        let workflow = desired.workflow(&urn).map_err(Failure::usage)?;
         let existing = session.find(&urn).await?;
         let name = full_name(&urn);
-        let (description, plan) =
-            Plan::new(desired, urn, &name, existing.as_ref()).map_err(Failure::usage)?;
+        let (description, plan) = match workflow {
+            Some(workflow) => {
+                let dry_run = dry_run(session, &urn, &workflow).await?;
+                Plan::of_workflow(urn, workflow, &dry_run, existing.as_ref())
+            }
+            None => Plan::new(desired, urn, &name, existing.as_ref()).map_err(Failure::usage)?,
+        };
         let Some(plan) = plan else { return Ok(description) };
         if let Some(body) = plan.put_body()
             && let [Some(problem)] =
@@ -43,6 +52,7 @@ impl Plans {
         })?;
         plan.check(session.find(&plan.urn).await?.as_ref()).map_err(Failure::usage)?;
         let (urn, client) = (&plan.urn, &session.client);
+        let mut text = plan.accepted_text(&full_name(urn));
         match &plan.step {
             Step::Act(action) => {
                 let done = client.act_if(urn, action, plan.version).await;
@@ -56,7 +66,23 @@ impl Plans {
                 Some(version) => session.put(urn, body, Some(version)).await.map(drop)?,
                 None => session.create(urn, body).await.map(drop)?,
             },
+            Step::Workflow { workflow, dry_run_id } => {
+                let done = client.workflow(urn, workflow, &Mode::Confirmed(dry_run_id.clone())).await;
+                let done = done.map_err(|error| session.failure("carry out the plan for", urn, &error))?;
+                text.push_str(&warnings(&done));
+            }
         }
-        Ok(plan.accepted_text(&full_name(urn)))
+        Ok(text)
     }
+}
+
+/// Returns a workflow's dry run. A refusal gets none of the session's advice, because it may concern another resource than `urn`.
+async fn dry_run(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<workflow::Plan> {
+    let planned = session.client.workflow(urn, workflow, &Mode::DryRun).await;
+    planned.map_err(|error| match error.problem() {
+        Some(problem) if problem.status < 500 && problem.status != 401 && !error.is_unsupported() => {
+            Failure::usage(format!("{} would be refused: {}", full_name(urn), problem.detail))
+        }
+        _ => session.failure("plan a change of", urn, &error),
+    })
 }

@@ -4,6 +4,7 @@
 
 pub mod plan;
 mod tools;
+pub mod workflow;
 
 use std::convert::Infallible;
 use std::sync::Arc;

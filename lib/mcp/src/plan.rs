@@ -1,14 +1,18 @@
 //! Two-step changes: a plan describes the modifications and deletions, and is executed only when its id is submitted.
 //!
 //! A plan is bound to the resource version that it was made from. The server therefore rejects it if the resource has changed since,
-//! which also prevents executing it twice.
+//! which also prevents executing it twice. The plan of a workflow is also bound to its dry run, so the server makes exactly the listed
+//! changes or none.
 
 use std::time::Duration;
 
 use rempart_api::difference::{changes, contents};
-use rempart_api::{Kind, ResourceView, Timestamp, Urn};
+use rempart_api::workflow::{UserData, Workflow};
+use rempart_api::{Kind, ResourceView, Timestamp, Urn, protection};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+use crate::workflow::{self, DELETE_WITH_PARTS};
 
 /// Time after which an unexecuted plan expires.
 pub const PLAN_TTL: Duration = Duration::from_secs(15 * 60);
@@ -26,10 +30,38 @@ pub struct PlanArgs {
     /// For a write: the complete new spec.
     #[serde(default)]
     pub spec: Option<Value>,
+    /// For a workflow: its request body.
+    #[serde(default)]
+    pub options: Option<Value>,
+}
+
+impl PlanArgs {
+    /// Returns the workflow to run on `urn`, or `None` for an action on that resource alone, which [`Plan::new`] plans.
+    ///
+    /// # Errors
+    /// When the action is unknown, or does not match the kind or the other arguments.
+    pub fn workflow(&self, urn: &Urn) -> Result<Option<Workflow>, String> {
+        let Action::Workflow(action) = &self.action else {
+            let has_options = self.options.as_ref().is_some_and(|options| *options != json!({}));
+            return match self.action {
+                _ if !has_options => Ok(None),
+                Action::Delete => {
+                    Err(format!("delete takes no options; to delete parts too, use {DELETE_WITH_PARTS}"))
+                }
+                _ => Err("this action takes no options".to_owned()),
+            };
+        };
+        let parsed = workflow::parse(action, urn.kind(), self.options.as_ref())
+            .ok_or_else(|| format!("unknown action {action:?}. Use one of: {}", actions().join(", ")))?;
+        if self.spec.is_some() {
+            return Err(format!("{action} takes options, not a spec. See tools/list for the input schema"));
+        }
+        parsed.map(Some)
+    }
 }
 
 /// An action that an assistant can request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs)]
 pub enum Action {
@@ -38,14 +70,25 @@ pub enum Action {
     Restart,
     Write,
     Delete,
+    /// Any other name, which [`PlanArgs::workflow`] looks up.
+    #[serde(untagged)]
+    Workflow(String),
+}
+
+/// Returns the names of all actions.
+pub(crate) fn actions() -> Vec<&'static str> {
+    ["start", "stop", "restart", "write", "delete"].into_iter().chain(workflow::actions()).collect()
 }
 
 /// Arguments of the `carry_out` tool.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CarryOutArgs {
     /// The plan's id.
     pub id: String,
+    /// The planned user data, for a server that does not store plans.
+    #[serde(default)]
+    pub user_data: Option<UserData>,
 }
 
 /// A planned change that has not been executed.
@@ -71,10 +114,17 @@ pub enum Step {
     Write(Value),
     /// Deletion of the resource.
     Delete,
+    /// A server-side workflow.
+    Workflow {
+        /// The request.
+        workflow: Workflow,
+        /// The id of the dry run that the user was shown, for `Mode::Confirmed`.
+        dry_run_id: String,
+    },
 }
 
 impl Plan {
-    /// Plans `wish` against `there`, the current state of the resource called `name`. Returns a description, and a plan unless there
+    /// Plans `desired` against `existing`, the current state of the resource called `name`. Returns a description, and a plan unless there
     /// is nothing to do.
     ///
     /// # Errors
@@ -112,13 +162,17 @@ impl Plan {
             let summary = format!("{name} would change: {}.", changes.join("; "));
             return Ok((summary, Some(Plan { urn, version, created_at, step: Step::Write(body) })));
         }
-        if existing.is_none() {
-            return Err(format!("{name} not found"));
-        }
+        let existing = existing.ok_or_else(|| format!("{name} not found"))?;
         let (summary, step) = match desired.action {
+            Action::Workflow(action) => return Err(format!("{action} cannot be planned without a dry run")),
+            Action::Delete if existing.extensions.as_ref().is_some_and(protection::is_protected) => {
+                return Err(format!("{name} has deletion protection, which only the user can turn off"));
+            }
             Action::Delete => (deletion_effects(name, urn.kind()), Step::Delete),
             _ if urn.kind() != Kind::Instance => {
-                return Err(format!("{name} is not an instance: only write and delete are supported"));
+                return Err(format!(
+                    "{name} is not an instance, so it cannot be started, stopped or restarted"
+                ));
             }
             Action::Start => (format!("{name} would be started."), Step::Act("start".to_owned())),
             Action::Stop => (
@@ -133,6 +187,34 @@ impl Plan {
         Ok((summary, Some(Plan { urn, version, created_at, step })))
     }
 
+    /// Plans a workflow from the server's dry run. `existing` must have been read before the dry run. Returns a description, and a
+    /// plan unless there is nothing to do.
+    pub fn of_workflow(
+        urn: Urn,
+        workflow: Workflow,
+        dry_run: &rempart_api::workflow::Plan,
+        existing: Option<&ResourceView>,
+    ) -> (String, Option<Plan>) {
+        let summary = workflow::describe(&urn, &workflow, dry_run);
+        let plan = Plan {
+            urn,
+            version: existing.and_then(|view| view.metadata.resource_version),
+            created_at: existing.and_then(|view| view.metadata.created_at),
+            step: Step::Workflow { workflow, dry_run_id: dry_run.id.clone() },
+        };
+        (summary, workflow::has_effect(dry_run).then_some(plan))
+    }
+
+    /// Returns the user data of a launch or rebuild, if it has any.
+    pub fn user_data_mut(&mut self) -> Option<&mut String> {
+        let user_data = match &mut self.step {
+            Step::Workflow { workflow: Workflow::Launch(launch), .. } => &mut launch.user_data,
+            Step::Workflow { workflow: Workflow::Rebuild(rebuild), .. } => &mut rebuild.user_data,
+            _ => return None,
+        };
+        user_data.as_mut().map(|UserData(text)| text)
+    }
+
     /// Returns the body of the plan's PUT, for a dry run. The user should not be asked to approve a change that the server would
     /// reject.
     pub fn put_body(&self) -> Option<&Value> {
@@ -142,15 +224,22 @@ impl Plan {
         }
     }
 
-    /// Checks that `there` is still the resource that the plan was made for.
+    /// Checks that `existing` is still the resource that the plan was made for.
     ///
     /// # Errors
-    /// When it has been created or replaced since. The message asks for a new plan.
+    /// When it has been created or replaced since, or changed since a workflow was planned. The message asks for a new plan.
     pub fn check(&self, existing: Option<&ResourceView>) -> Result<(), String> {
-        let is_the_same = existing.and_then(|view| view.metadata.created_at) == self.created_at;
-        is_the_same.then_some(()).ok_or_else(|| {
-            "the resource was created or replaced after the plan was made. Plan the change again".to_owned()
-        })
+        let metadata = existing.map(|view| &view.metadata);
+        let is_changed = metadata.and_then(|metadata| metadata.resource_version) != self.version;
+        let event = if metadata.and_then(|metadata| metadata.created_at) != self.created_at {
+            "created or replaced"
+        } else if is_changed && matches!(self.step, Step::Workflow { .. }) {
+            // The other steps send the version as a precondition, which workflows do not have.
+            "changed"
+        } else {
+            return Ok(());
+        };
+        Err(format!("the resource was {event} after the plan was made. Plan the change again"))
     }
 
     /// Formats the tool result that presents the plan `id` to the assistant.
@@ -165,8 +254,22 @@ impl Plan {
         match &self.step {
             Step::Act(action) => format!("{name}: {action} requested. Use explain to follow progress."),
             Step::Write(_) => format!("{name} was written. Use explain to follow progress."),
-            Step::Delete => format!("{name}: deletion requested."),
+            Step::Delete | Step::Workflow { workflow: Workflow::Delete(_), .. } => {
+                format!("{name}: deletion requested.")
+            }
+            Step::Workflow { workflow, .. } => {
+                format!("{name}: {} requested. Use explain to follow progress.", workflow.name())
+            }
         }
+    }
+}
+
+/// Returns the name with its scope: an assistant may name a resource in a different scope than the user expects.
+pub fn full_name(urn: &Urn) -> String {
+    let name = format!("{} {:?}", urn.kind().words().0, urn.name());
+    match [urn.tenant(), urn.workspace(), urn.network()].join("/").trim_end_matches('/') {
+        "" => name,
+        location => format!("{name} in {location}"),
     }
 }
 
@@ -177,8 +280,13 @@ fn deletion_effects(name: &str, kind: Kind) -> String {
         Kind::BlockStorage | Kind::Snapshot | Kind::Backup | Kind::Image => {
             " Its data is permanently deleted."
         }
-        Kind::Tenant => " All its instances, volumes and data are deleted with it.",
+        Kind::Tenant => {
+            " All its instances, volumes and data are deleted with it, even those with deletion protection."
+        }
         _ => "",
     };
     format!("{name} would be deleted, unless another resource still uses it. This cannot be undone.{more}")
 }
+
+#[cfg(test)]
+mod tests;

@@ -6,6 +6,8 @@ use rempart_api::trace::Connection;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::{plan, workflow};
+
 /// Maximum number of resources in a response. More would fill an assistant's context window.
 pub const MAX_LISTED: usize = 200;
 
@@ -15,9 +17,9 @@ pub const LOG_BYTES: u32 = 8 << 10;
 /// Longest text argument, in characters. The id of a plan is the longest valid one.
 const MAX_ARGUMENT_CHARACTERS: usize = 4096;
 
-/// Refuses over-long text arguments before any tool works on them.
+/// Refuses over-long text arguments before any tool works on them. User data is exempt: the API limits it, and no tool repeats it.
 pub(crate) fn check_lengths(arguments: &Map<String, Value>) -> Result<(), String> {
-    for (name, value) in arguments {
+    for (name, value) in arguments.iter().filter(|(name, _)| *name != "userData") {
         let length = value.as_str().map_or(0, |text| text.chars().count());
         if length > MAX_ARGUMENT_CHARACTERS {
             return Err(format!(
@@ -102,8 +104,7 @@ pub fn as_data(instance: &str, log: &str) -> String {
 
 const NAME_HELP: &str = "resource name or path: workspaces/shop/instances/web-1, networks/default/subnets/a";
 
-const KIND_HELP: &str =
-    "vm, volume, image, sku, network, subnet, nic, public-ip, security-group, workspace, ...";
+const KIND_HELP: &str = "vm, volume, image, sku, network, subnet, nic, public-ip, security-group, ssh-key, backup, workspace, ...";
 
 /// Returns the tool definitions in the protocol's format: all of them if `changes`, otherwise only the read-only ones.
 pub(crate) fn tools(changes: bool) -> Value {
@@ -149,14 +150,15 @@ pub(crate) fn tools(changes: bool) -> Value {
     ];
     if changes {
         let plan = json!({
-            "action": { "enum": ["start", "stop", "restart", "write", "delete"] },
+            "action": { "enum": plan::actions(), "description": "delete keeps an instance's volumes, NICs and addresses" },
             "kind": text(KIND_HELP),
             "name": text(NAME_HELP),
             "spec": { "type": "object", "description": "for write: the complete new spec, in the format that get returns" },
+            "options": workflow::options_schema(),
         });
         let description = "Plan a change: describes its effects and returns a plan id. Nothing is changed yet. Show the plan to the user";
         tools.push(read_only_tool("plan", description, &plan, &["action", "kind", "name"]));
-        let id = json!({ "id": text("the plan's id") });
+        let id = json!({ "id": text("the plan's id"), "userData": text("only if the plan asks for it") });
         let hints = json!({ "readOnlyHint": false, "destructiveHint": true });
         tools.push(tool("carry_out", "Apply a plan; each plan can be applied once", &id, &["id"], &hints));
     }

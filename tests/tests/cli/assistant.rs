@@ -1,5 +1,7 @@
 //! Tests `rempart mcp` over its line protocol as an assistant uses it, and `rempart dependence`, which needs no server.
 
+mod workflows;
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
@@ -77,8 +79,11 @@ async fn mcp_changes_require_allow_changes() {
     let (ok, groups) = reader.call_tool("list", &json!({ "kind": "security-group" }));
     assert!(ok && groups.contains("front"), "{groups}");
     let delete = json!({ "action": "delete", "kind": "workspace", "name": "demo" });
-    let (ok, text) = reader.call_tool("plan", &delete);
-    assert!(!ok && text.contains("--allow-changes"), "{text}");
+    let launch = json!({ "action": "launch", "kind": "vm", "name": "web", "options": { "image": "disk" } });
+    for change in [delete, launch] {
+        let (ok, text) = reader.call_tool("plan", &change);
+        assert!(!ok && text.contains("--allow-changes"), "{text}");
+    }
     let (ok, text) = reader.call_tool("explain", &json!({ "kind": "vmm", "name": "x" }));
     assert!(!ok && text.contains("vm"), "{text}");
     reader.shut_down();
@@ -242,6 +247,7 @@ spec: { skuRef: skus/d2xs, zone: a, bootVolume: { deviceRef: web-1 } }
     alice.succeeds("apply -f web.yaml");
     let url = format!("{}{PATH}?tenant=acme&workspace=demo&changes=allowed", fixture.cluster.layout.url(1));
     let mut local = Assistant::start(&alice, &["--allow-changes"]);
+    workflows::check(&fixture, &alice, &mut local, &url).await;
     let volume = |sku: &str| {
         let spec = json!({ "sizeGB": 7, "skuRef": sku });
         json!({ "action": "write", "kind": "volume", "name": "workspaces/shop/block-storages/new", "spec": spec })
@@ -250,7 +256,7 @@ spec: { skuRef: skus/d2xs, zone: a, bootVolume: { deviceRef: web-1 } }
     let misspelt = json!({ "action": "write", "kind": "sg", "name": "web", "spec": rules });
     for (tool, arguments, works, expected) in [
         ("list", json!({ "kind": "sg", "workspace": "shop" }), true, "till"),
-        ("list", json!({ "kind": "sg" }), true, "No resources found"),
+        ("list", json!({ "kind": "snapshot" }), true, "No resources found"),
         ("list", json!({ "kind": "sg", "workspace": "../shop" }), false, "name"),
         ("trace", json!({ "to": "web-1", "port": 443 }), true, "web-1 has no public IPv4 address"),
         ("trace", json!({ "to": "203.0.113.7" }), false, "203.0.113.7 is not a public IP of this"),

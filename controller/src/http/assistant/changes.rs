@@ -2,41 +2,58 @@
 //!
 //! Invariants: a plan is bound to the resource version it was made from, so it never overwrites a concurrent change; and it is
 //! executed only once, on any controller.
+//!
+//! A plan's id contains the plan, signed but not encrypted. A workflow's user data is secret and may be long, so the id contains only
+//! its digest, and the assistant supplies it again.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use axum::http::{HeaderValue, Method, StatusCode, header};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rempart_api::dry_run::{self, DryRun, DryRunAnswer, Write};
+use rempart_api::workflow::{self, UserData, Workflow};
 use rempart_api::{ResourceView, Urn};
-use rempart_mcp::plan::{CarryOutArgs, Plan, PlanArgs, Step};
+use rempart_mcp::plan::{CarryOutArgs, Plan, PlanArgs, Step, full_name};
+use rempart_mcp::workflow::warnings;
 use rempart_model::TokenUse;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::super::session::{region, timestamp};
-use super::{ApiCall, InProcessClient, ToolResult, path_of};
+use super::{ApiCall, InProcessClient, ToolResult, encoded, path_of};
 use crate::auth::VerifiedPlan;
 use crate::service::{Call, Request, ServiceError};
 
 /// The longest id that an assistant can be asked to repeat.
 const MAX_PLAN_ID_LENGTH: usize = 4096;
 
-/// Returns the name with its scope: an assistant may name a resource in a different scope than the user expects.
-fn full_name(urn: &Urn) -> String {
-    let name = format!("{} {:?}", urn.kind().words().0, urn.name());
-    match [urn.tenant(), urn.workspace(), urn.network()].join("/").trim_end_matches('/') {
-        "" => name,
-        location => format!("{name} in {location}"),
-    }
+fn digest_of(user_data: &str) -> String {
+    URL_SAFE_NO_PAD.encode(digest(&SHA256, user_data.as_bytes()))
 }
 
 impl InProcessClient {
     pub(super) async fn plan(&self, desired: PlanArgs) -> ToolResult {
         let urn = self.urn(&desired.kind, &desired.name)?;
         let name = full_name(&urn);
+        let refused = |why: String| format!("{name} would be refused: {why}");
+        let workflow = desired.workflow(&urn)?;
         let existing = self.find(&urn).await?;
-        let (summary, plan) = Plan::new(desired, urn, &name, existing.as_ref())?;
-        let Some(plan) = plan else { return Ok(summary) };
+        let (mut summary, plan) = match workflow {
+            Some(workflow) => {
+                let dry_run = self.send_workflow(&urn, &workflow, "dryRun=true").await.map_err(refused)?;
+                Plan::of_workflow(urn, workflow, &dry_run, existing.as_ref())
+            }
+            None => Plan::new(desired, urn, &name, existing.as_ref())?,
+        };
+        let Some(mut plan) = plan else { return Ok(summary) };
         if let Some(body) = plan.put_body() {
-            self.try_write(&plan.urn, body).await.map_err(|why| format!("{name} would be refused: {why}"))?;
+            self.try_write(&plan.urn, body).await.map_err(refused)?;
+        }
+        if let Some(user_data) = plan.user_data_mut() {
+            *user_data = digest_of(user_data);
+            summary.push_str(
+                "\nThe user data is not stored with the plan: pass the same userData to carry_out.",
+            );
         }
         let id = self.settings.authenticator.plan_id(&self.caller.subject, plan)?;
         if id.len() > MAX_PLAN_ID_LENGTH {
@@ -49,22 +66,42 @@ impl InProcessClient {
     }
 
     pub(super) async fn execute_plan(&self, chosen: &CarryOutArgs) -> ToolResult {
-        let VerifiedPlan { id, expires_unix_s, plan } =
+        let VerifiedPlan { id, expires_unix_s, mut plan } =
             self.settings.authenticator.verify_plan(&self.caller.subject, &chosen.id)?;
+        if let Some(planned) = plan.user_data_mut() {
+            let supplied = chosen.user_data.as_ref().filter(|UserData(text)| digest_of(text) == *planned);
+            let UserData(text) = supplied.ok_or(
+                "userData is missing or differs from the plan's. Pass exactly the planned text, or plan the change again",
+            )?;
+            planned.clone_from(text);
+        }
         plan.check(self.find(&plan.urn).await?.as_ref())?;
         self.redeem(TokenUse { id, expires_at: timestamp(expires_unix_s) }).await?;
-        let path = path_of(&plan.urn);
+        let (path, accepted) = (path_of(&plan.urn), plan.accepted_text(&full_name(&plan.urn)));
         let call = match &plan.step {
             Step::Act(action) => ApiCall::new(Method::POST, &format!("{path}/{action}")),
             Step::Delete => ApiCall::new(Method::DELETE, &path),
             Step::Write(body) => ApiCall { body: Some(body.clone()), ..ApiCall::new(Method::PUT, &path) },
+            Step::Workflow { workflow, dry_run_id } => {
+                let query = format!("plan={}", encoded(dry_run_id));
+                let done = self.send_workflow(&plan.urn, workflow, &query).await?;
+                return Ok(accepted + &warnings(&done));
+            }
         };
         let condition = match plan.version {
             Some(version) => (header::IF_UNMODIFIED_SINCE, HeaderValue::from(version)),
             None => (header::IF_NONE_MATCH, HeaderValue::from_static("*")),
         };
         self.send(ApiCall { condition: Some(condition), ..call }).await.map_err(|(_, why)| why)?;
-        Ok(plan.accepted_text(&full_name(&plan.urn)))
+        Ok(accepted)
+    }
+
+    /// Calls a workflow by its route rather than on the service, so that it is rate-limited and audited like the other tools.
+    async fn send_workflow(&self, urn: &Urn, workflow: &Workflow, query: &str) -> ToolResult<workflow::Plan> {
+        let path = format!("/providers/{}/v1/{}/{}?{query}", workflow::PROVIDER, urn.path(), workflow.name());
+        let call = ApiCall { body: Some(workflow.body()), ..ApiCall::new(Method::POST, &path) };
+        let text = self.send(call).await.map_err(|(_, why)| why)?;
+        serde_json::from_str(&text).map_err(|error| error.to_string())
     }
 
     async fn try_write(&self, urn: &Urn, body: &Value) -> ToolResult<()> {
