@@ -9,22 +9,17 @@ use serde::Deserialize as _;
 use serde_json::{Value as Json, json};
 
 use crate::convert::to_api;
-use crate::kinds::Resource;
+use crate::kinds::{RESOURCES, Resource};
 use crate::plan::urn_of;
+use crate::schema::Presence;
 use crate::value::{Object, Value};
 
-/// The holder's kind, the field of its spec, and the kind that the field refers to.
-const DETACHABLE: [(Kind, &str, Kind); 6] = [
-    (Kind::Instance, "dataVolumes", Kind::BlockStorage),
-    (Kind::Instance, "primaryNicRef", Kind::Nic),
-    (Kind::Instance, "additionalNicRefs", Kind::Nic),
-    (Kind::Instance, "securityGroupRef", Kind::SecurityGroup),
-    (Kind::Nic, "publicIpRefs", Kind::PublicIp),
-    (Kind::Nic, "securityGroupRefs", Kind::SecurityGroup),
-];
-
+/// Returns the optional spec fields through which `holder` holds other resources, each with their kind.
 fn fields(holder: Kind) -> impl Iterator<Item = (&'static str, Kind)> {
-    DETACHABLE.into_iter().filter(move |(kind, ..)| *kind == holder).map(|(_, field, target)| (field, target))
+    let spec =
+        RESOURCES.iter().filter(move |resource| resource.kind == holder).flat_map(|resource| &resource.spec);
+    let optional = spec.filter(|one| one.presence == Presence::Optional && !one.is_immutable());
+    optional.filter_map(|one| Some((one.member.as_str(), one.held_kind()?)))
 }
 
 /// Returns whether resources of kind `target` can be detached from those of kind `holder`.

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rempart_api::client::ClientError;
-use rempart_api::{ProblemType, Urn};
+use rempart_api::{ErrorCode, Problem, ProblemType, Urn};
 use tokio::sync::watch;
 
 /// Time that Terraform gets to start its next operation before a conflict is final.
@@ -14,51 +14,45 @@ const GRACE: Duration = Duration::from_secs(5);
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-const ATTACHED: &str = " is attached to ";
-const UNPLUGGING: &str = " has not released ";
-/// The same phrase from controllers of release 0.2.
-const UNPLUGGING_0_2: &str = " has not let go of ";
-/// Phrases of the server for a resource, address or CIDR block that another resource holds.
-const HELD: [&str; 5] = [ATTACHED, UNPLUGGING, UNPLUGGING_0_2, " is in use", " overlaps with "];
-/// Phrases of the server for a hot-unplug or a copy in progress.
-const TEMPORARY: [&str; 3] = [UNPLUGGING, UNPLUGGING_0_2, " is being copied to "];
-
 /// A request that the server refused because of the state of other resources.
 #[derive(Debug, Clone, Copy)]
-pub struct Conflict<'a>(&'a str);
+pub struct Conflict<'a>(&'a Problem);
 
 impl<'a> Conflict<'a> {
     /// Returns the conflict that `failure` reports, if it is one.
     pub fn from_error(failure: &'a ClientError) -> Option<Conflict<'a>> {
         // By class: the HTTP status depends on the route.
         let problem = failure.problem().filter(|problem| problem.class == ProblemType::ResourceConflict)?;
-        Some(Conflict(&problem.detail))
+        let is_final = matches!(problem.code(), Some(ErrorCode::Protected | ErrorCode::Managed));
+        (!is_final).then_some(Conflict(problem))
     }
 
-    /// Returns whether the request asks for something that another resource holds.
+    /// Returns whether the request asks for a resource, address or CIDR block that another resource holds.
     pub fn is_held(self) -> bool {
-        HELD.iter().any(|phrase| self.0.contains(phrase))
+        matches!(self.0.code(), Some(ErrorCode::Attached | ErrorCode::NotReleased | ErrorCode::AddressInUse))
     }
 
     /// Returns whether the conflict ends without any further request.
     pub fn is_temporary(self) -> bool {
-        TEMPORARY.iter().any(|phrase| self.0.contains(phrase))
+        matches!(self.0.code(), Some(ErrorCode::NotReleased | ErrorCode::BeingCopied))
     }
 
     /// Returns the resources that prevent a deletion. The server names the first few.
     pub fn users(self) -> Vec<Urn> {
-        self.0.split_once(" is used by ").map(|(_, users)| urns(users).collect()).unwrap_or_default()
+        match self.0.code() {
+            Some(ErrorCode::UsedBy | ErrorCode::HasSnapshots) => self.0.resources(),
+            _ => Vec::new(),
+        }
     }
 
     /// Returns each requested resource that is attached elsewhere, with its holder.
     pub fn attachments(self) -> Vec<(Urn, Urn)> {
-        let pairs = self.0.split(ATTACHED).zip(self.0.split(ATTACHED).skip(1));
-        pairs.filter_map(|(before, after)| Some((urns(before).last()?, urns(after).next()?))).collect()
+        if self.0.code() != Some(ErrorCode::Attached) {
+            return Vec::new();
+        }
+        let mut resources = self.0.resources().into_iter();
+        std::iter::from_fn(|| resources.next().zip(resources.next())).collect()
     }
-}
-
-fn urns(text: &str) -> impl Iterator<Item = Urn> + '_ {
-    text.split([' ', ',', ';']).filter_map(|word| word.parse().ok())
 }
 
 /// The operations of one apply.
@@ -166,29 +160,27 @@ impl<'a> RetrySchedule<'a> {
     }
 }
 
-#[cfg(test)]
-mod tests {
+#[test]
+fn a_conflict_is_recognised_by_its_code() {
     use rempart_api::Kind;
 
-    use super::*;
-
-    #[test]
-    fn a_conflict_names_holders_and_users() {
-        let [ip, other, blue, green] =
-            [(Kind::PublicIp, "www.a"), (Kind::PublicIp, "b"), (Kind::Nic, "blue"), (Kind::Nic, "green")]
-                .map(|(kind, name)| Urn::in_workspace(kind, "acme", "shop", name));
-        let detail =
-            format!("{ip} is attached to {blue}; detach it; {other} is attached to {green}; detach it");
-        assert_eq!(Conflict(&detail).attachments(), [(ip.clone(), blue.clone()), (other, green.clone())]);
-        let detail = format!("{ip} is used by {blue}, {green} and others; delete or change that first");
-        assert_eq!(Conflict(&detail).users(), [blue, green]);
-    }
-
-    #[test]
-    fn a_hot_unplug_is_temporary_in_the_words_of_every_release() {
-        for verb in ["released", "let go of"] {
-            let detail = format!("the guest of web has not {verb} data yet");
-            assert!(Conflict(&detail).is_temporary() && Conflict(&detail).is_held(), "{detail}");
-        }
-    }
+    let [ip, other, blue, green] =
+        [(Kind::PublicIp, "www.a"), (Kind::PublicIp, "b"), (Kind::Nic, "blue"), (Kind::Nic, "green")]
+            .map(|(kind, name)| Urn::in_workspace(kind, "acme", "shop", name));
+    let problem = |code, resources: &[Urn]| {
+        let (class, text) = (ProblemType::ResourceConflict, String::new);
+        Problem { class, title: text(), status: 409, detail: text(), instance: text(), sources: Vec::new() }
+            .with_code(code, resources)
+    };
+    let attached = problem(ErrorCode::Attached, &[ip.clone(), blue.clone(), other.clone(), green.clone()]);
+    assert_eq!(Conflict(&attached).attachments(), [(ip, blue.clone()), (other, green.clone())]);
+    assert!(Conflict(&attached).users().is_empty() && !Conflict(&attached).is_temporary());
+    let users = [blue, green];
+    let used = problem(ErrorCode::UsedBy, &users);
+    assert_eq!(Conflict(&used).users(), users);
+    assert!(Conflict(&used).attachments().is_empty() && !Conflict(&used).is_held());
+    let unplugging = problem(ErrorCode::NotReleased, &[]);
+    assert!(Conflict(&unplugging).is_temporary() && Conflict(&unplugging).is_held());
+    let protected = ClientError::Problem(Box::new(problem(ErrorCode::Protected, &[])));
+    assert!(Conflict::from_error(&protected).is_none());
 }

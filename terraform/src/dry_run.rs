@@ -22,6 +22,7 @@ use crate::lifecycle::body;
 use crate::plan::{Plan, urn_of};
 use crate::protocol::Diagnostic;
 use crate::protocol::diagnostic::Severity;
+use crate::resize;
 use crate::schema::Presence;
 use crate::value::{Object, Value};
 
@@ -106,8 +107,12 @@ impl DryRunner {
         if planned.is_over {
             return None;
         }
-        let state = &plan.state;
+        let mut state = plan.state.clone();
         if let Some(prior) = prior {
+            // A resize is not part of the PUT, and has its own dry run.
+            if resize::is_planned(urn, prior, &state) {
+                state.insert(resize::SKU.to_owned(), prior.get(resize::SKU).cloned().unwrap_or_default());
+            }
             if urn_of(resource, prior).as_ref() == Some(urn) {
                 planned.existing.insert(urn.clone());
             } else {
@@ -115,14 +120,14 @@ impl DryRunner {
             }
             // The apply powers an instance off before updating it, which a dry run cannot reproduce.
             let powers_off = state.get("power_state").and_then(Value::text) == Some("off");
-            if prior == state || !plan.replacing.is_empty() || powers_off {
+            if *prior == state || !plan.replacing.is_empty() || powers_off {
                 return None;
             }
         } else if planned.existing.contains(urn) {
             // This is the replacement of an existing resource.
             return None;
         }
-        let mut body = body(resource, state);
+        let mut body = body(resource, &state);
         add_untraced(resource, config, None, &Json::Null, &mut body["spec"]);
         let text = body.to_string();
         let settable = resource.spec.iter().filter(|one| one.presence != Presence::Computed);

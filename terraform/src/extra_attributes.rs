@@ -9,11 +9,11 @@
 use rempart_api::Kind;
 
 use crate::diagnostics::{at, error};
-use crate::first_boot;
 use crate::kinds::Resource;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
 use crate::value::{Object, Value};
+use crate::{first_boot, protection, resize, ssh_keys};
 
 /// Private state that marks an imported resource.
 pub const IMPORTED: &[u8] = b"imported";
@@ -23,10 +23,7 @@ pub const WRITE_ONLY: &[u8] = b"untraced";
 
 /// Adds the provider-only attributes to the spec of a kind.
 pub fn add_to(kind: Kind, spec: &mut Vec<Attribute>) {
-    let own = |name: &str, kind: Type, presence: Presence, description: &str| Attribute {
-        member: String::new(),
-        ..Attribute::new(name, kind, presence, description)
-    };
+    let own = Attribute::provider_only;
     let secrets: Vec<String> =
         spec.iter().filter(|one| one.sensitive).map(|secret| secret.name.clone()).collect();
     for name in secrets {
@@ -52,40 +49,42 @@ pub fn add_to(kind: Kind, spec: &mut Vec<Attribute>) {
                 "`on` or `off`. Defaults to `on`.",
             ));
             spec.push(first_boot::attribute());
+            spec.extend(ssh_keys::attributes());
+            resize::make_sku_mutable(spec);
         }
         Kind::Host => {
             for zone in spec.iter_mut().filter(|one| one.name == "zone") {
                 zone.presence = Presence::Defaulted;
-                zone.description =
-                    "Zone of the host; immutable and optional once the host has joined.".to_owned();
+                zone.description = "Zone of the host; optional once the host has joined.".to_owned();
             }
         }
         Kind::Image => {
             for volume in spec.iter_mut().filter(|one| one.name == "block_storage_ref") {
                 volume.presence = Presence::Defaulted;
-                volume.description = "Source volume, as an alternative to a file; immutable.".to_owned();
+                volume.description = "Source volume, as an alternative to a file.".to_owned();
             }
             let description =
                 "A qcow2 or raw disk image to upload. `rempart image upload` supports other formats.";
             spec.push(own("source_file", Type::Text, Presence::Optional, description));
-            let description =
-                "SHA-256 of the source file; immutable, so a different file replaces the image.";
-            spec.push(own("source_sha256", Type::Text, Presence::Computed, description));
+            let description = "SHA-256 of the source file.";
+            spec.push(own("source_sha256", Type::Text, Presence::Computed, description).immutable());
             let description = "Workspace of the temporary volume `NAME-upload` during the upload. Defaults to the provider's \
                 workspace.";
             spec.push(own("upload_workspace", Type::Text, Presence::Optional, description));
         }
         _ => {}
     }
+    spec.extend(protection::attribute(kind));
 }
 
 /// Returns the value of an attribute that the configuration omits, given its prior value `before`.
-pub fn omitted_value(name: &str, before: &Value, is_new: bool) -> Value {
-    match name {
+pub fn omitted_value(attribute: &Attribute, before: &Value, config: &Object, is_new: bool) -> Value {
+    match attribute.name.as_str() {
         "power_state" => Value::from("on"),
         "zone" if is_new => Value::Unknown,
         "zone" => before.clone(),
-        _ => Value::Null,
+        protection::ATTRIBUTE => protection::omitted_value(before, config, is_new),
+        _ => attribute.default.clone(),
     }
 }
 
@@ -94,7 +93,8 @@ pub fn is_config_only(attribute: &Attribute) -> bool {
     let name = attribute.name.as_str();
     attribute.write_only
         || name.ends_with("_wo_version")
-        || ["source_file", "upload_workspace", "user_data_on_change"].contains(&name)
+        || ["source_file", "upload_workspace", "user_data_on_change", ssh_keys::NAMES, ssh_keys::COPIED]
+            .contains(&name)
 }
 
 fn write_only_name(secret: &str) -> String {
@@ -142,6 +142,7 @@ pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) 
         ));
     }
     faults.extend(first_boot::validate(config));
+    faults.extend(protection::validate(config));
     faults
 }
 

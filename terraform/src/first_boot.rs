@@ -9,19 +9,19 @@
 use crate::diagnostics::{at, error, warning};
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
+use crate::ssh_keys;
 use crate::value::{Object, Value};
 
 const ON_CHANGE: &str = "user_data_on_change";
 
-const FIRST_BOOT_ATTRIBUTES: [&str; 3] = ["ssh_keys", "user_data", "user_data_wo_version"];
+const FIRST_BOOT_ATTRIBUTES: [&str; 4] = ["ssh_keys", ssh_keys::NAMES, "user_data", "user_data_wo_version"];
 
 /// Returns the `user_data_on_change` attribute.
 pub fn attribute() -> Attribute {
-    let description = "Action to take when `user_data`, `user_data_wo_version` or `ssh_keys` change: `replace` the instance, or \
-        `reinitialize` it, so that cloud-init repeats its first-boot setup at the next start. By default, the guest is not \
-        changed.";
-    let base = Attribute::new(ON_CHANGE, Type::Text, Presence::Optional, description);
-    Attribute { member: String::new(), ..base }
+    let description = "Action to take when `user_data`, `user_data_wo_version`, `ssh_keys` or `ssh_key_names` change: `replace` \
+        the instance, or `reinitialize` it, so that cloud-init repeats its first-boot setup at the next start. By default, the \
+        guest is not changed.";
+    Attribute::provider_only(ON_CHANGE, Type::Text, Presence::Optional, description)
 }
 
 fn choice(attributes: &Object) -> Option<&str> {
@@ -45,6 +45,7 @@ fn changed(prior: &Object, planned: &Object, config: &Object) -> Vec<&'static st
         // An unknown value is not a change: the version attribute signals changes.
         "user_data" if leaves => untraced != Value::Unknown && known != untraced,
         "user_data_wo_version" if leaves => false,
+        ssh_keys::NAMES => ssh_keys::names_change(prior, planned),
         name => value(prior, name) != value(planned, name),
     };
     FIRST_BOOT_ATTRIBUTES.into_iter().filter(differs).collect()

@@ -1,12 +1,10 @@
 //! The Terraform resource and data source for each kind of the API.
+//!
+//! Both are derived from the API's table of kinds. A new kind needs code here only to expose status fields.
 
 use std::sync::LazyLock;
 
 use rempart_api::{Kind, KindInfo, Scope, Verbs};
-use rempart_api::{
-    authorization, backup, catalogue, compute, fleet, identity, network, region, snapshot, storage, tenancy,
-    workspace,
-};
 use schemars::{Schema, schema_for};
 
 use crate::schema::{Attribute, Presence, Type, attributes_of};
@@ -41,39 +39,15 @@ pub const ASSIGNED: [(&str, &str); 3] = [
     ("address", "ip_address"),
 ];
 
-fn spec_of(kind: Kind) -> Schema {
-    match kind {
-        Kind::Region => schema_for!(region::RegionSpec),
-        Kind::Role => schema_for!(authorization::RoleSpec),
-        Kind::RoleAssignment => schema_for!(authorization::RoleAssignmentSpec),
-        Kind::Workspace => schema_for!(workspace::WorkspaceSpec),
-        Kind::InstanceSku => schema_for!(compute::InstanceSkuSpec),
-        Kind::Instance => schema_for!(compute::InstanceSpec),
-        Kind::StorageSku => schema_for!(storage::StorageSkuSpec),
-        Kind::BlockStorage => schema_for!(storage::BlockStorageSpec),
-        Kind::Image => schema_for!(storage::ImageSpec),
-        Kind::Snapshot => schema_for!(snapshot::SnapshotSpec),
-        Kind::BackupTarget => schema_for!(backup::BackupTargetSpec),
-        Kind::Backup => schema_for!(backup::BackupSpec),
-        Kind::BackupBucket => schema_for!(backup::BackupBucketSpec),
-        Kind::BackupSchedule => schema_for!(backup::BackupScheduleSpec),
-        Kind::NetworkSku => schema_for!(network::NetworkSkuSpec),
-        Kind::Network => schema_for!(network::NetworkSpec),
-        Kind::Subnet => schema_for!(network::SubnetSpec),
-        Kind::RouteTable => schema_for!(network::RouteTableSpec),
-        Kind::InternetGateway => schema_for!(network::InternetGatewaySpec),
-        Kind::Nic => schema_for!(network::NicSpec),
-        Kind::PublicIp => schema_for!(network::PublicIpSpec),
-        Kind::SecurityGroup => schema_for!(network::SecurityGroupSpec),
-        Kind::SecurityGroupRule => schema_for!(network::SecurityGroupRuleSpec),
-        Kind::Tenant => schema_for!(tenancy::TenantSpec),
-        Kind::Host => schema_for!(fleet::HostSpec),
-        Kind::ServiceAccount => schema_for!(identity::ServiceAccountSpec),
-        Kind::TokenRevocation => schema_for!(identity::TokenRevocationSpec),
-        Kind::AddressPool => schema_for!(catalogue::AddressPoolSpec),
-        Kind::WorkspaceQuota => schema_for!(tenancy::WorkspaceQuotaSpec),
-    }
+macro_rules! define_spec_of {
+    ($($kind:ident($spec:ty)),+) => {
+        fn spec_of(kind: Kind) -> Schema {
+            match kind { $(Kind::$kind => schema_for!($spec)),+ }
+        }
+    };
 }
+
+rempart_api::with_spec_types!(define_spec_of);
 
 /// Returns the status fields that configurations can use: those that are stable once set.
 fn outputs_of(kind: Kind) -> Vec<Attribute> {
@@ -98,6 +72,9 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
         ],
         Kind::PublicIp => &[("ip_address", "ipAddress", Type::Text, "The allocated address.")],
         Kind::Image => &[("size_mb", "sizeMB", Type::Number, "Size of the image's disk in MB.")],
+        Kind::SshKey => {
+            &[("fingerprint", "fingerprint", Type::Text, "Fingerprint of the key: `SHA256:...`.")]
+        }
         _ => &[],
     };
     let output = |(name, member, kind, description): &(&str, &str, Type, &str)| Attribute {
@@ -120,31 +97,31 @@ impl Resource {
                 Scope::Tenant,
                 "tenant",
                 Presence::Defaulted,
-                "Tenant of the resource; immutable. Defaults to the provider's tenant.",
+                "Tenant of the resource. Defaults to the provider's tenant.",
             ),
             (
                 Scope::Workspace,
                 "workspace",
                 Presence::Defaulted,
-                "Workspace of the resource; immutable. Defaults to the provider's workspace.",
+                "Workspace of the resource. Defaults to the provider's workspace.",
             ),
-            (Scope::Network, "network", Presence::Required, "Network of the resource; immutable."),
+            (Scope::Network, "network", Presence::Required, "Network of the resource."),
         ] {
             if info.scope >= scope {
-                identity.push(Attribute::new(name, Type::Text, presence, description));
+                identity.push(Attribute::new(name, Type::Text, presence, description).immutable());
             }
         }
-        identity.push(Attribute::new(
-            "name",
-            Type::Text,
-            Presence::Required,
-            "Name, unique within its collection; immutable.",
-        ));
+        let description = "Name, unique within its collection.";
+        identity.push(Attribute::new("name", Type::Text, Presence::Required, description).immutable());
         let mut spec = attributes_of(&spec_of(info.kind));
         for attribute in &mut spec {
             // A rule's spec has its own labels and annotations, besides those of every resource.
             if ["labels", "annotations"].contains(&attribute.name.as_str()) {
                 attribute.name = format!("spec_{}", attribute.name);
+            }
+            // The server returns its default, so the plan must contain it too.
+            if !attribute.default.is_empty() {
+                attribute.presence = Presence::Defaulted;
             }
         }
         extra_attributes::add_to(info.kind, &mut spec);
@@ -261,37 +238,30 @@ pub fn schema(attributes: &[Attribute], description: &str) -> protocol::Schema {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::fmt::Write as _;
 
-    /// Pins the attributes that force replacement, for each kind. All others are updated in place.
+    use super::*;
+    use crate::schema::Mutability;
+
+    /// A released attribute that starts to force replacement would destroy users' resources.
     #[test]
-    fn immutable_attributes_force_replacement() {
-        let replacing = |resource: &Resource| {
-            let names = resource.spec.iter().filter(|one| one.is_immutable()).map(|one| one.name.as_str());
-            names.collect::<Vec<_>>().join(" ")
-        };
-        let all: Vec<_> =
-            RESOURCES.iter().filter(|one| one.is_managed()).map(|one| (one.kind, replacing(one))).collect();
-        let all: Vec<_> = all
-            .iter()
-            .filter(|(_, names)| !names.is_empty())
-            .map(|(kind, names)| (*kind, names.as_str()))
-            .collect();
-        let expected = [
-            (Kind::Instance, "sku_ref zone"),
-            (Kind::BlockStorage, "sku_ref source_image_ref"),
-            (Kind::Image, "block_storage_ref source_sha256"),
-            (Kind::Network, "cidr sku_ref"),
-            (Kind::Subnet, "cidr"),
-            (Kind::Nic, "subnet_ref"),
-            (Kind::PublicIp, "version"),
-            (Kind::Host, "zone"),
-            (Kind::Snapshot, "block_storage_ref instance_ref quiesce"),
-            (Kind::BackupTarget, "place"),
-            (Kind::Backup, "block_storage_ref bucket_ref instance_ref quiesce schedule target"),
-            (Kind::BackupBucket, "place"),
-        ];
-        assert_eq!(all, expected);
+    fn released_attributes_keep_their_mutability() {
+        let released = include_str!("../../tests/released/interfaces/terraform.txt");
+        let mut marked = String::new();
+        for resource in RESOURCES.iter() {
+            for one in resource.identity.iter().chain(&resource.spec) {
+                let mutability = match one.mutability {
+                    Mutability::Mutable => continue,
+                    Mutability::OnlyGrows => "only grows",
+                    Mutability::Immutable => "immutable",
+                };
+                let (type_name, name) = (&resource.type_name, &one.name);
+                if released.contains(&format!(" {type_name}.{name}: ")) {
+                    let _ = writeln!(marked, "{type_name} {name} {mutability}");
+                }
+            }
+        }
+        assert_eq!(marked, include_str!("../../tests/released/interfaces/terraform-replacement.txt"));
     }
 
     #[test]

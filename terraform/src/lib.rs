@@ -1,10 +1,10 @@
 //! Rempart's Terraform provider: a resource and a data source for every API kind, derived from the API's types by one mapping.
 //!
 //! ```text
-//!   serving ──> provider ──┬─> plan       planned changes, using kinds, schema and meaning
-//!                          ├─> rehearsal  dry run of the plan on the server
-//!                          ├─> replacement  cascading replacements
-//!                          ├─> lifecycle  creates, updates, reads, deletes; waits
+//!   serving ──> provider ──┬─> plan             planned changes, using kinds, schema and convert
+//!                          ├─> dry_run, resize  dry runs of the plan on the server
+//!                          ├─> replacement      cascading replacements
+//!                          ├─> lifecycle        creates, updates, reads, deletes; waits
 //!                          └─> data, functions
 //! ```
 //!
@@ -27,13 +27,16 @@ pub mod journal;
 pub mod kinds;
 pub mod lifecycle;
 pub mod plan;
+pub mod protection;
 pub mod provider;
 pub mod reference;
 pub mod replacement;
+pub mod resize;
 pub mod run;
 pub mod schema;
 pub mod serving;
 pub mod session;
+pub mod ssh_keys;
 pub mod upload;
 pub mod value;
 

@@ -4,10 +4,10 @@
 //! fails; a wait that ends early undoes nothing. A state owns a resource by name and creation time: design record 0030.
 
 mod delete;
+mod update;
 
 use std::time::Duration;
 
-use rempart_api::action::InstanceAction;
 use rempart_api::client::{Client, ClientError, Goal, WaitError};
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, ResourceView, Urn};
@@ -17,11 +17,9 @@ use tokio::sync::watch;
 
 use crate::attachments::detach;
 use crate::conflict::{Conflict, RetrySchedule};
-use crate::convert::{from_api, is_same, keep_spelling, to_api, value};
+use crate::convert::{from_api, keep_spelling, to_api, value};
 use crate::diagnostics::{error, from_failure, full_name, hex, warning};
 use crate::extra_attributes::{add_untraced, secrets};
-use crate::first_boot;
-use crate::hosts;
 use crate::kinds::Resource;
 use crate::plan::urn_of;
 use crate::protocol::Diagnostic;
@@ -30,6 +28,7 @@ use crate::run::Run;
 use crate::schema::{Attribute, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
+use crate::{hosts, protection, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -80,7 +79,7 @@ impl Lifecycle<'_> {
                     found.insert(secret.name.clone(), Value::Null);
                 }
                 run.journal.confirm(&urn);
-                run.replacements.record_existing(urn);
+                run.replacements.record_existing(urn, &found);
                 (Some(found), Vec::new())
             }
             Err(failure) if failure.status() == Some(404) => (None, Vec::new()),
@@ -126,7 +125,10 @@ impl Lifecycle<'_> {
         };
         found.insert("labels".to_owned(), notes(&view.labels));
         found.insert("annotations".to_owned(), notes(&view.annotations));
-        found.insert("extensions".to_owned(), notes(&view.extensions));
+        let mut extensions = view.extensions.clone();
+        let is_protected = protection::take(resource.kind, known, &mut extensions);
+        found.insert("extensions".to_owned(), notes(&extensions));
+        ssh_keys::separate(known, &mut found);
         let digest = view.annotations.as_ref().and_then(|notes| notes.get(DIGEST));
         found.insert("source_sha256".to_owned(), digest.map_or(Value::Null, |digest| digest.as_str().into()));
         found.insert("state".to_owned(), value(&Type::Text, &status["state"]));
@@ -140,7 +142,10 @@ impl Lifecycle<'_> {
             };
             (attribute.name, value)
         };
-        resource.attributes().into_iter().map(attribute).collect()
+        let mut state: Object = resource.attributes().into_iter().map(attribute).collect();
+        // Always a bool, so that expressions can test it.
+        state.entry(protection::ATTRIBUTE.to_owned()).and_modify(|value| *value = Value::Bool(is_protected));
+        state
     }
 
     /// Creates the resource and waits until it is ready.
@@ -153,6 +158,10 @@ impl Lifecycle<'_> {
         if *claim != Claim::Free {
             return (None, vec![duplicate_name(&urn)]);
         }
+        let planned = &match ssh_keys::resolve(self.client, &urn, planned).await {
+            Ok(resolved) => resolved,
+            Err(faults) => return (None, faults),
+        };
         let mut body = body(self.resource, planned);
         // An apply that resumes a killed one computes the same mark, unless the configuration has changed.
         let mark = Sha256::digest(format!("{}\n{body}", run.journal.begin_create(&urn)));
@@ -278,53 +287,6 @@ impl Lifecycle<'_> {
         }
     }
 
-    /// Updates the resource in place.
-    pub async fn update(&self, prior: &Object, planned: &Object, config: &Object, run: &Run) -> Outcome {
-        let urn = match self.urn(planned) {
-            Ok(urn) => urn,
-            Err(faults) => return (Some(prior.clone()), faults),
-        };
-        // A saved plan may be older than the resource that has this name now.
-        let stored = match self.client.get(&urn).await {
-            Ok(view) if is_recreated(prior, &view) => {
-                let Diagnostic { summary, detail, .. } = recreated(&urn);
-                return (Some(prior.clone()), vec![error(summary, detail)]);
-            }
-            Ok(view) => view.spec,
-            Err(failure) => {
-                return (Some(prior.clone()), from_failure(self.resource, "change", &urn, &failure));
-            }
-        };
-        // Power off first, because some attributes can change only while the instance is off.
-        let powers_off = planned.get("power_state").and_then(Value::text) == Some("off");
-        if powers_off && let WaitResult::Failed(faults) = self.wait_ready(&urn, planned, "update").await {
-            return (Some(prior.clone()), faults);
-        }
-        let differs = |name: &str, kind: &Type| {
-            let [before, after] = [prior, planned].map(|object| object.get(name).unwrap_or(&Value::Null));
-            !is_same(kind, before, after, &urn)
-        };
-        let is_sent = |one: &&Attribute| !one.member.is_empty() || one.name.ends_with("_wo_version");
-        let is_changed = ["labels", "annotations", "extensions"].iter().any(|name| differs(name, &Type::Map))
-            || self.resource.spec.iter().filter(is_sent).any(|one| differs(&one.name, &one.kind));
-        let mut body = body(self.resource, planned);
-        add_untraced(self.resource, config, Some(prior), &stored, &mut body["spec"]);
-        let put = || self.client.put(&urn, &body);
-        if is_changed && let Err(failure) = self.write(run, timeout(planned, "update"), put).await {
-            return (Some(prior.clone()), from_failure(self.resource, "change", &urn, &failure));
-        }
-        if first_boot::is_read_again(prior, planned, config)
-            && let Err(failure) = self.client.want(&urn, &InstanceAction::Reinitialize).await
-        {
-            return (Some(prior.clone()), from_failure(self.resource, "reinitialize", &urn, &failure));
-        }
-        let waited = self.wait_ready(&urn, planned, "update").await;
-        match self.client.get(&urn).await {
-            Ok(view) => self.outcome(planned, &urn, view, waited, false),
-            Err(failure) => (Some(planned.clone()), from_failure(self.resource, "read", &urn, &failure)),
-        }
-    }
-
     /// Waits until the resource is active and, for an instance, in the planned power state.
     async fn wait_ready(&self, urn: &Urn, planned: &Object, operation: &str) -> WaitResult {
         if urn.kind() == Kind::Host {
@@ -441,6 +403,8 @@ pub fn body(resource: &Resource, planned: &Object) -> Json {
     let spec = to_api(&resource.spec, planned);
     let mut body = json!({ "labels": notes("labels"), "annotations": notes("annotations"), "spec": spec });
     body["extensions"] = notes("extensions");
+    protection::add_to(planned, &mut body);
+    ssh_keys::add_to(planned, &mut body);
     if let Some(digest) = planned.get("source_sha256").and_then(Value::text) {
         body["annotations"][DIGEST] = json!(digest);
     }

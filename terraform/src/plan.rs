@@ -11,12 +11,12 @@ use crate::convert::is_same;
 use crate::data::SHARED_TENANT;
 use crate::diagnostics::{at, error, path};
 use crate::extra_attributes::omitted_value;
-use crate::first_boot;
 use crate::kinds::{ASSIGNED, Resource};
 use crate::protocol::{AttributePath, Diagnostic};
-use crate::schema::{Attribute, Presence, Type};
+use crate::schema::{Attribute, Mutability, Presence, Type};
 use crate::session::Session;
 use crate::value::{Object, Value};
+use crate::{first_boot, ssh_keys};
 
 /// The plan for one resource.
 #[derive(Debug, Default, PartialEq)]
@@ -73,7 +73,7 @@ pub fn plan(
                 _ if prior.is_some() => before.clone(),
                 _ => Value::Unknown,
             },
-            (Presence::Defaulted, Value::Null) => omitted_value(name, before, prior.is_none()),
+            (Presence::Defaulted, Value::Null) => omitted_value(&attribute, before, config, prior.is_none()),
             (_, Value::Null) if attribute.has_two_nothings() && before.is_empty() => before.clone(),
             (_, specified)
                 if *before != Value::Null
@@ -93,6 +93,7 @@ pub fn plan(
         faults.extend(validate_change(&attribute, before, &value));
         state.insert(name.clone(), value);
     }
+    ssh_keys::plan(prior, &mut state);
     if let Some(prior) = prior {
         for (requested, assigned) in ASSIGNED {
             if state.contains_key(assigned) && state.get(requested) != prior.get(requested) {
@@ -169,7 +170,7 @@ fn default_scope(
 fn validate_change(attribute: &Attribute, before: &Value, after: &Value) -> Option<Diagnostic> {
     let name = attribute.name.as_str();
     if let (Value::Number(before), Value::Number(after)) = (before, after)
-        && attribute.only_grows()
+        && attribute.mutability == Mutability::OnlyGrows
         && after.as_f64() < before.as_f64()
     {
         let detail = format!(

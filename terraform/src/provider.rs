@@ -21,7 +21,10 @@ use crate::run::Run;
 use crate::schema::{Attribute, Type};
 use crate::session::{self, Session};
 use crate::value::{Object, Value, json};
-use crate::{attachments, data, diagnostics, extra_attributes, firewall, first_boot, functions, upload};
+use crate::{
+    attachments, data, diagnostics, extra_attributes, firewall, first_boot, functions, protection, resize,
+    ssh_keys, upload,
+};
 
 /// The provider, for one run of Terraform.
 #[derive(Debug)]
@@ -78,7 +81,7 @@ impl Provider {
         Ok(Lifecycle { resource, client, stopping: self.stopping.subscribe() })
     }
 
-    /// Plans a resource and collects warnings, including the server's. `is_again` marks the second plan of a block that is being
+    /// Plans a resource and collects warnings, including the server's. `is_replan` marks the second plan of a block that is being
     /// replaced.
     async fn plan(
         &self,
@@ -107,15 +110,19 @@ impl Provider {
         }
         let cascaded = replacements.cascade(resource, prior, &mut plan);
         self.note_holder(resource, prior, Some(&plan.state));
-        if let (Kind::BlockStorage, Some(client)) = (resource.kind, &session.client)
-            && let Some(urn) = urn_of(resource, &plan.state).filter(|urn| replacements.is_replaced(urn))
-        {
-            replacement::check_snapshots(client, &urn).await.map_err(|fault| vec![fault])?;
+        let mut warnings = Vec::new();
+        if let (Some(prior), Some(client)) = (prior, &session.client) {
+            warnings = resize::check(resource, client, prior, &mut plan).await?;
         }
-        let mut warnings = match &session.client {
-            Some(client) => self.dry_runner.warnings(resource, client, (prior, &config), &plan).await,
-            None => Vec::new(),
-        };
+        self.check_replacement(resource, session, prior, &plan).await.map_err(|mut fault| {
+            // The cause of a cascade is not visible in the configuration.
+            fault.detail.extend(cascaded.iter().map(|cause| format!("\n\n{}", cause.detail)));
+            vec![fault]
+        })?;
+        if let Some(client) = &session.client {
+            warnings.extend(self.dry_runner.warnings(resource, client, (prior, &config), &plan).await);
+            warnings.extend(ssh_keys::warn_of_missing(client, replacements, &plan).await);
+        }
         if let Some(prior) = prior.filter(|_| plan.replacing.is_empty()) {
             warnings.extend(first_boot::notice(prior, &plan.state, &config));
         }
@@ -123,6 +130,28 @@ impl Provider {
         warnings.extend(firewall::open_to_all(prior, &plan.state));
         warnings.extend(firewall::placeholder_peers(prior, &plan.state));
         Ok((plan, warnings))
+    }
+
+    /// Fails if the plan replaces a resource that the server would refuse to delete.
+    async fn check_replacement(
+        &self,
+        resource: &Resource,
+        session: &Session,
+        prior: Option<&Object>,
+        plan: &Plan,
+    ) -> Result<(), Diagnostic> {
+        let replacements = &self.run.replacements;
+        let Some(urn) = urn_of(resource, prior.unwrap_or(&plan.state)) else { return Ok(()) };
+        let is_replaced = replacements.is_replaced(&urn);
+        if (is_replaced || !plan.replacing.is_empty()) && replacements.is_protected(&urn) {
+            return Err(protection::replacement_error(&urn));
+        }
+        match &session.client {
+            Some(client) if is_replaced && urn.kind() == Kind::BlockStorage => {
+                replacement::check_snapshots(client, &urn).await
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn apply(
@@ -267,13 +296,13 @@ impl Protocol for Provider {
             // The resource is being destroyed.
             self.run.journal.begin_plan();
             self.note_holder(resource, prior.as_ref(), None);
-            let urn = prior.and_then(|prior| urn_of(resource, &prior));
+            let fault = prior.and_then(|prior| match urn_of(resource, &prior)? {
+                urn if protection::is_protected(&prior) => Some(protection::deletion_error(&urn)),
+                urn => self.run.replacements.record_deletion(&urn).err(),
+            });
             return Ok(Response::new(PlanResponse {
                 planned_state: proposed_new_state,
-                diagnostics: urn
-                    .and_then(|urn| self.run.replacements.record_deletion(&urn).err())
-                    .into_iter()
-                    .collect(),
+                diagnostics: fault.into_iter().collect(),
                 ..PlanResponse::default()
             }));
         };

@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::kinds::RESOURCES;
-use crate::schema::{Attribute, Presence, Type};
+use crate::schema::{Attribute, Mutability, Presence, Type};
 
 const INTRODUCTION: &str = "# Terraform resources and data sources
 
@@ -34,43 +34,26 @@ fn add_row(page: &mut String, within: &str, attribute: &Attribute, is_written: b
         Presence::Computed => ", read-only",
         _ => "",
     };
-    let (kind, nested) = kind(&attribute.kind);
+    let mutability = match attribute.mutability {
+        Mutability::Immutable if is_written => ", forces replacement",
+        _ => "",
+    };
+    let kind = type_name(&attribute.kind);
     let description = attribute.description.replace('\n', " ").replace('|', "\\|");
-    let _ = writeln!(page, "| `{name}` | {kind}{presence} | {description} |");
-    for one in nested {
+    let _ = writeln!(page, "| `{name}` | {kind}{presence}{mutability} | {description} |");
+    for one in attribute.kind.nested() {
         add_row(page, &format!("{name}."), one, is_written);
     }
 }
 
-/// Returns the display name of a type, and its nested attributes.
-fn kind(kind: &Type) -> (String, &[Attribute]) {
+fn type_name(kind: &Type) -> String {
     match kind {
-        Type::Bool => ("bool".to_owned(), &[]),
-        Type::Number => ("number".to_owned(), &[]),
-        Type::Text => ("string".to_owned(), &[]),
-        Type::Reference => ("reference".to_owned(), &[]),
-        Type::Map => ("map of strings".to_owned(), &[]),
-        Type::Object(attributes) => ("object".to_owned(), attributes),
-        Type::List(item) => {
-            let (item, nested) = self::kind(item);
-            (format!("list of {item}s"), nested)
-        }
+        Type::Bool => "bool".to_owned(),
+        Type::Number => "number".to_owned(),
+        Type::Text => "string".to_owned(),
+        Type::Reference => "reference".to_owned(),
+        Type::Map => "map of strings".to_owned(),
+        Type::Object(_) => "object".to_owned(),
+        Type::List(item) => format!("list of {}s", type_name(item)),
     }
-}
-
-/// The provider derives replacement from these phrases, so rewording a description must neither add nor drop one.
-#[test]
-fn descriptions_mark_the_attributes_that_were_released_as_immutable() {
-    let (page, mut resource, mut marked) = (page(), "", String::new());
-    for line in page.lines() {
-        let Some(name) = line.split('`').nth(1) else { continue };
-        if line.starts_with("## ") {
-            resource = name;
-        } else if line.starts_with("| `") {
-            for phrase in ["immutable", "only grows"].into_iter().filter(|phrase| line.contains(phrase)) {
-                let _ = writeln!(marked, "{resource} {name} {phrase}");
-            }
-        }
-    }
-    assert_eq!(marked, include_str!("../../tests/released/interfaces/terraform-replacement.txt"));
 }

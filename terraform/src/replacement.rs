@@ -18,29 +18,24 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rempart_api::client::Client;
-use rempart_api::{Kind, Reference, Urn};
+use rempart_api::client::{Client, ClientError};
+use rempart_api::workflow::{Batch, BatchWrite, Mode};
+use rempart_api::{Kind, Reference, Scope, Urn};
 use tokio::sync::OwnedMutexGuard;
 
+use crate::conflict::Conflict;
 use crate::diagnostics::{at, error, full_name, path, warning};
 use crate::kinds::Resource;
 use crate::plan::{Plan, urn_of};
+use crate::protection::is_protected;
 use crate::protocol::Diagnostic;
 use crate::value::{Object, Value};
 
-/// References that block deletion on the server: the holder's kind, its attribute, and the kind held.
-const HOLDS: [(Kind, &str, Kind); 10] = [
-    (Kind::Instance, "boot_volume", Kind::BlockStorage),
-    (Kind::Instance, "data_volumes", Kind::BlockStorage),
-    (Kind::Instance, "primary_nic_ref", Kind::Nic),
-    (Kind::Instance, "additional_nic_refs", Kind::Nic),
-    (Kind::Instance, "security_group_ref", Kind::SecurityGroup),
-    (Kind::Nic, "subnet_ref", Kind::Subnet),
-    (Kind::Nic, "public_ip_refs", Kind::PublicIp),
-    (Kind::Nic, "security_group_refs", Kind::SecurityGroup),
-    (Kind::Subnet, "network", Kind::Network),
-    (Kind::RouteTable, "network", Kind::Network),
-];
+/// Returns the attributes whose references block deletion on the server, each with the kind held.
+fn holds(resource: &Resource) -> impl Iterator<Item = (&str, Kind)> {
+    let network = (resource.kind.info().scope == Scope::Network).then_some(("network", Kind::Network));
+    resource.spec.iter().filter_map(|one| Some((one.name.as_str(), one.held_kind()?))).chain(network)
+}
 
 /// Suffix of the private data of a plan with a prior state. It distinguishes the second plan of a replacement from the plan of
 /// another block.
@@ -62,12 +57,25 @@ pub struct Replacements(Mutex<PlannedNames>);
 #[derive(Debug, Default)]
 struct PlannedNames {
     existing: HashSet<Urn>,
+    /// Existing resources that have deletion protection.
+    protected: HashSet<Urn>,
     replaced: HashSet<Urn>,
     /// Resources whose replacement cascades to others.
     cascading: HashSet<Urn>,
     /// Planned names, each with whether its block already has that name.
     planned: HashMap<Urn, bool>,
     claims: HashMap<Urn, Arc<tokio::sync::Mutex<Claim>>>,
+}
+
+impl PlannedNames {
+    fn record_existing(&mut self, urn: Urn, state: &Object) {
+        if is_protected(state) {
+            self.protected.insert(urn.clone());
+        } else {
+            self.protected.remove(&urn);
+        }
+        self.existing.insert(urn);
+    }
 }
 
 /// The action that an apply has taken under a name.
@@ -88,8 +96,8 @@ impl Replacements {
     }
 
     /// Records that a resource is in the state and on the server.
-    pub fn record_existing(&self, urn: Urn) {
-        self.lock_names().existing.insert(urn);
+    pub fn record_existing(&self, urn: Urn, state: &Object) {
+        self.lock_names().record_existing(urn, state);
     }
 
     /// Records a permanent deletion, so that a new block with the same name does not count as a replacement.
@@ -131,6 +139,16 @@ impl Replacements {
         self.lock_names().replaced.contains(urn)
     }
 
+    /// Returns whether an existing resource has deletion protection.
+    pub fn is_protected(&self, urn: &Urn) -> bool {
+        self.lock_names().protected.contains(urn)
+    }
+
+    /// Returns whether a block has been planned with this name.
+    pub fn is_planned(&self, urn: &Urn) -> bool {
+        self.lock_names().planned.contains_key(urn)
+    }
+
     /// Makes `plan` a replacement if the resource holds one that is replaced, and returns a warning with the reason.
     pub fn cascade(
         &self,
@@ -146,7 +164,7 @@ impl Replacements {
             }
             return None;
         };
-        names.existing.insert(urn.clone());
+        names.record_existing(urn.clone(), prior);
         if !plan.replacing.is_empty() {
             return None;
         }
@@ -164,8 +182,7 @@ impl Replacements {
             );
             return Some(warning(format!("Replacing {} may fail", full_name(&gateway)), detail));
         }
-        let mut holds = HOLDS.iter().filter(|(holder, ..)| *holder == resource.kind);
-        let held = holds.find_map(|(_, name, kind)| replaced(name, *kind))?;
+        let held = holds(resource).find_map(|(name, kind)| replaced(name, kind))?;
         names.cascading.insert(held.clone());
         // Terraform honours a forced replacement only on an attribute that changes.
         plan.state.insert("state".to_owned(), Value::Unknown);
@@ -202,19 +219,23 @@ pub fn duplicate_name(urn: &Urn) -> Diagnostic {
 /// When the volume has snapshots, even if the same plan deletes them: they are planned after the volume.
 pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagnostic> {
     let summary = format!("Cannot replace {}", full_name(volume));
-    let all = match client.list_all(&volume.sibling(Kind::Snapshot, ""), None).await {
-        Ok(all) => all,
-        // The server does not support snapshots, or the caller may not list them.
-        Err(failure) if matches!(failure.status(), Some(403 | 404)) => return Ok(()),
-        Err(failure) => return Err(error(summary, format!("Cannot list its snapshots: {failure}"))),
+    let mut deletion = BatchWrite::default();
+    deletion.path = format!("/providers/{volume}");
+    deletion.delete = true;
+    let mut batch = Batch::default();
+    batch.writes.push(deletion);
+    let users = match client.batch(&batch, &Mode::DryRun).await {
+        Ok(_) => Ok(Vec::new()),
+        Err(failure) if failure.is_unsupported() => list_snapshots(client, volume).await,
+        Err(failure) => Conflict::from_error(&failure).map(Conflict::users).ok_or(failure),
     };
-    let id = volume.to_string();
-    let holding = all.iter().filter(|snapshot| {
-        let volumes = snapshot.status.as_ref().and_then(|status| status["volumes"].as_array());
-        snapshot.metadata.deleted_at.is_none()
-            && volumes.into_iter().flatten().any(|one| one["resource"] == id)
-    });
-    let names: Vec<&str> = holding.map(|snapshot| snapshot.metadata.name.as_str()).collect();
+    let users = match users {
+        Ok(users) => users,
+        // Missing permissions are left to the apply, which may grant them.
+        Err(failure) if matches!(failure.status(), Some(403 | 404)) => return Ok(()),
+        Err(failure) => return Err(error(summary, failure.to_string())),
+    };
+    let names: Vec<&str> = users.iter().filter(|user| user.kind() == Kind::Snapshot).map(Urn::name).collect();
     if names.is_empty() {
         return Ok(());
     }
@@ -226,6 +247,18 @@ pub async fn check_snapshots(client: &Client, volume: &Urn) -> Result<(), Diagno
     Err(error(summary, detail))
 }
 
+/// Returns the snapshots of a volume in a cluster before version 4, which has no dry run for deletions.
+async fn list_snapshots(client: &Client, volume: &Urn) -> Result<Vec<Urn>, ClientError> {
+    let (collection, id) = (volume.sibling(Kind::Snapshot, ""), volume.to_string());
+    let mut all = client.list_all(&collection, None).await?;
+    all.retain(|snapshot| {
+        let volumes = snapshot.status.as_ref().and_then(|status| status["volumes"].as_array());
+        snapshot.metadata.deleted_at.is_none()
+            && volumes.into_iter().flatten().any(|one| one["resource"] == id)
+    });
+    Ok(all.iter().map(|snapshot| collection.with_name(&snapshot.metadata.name)).collect())
+}
+
 fn references(value: &Value) -> Vec<&str> {
     match value {
         Value::List(all) => all.iter().flat_map(references).collect(),
@@ -234,4 +267,27 @@ fn references(value: &Value) -> Vec<&str> {
         }
         other => other.text().into_iter().collect(),
     }
+}
+
+/// A cascade replaces the holder, so no kind in this list may hold data.
+#[test]
+fn holds_are_derived_from_the_schemas() {
+    let all = crate::kinds::RESOURCES
+        .iter()
+        .flat_map(|resource| holds(resource).map(|(name, kind)| format!("{} {name} {kind}", resource.kind)));
+    let mut all: Vec<_> = all.collect();
+    all.sort_unstable();
+    let expected = [
+        "instance additional_nic_refs nic",
+        "instance boot_volume block-storage",
+        "instance data_volumes block-storage",
+        "instance primary_nic_ref nic",
+        "instance security_group_ref security-group",
+        "nic public_ip_refs public-ip",
+        "nic security_group_refs security-group",
+        "nic subnet_ref subnet",
+        "routing-table network network",
+        "subnet network network",
+    ];
+    assert_eq!(all, expected);
 }

@@ -1,15 +1,19 @@
 //! Terraform attributes derived from the JSON schemas of the API's types: one mapping for all kinds.
 //!
 //! ```text
-//!   sizeGB, an integer, "only grows"     ──>  size_gb, a number
-//!   skuRef, a reference, "immutable"     ──>  sku_ref, a string; changing it replaces the resource
+//!   sizeGB, an integer, x-only-grows     ──>  size_gb, a number that cannot be decreased
+//!   skuRef, a reference, x-immutable     ──>  sku_ref, a string; changing it replaces the resource
 //!   bootVolume, an object                ──>  boot_volume = { ... }
 //! ```
 
+use rempart_api::Kind;
+use rempart_api::fields::{EXCLUSIVE, IMMUTABLE, ONLY_GROWS, REFERENCE};
+use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
 use crate::protocol::nested_type::Nesting;
 use crate::protocol::{self, NestedType};
+use crate::value::Value;
 
 /// The type of an attribute.
 #[derive(Debug, Clone, PartialEq)]
@@ -43,6 +47,17 @@ pub enum Presence {
     Computed,
 }
 
+/// The effect of changing an attribute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mutability {
+    /// The resource is updated in place.
+    Mutable,
+    /// The value can be increased in place, but never decreased.
+    OnlyGrows,
+    /// The resource is replaced.
+    Immutable,
+}
+
 /// An attribute of a resource or of a nested object.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Attribute {
@@ -60,6 +75,14 @@ pub struct Attribute {
     pub sensitive: bool,
     /// Whether the value is kept out of plans and state.
     pub write_only: bool,
+    /// The effect of a change.
+    pub mutability: Mutability,
+    /// The server's default for an omitted value; null if there is none.
+    pub default: Value,
+    /// The kinds that this attribute, or one nested in it, can refer to.
+    pub targets: Vec<Kind>,
+    /// Whether the target of such a reference can have only one user.
+    pub exclusive: bool,
 }
 
 impl Attribute {
@@ -73,17 +96,34 @@ impl Attribute {
             description: description.to_owned(),
             sensitive: false,
             write_only: false,
+            mutability: Mutability::Mutable,
+            default: Value::Null,
+            targets: Vec::new(),
+            exclusive: false,
         }
     }
 
-    /// Returns whether a change forces replacement, according to the API's description.
-    pub fn is_immutable(&self) -> bool {
-        self.description.contains("immutable")
+    /// Creates an attribute that is not a member of the API's spec.
+    pub fn provider_only(name: &str, kind: Type, presence: Presence, description: &str) -> Attribute {
+        Attribute { member: String::new(), ..Attribute::new(name, kind, presence, description) }
     }
 
-    /// Returns whether the value must not decrease, according to the API's description.
-    pub fn only_grows(&self) -> bool {
-        self.description.contains("only grows")
+    /// Makes a change of the attribute force replacement.
+    #[must_use]
+    pub fn immutable(self) -> Attribute {
+        Attribute { mutability: Mutability::Immutable, ..self }
+    }
+
+    /// Returns whether a change forces replacement.
+    pub fn is_immutable(&self) -> bool {
+        self.mutability == Mutability::Immutable
+    }
+
+    /// Returns the kind that this attribute refers to, if the reference prevents the deletion of its target.
+    pub fn held_kind(&self) -> Option<Kind> {
+        let [kind] = self.targets[..] else { return None };
+        // Subnets and security groups have many users, and still cannot be deleted while in use.
+        (self.exclusive || matches!(kind, Kind::Subnet | Kind::SecurityGroup)).then_some(kind)
     }
 
     /// Returns whether "no value" can be written both as null and as an empty list or map. Terraform distinguishes the two; marking
@@ -122,6 +162,15 @@ impl Attribute {
 }
 
 impl Type {
+    /// Returns the attributes of an object, or of the objects in a list.
+    pub fn nested(&self) -> &[Attribute] {
+        match self {
+            Type::Object(attributes) => attributes,
+            Type::List(item) => item.nested(),
+            _ => &[],
+        }
+    }
+
     /// Returns Terraform's JSON encoding of the type.
     fn to_json(&self) -> Json {
         match self {
@@ -172,8 +221,19 @@ fn attributes(schema: &Json, root: &Json) -> Vec<Attribute> {
         let description = description.replace("[`", "`").replace("`]", "`");
         let kind = kind_of(schema, root)?;
         let sensitive = ["userData", "secretAccessKey"].contains(&member.as_str());
+        let mutability = if schema[IMMUTABLE] == true {
+            Mutability::Immutable
+        } else if schema[ONLY_GROWS] == true {
+            Mutability::OnlyGrows
+        } else {
+            Mutability::Mutable
+        };
+        let targets = Vec::<Kind>::deserialize(&schema[REFERENCE])
+            .unwrap_or_else(|_| kind.nested().iter().flat_map(|one| one.targets.clone()).collect());
+        let exclusive = schema[EXCLUSIVE] == true || kind.nested().iter().any(|one| one.exclusive);
+        let default = Value::from(schema["default"].clone());
         let base = Attribute::new(&snake_case(member), kind, presence, &description);
-        Some(Attribute { member: member.clone(), sensitive, ..base })
+        Some(Attribute { member: member.clone(), sensitive, mutability, default, targets, exclusive, ..base })
     };
     members.filter_map(attribute).collect()
 }
@@ -240,7 +300,7 @@ mod tests {
         let find =
             |name: &str| attributes.iter().find(|one| one.name == name).unwrap_or_else(|| panic!("{name}"));
         assert_eq!((&find("sku_ref").kind, find("sku_ref").presence), (&Type::Reference, Presence::Required));
-        assert!(find("sku_ref").is_immutable() && !find("boot_volume").is_immutable());
+        assert!(find("zone").is_immutable() && !find("boot_volume").is_immutable());
         assert_eq!(find("ssh_keys").kind, Type::List(Box::new(Type::Text)));
         assert_eq!(find("primary_nic_ref").kind, Type::Reference);
         assert!(find("user_data").sensitive && find("user_data").presence == Presence::Optional);

@@ -3,6 +3,7 @@
 //! Only the resource in the state is deleted: never a later one with the same name, nor a snapshot or child that prevents the deletion.
 
 use rempart_api::client::{ClientError, Goal};
+use rempart_api::protection::is_protected;
 use rempart_api::{Kind, Urn};
 
 use super::{Lifecycle, Outcome, Run, WaitResult, is_recreated, recreated, timeout};
@@ -12,7 +13,7 @@ use crate::diagnostics::{error, from_failure, full_name, warning};
 use crate::protocol::Diagnostic;
 use crate::replacement::Claim;
 use crate::value::Object;
-use crate::{hosts, upload};
+use crate::{hosts, protection, upload};
 
 const IN_USE: &str = "\n\nTerraform detaches a resource only from instances and NICs of its own state, and never a boot volume. Detach it \
                       from the resources named above, or delete those, and run Terraform again. To keep it instead, use terraform state rm.";
@@ -78,6 +79,10 @@ impl Lifecycle<'_> {
                 Ok(view) if is_recreated(prior, &view) => {
                     warnings.push(recreated(urn));
                     return Ok(false);
+                }
+                // A saved plan may predate the protection. A protected resource must not even be detached.
+                Ok(view) if view.extensions.as_ref().is_some_and(is_protected) => {
+                    return Err(vec![protection::deletion_error(urn)]);
                 }
                 Ok(_) => self.client.delete(urn).await,
                 Err(failure) => Err(failure),

@@ -113,15 +113,25 @@ async fn attachments_are_swapped_moved_and_removed_in_one_apply() {
     let dir = tempfile::tempdir().expect("a directory");
     let cli = apply_site(&fixture, dir.path()).await;
 
+    let created_at =
+        fixture.alice.get(&urn(Kind::Instance, "blue")).await.expect("it exists").metadata.created_at;
+
     // Each NIC needs the other's address, and only one of them is updated at a time.
     cli.edit(r#"blue = ["www"], green = ["api"]"#, r#"blue = ["api"], green = ["www"]"#);
     cli.edit(r#"blue = ["data", "logs"], green = []"#, r#"blue = [], green = ["data"]"#);
     cli.edit(r#"default = "old""#, r#"default = "new""#);
+    // Both instances are resized in the same apply.
+    cli.edit(r#""d2xs""#, r#""dxs""#);
     let plan = cli.succeeds("plan -out=saved");
     assert!(!plan.contains("would currently refuse"), "{plan}");
+    assert!(plan.contains("restarts its guest"), "{plan}");
     cli.succeeds("apply -parallelism=1 saved");
     let blue = fixture.alice.get(&urn(Kind::Instance, "blue")).await.expect("it exists");
     assert_eq!(blue.spec["userData"], "echo blue");
+    assert!(
+        blue.metadata.created_at == created_at && blue.spec["skuRef"].to_string().contains("dxs"),
+        "{blue:?}"
+    );
     cli.assert_empty_plan();
     assert_eq!(holder(&fixture.alice, Kind::PublicIp, "www").await, "green");
     assert_eq!(holder(&fixture.alice, Kind::BlockStorage, "data").await, "green");

@@ -8,7 +8,7 @@ use rempart_terraform::schema::{Attribute, Presence};
 use rempart_terraform::value::{Object, Value};
 use serde_json::{Value as Json, json};
 
-use crate::terraform::client::{Fixture, fixture};
+use crate::terraform::client::{Fixture, fixture, object};
 use crate::terraform::driver::{TerraformCli, has_terraform};
 
 /// A resource before and after a change of all its mutable fields.
@@ -81,6 +81,11 @@ fn samples() -> Vec<Sample> {
         sample(tenant(Kind::Workspace, "w"), json!({}), json!({})),
         sample(tenant(Kind::WorkspaceQuota, "w"), json!({}), json!({ "quota": quota })),
         sample(tenant(Kind::ServiceAccount, "item"), json!({}), json!({ "keys": [key] })),
+        sample(
+            tenant(Kind::SshKey, "item"),
+            json!({ "publicKey": SSH_KEY }),
+            json!({ "publicKey": SSH_KEY }),
+        ),
         sample(
             tenant(Kind::Role, "item"),
             json!({ "permissions": [permission("get")] }),
@@ -184,8 +189,11 @@ fn samples() -> Vec<Sample> {
         ),
         sample(
             in_workspace(Kind::BackupSchedule, "other"),
-            json!({ "everyHours": 1, "keep": 1 }),
-            json!({ "everyHours": 1, "keep": 1, "bucketRef": "item" }),
+            json!({ "at": "03:00" }),
+            json!({
+                "bucketRef": "item", "allInstances": true, "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4,
+                "keepMonthly": 0,
+            }),
         ),
         sample(
             in_workspace(Kind::BackupSchedule, "item"),
@@ -195,7 +203,8 @@ fn samples() -> Vec<Sample> {
     ]
 }
 
-const SSH_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea a@b";
+pub(crate) const SSH_KEY: &str =
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea a@b";
 
 fn is_operators(urn: &Urn) -> bool {
     ["", "public"].contains(&urn.tenant())
@@ -244,6 +253,7 @@ async fn every_kind_is_imported_and_its_drift_detected() {
     if has_terraform() {
         generates_configurations(&fixture, &samples);
     }
+    omitted_defaults_cause_no_difference(&fixture).await;
     let mut missing: BTreeSet<Kind> =
         RESOURCES.iter().filter(|one| one.is_managed()).map(|one| one.kind).collect();
     // The specs of snapshots and backups are entirely immutable.
@@ -275,6 +285,8 @@ async fn every_kind_is_imported_and_its_drift_detected() {
         let alike: Vec<&str> =
             alike.filter(|one| !changed(&one.member)).map(|one| one.name.as_str()).collect();
         let expected: &[&str] = match resource.kind {
+            // A PUT cannot change it; see `instances`.
+            Kind::Instance => &["sku_ref"],
             // Only for directories.
             Kind::BackupTarget => &["same_disk"],
             // Never shown.
@@ -285,6 +297,19 @@ async fn every_kind_is_imported_and_its_drift_detected() {
         };
         assert_eq!(alike, expected, "{}", resource.type_name);
     }
+}
+
+/// Checks a schedule whose `every_hours` and `keep` are left to the server, and whose other values equal their defaults.
+async fn omitted_defaults_cause_no_difference(fixture: &Fixture) {
+    let (schedule, mut provider) = ("rempart_backup_schedule", fixture.provider().await);
+    let config = object(json!({
+        "name": "nightly", "at": "02:30", "time_zone": "UTC", "keep_daily": 7, "keep_weekly": 0, "all_instances": false,
+    }));
+    let created = provider.create(schedule, &config).await;
+    assert_eq!([&created["every_hours"], &created["keep"]], [&json!(24).into(), &json!(1).into()]);
+    let read = provider.read(schedule, &created).await.expect("it exists");
+    assert_eq!(provider.plan(schedule, Some(&read), &config).await, Ok((read.clone(), vec![])));
+    assert_eq!(provider.apply(schedule, Some(&read), None).await, (None, vec![]));
 }
 
 /// Checks that `terraform` generates configuration for imported resources, and then plans nothing except to wait for inactive ones.

@@ -6,6 +6,7 @@ mod crashes;
 mod driver;
 mod figures;
 mod installed;
+mod instances;
 mod kinds;
 mod ownership;
 mod protocol;

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use rempart_api::audit::AuditQuery;
 use rempart_api::{Kind, Urn};
 use rempart_terraform::value::Value;
 use serde_json::{Value as Json, json};
@@ -348,46 +347,4 @@ async fn a_service_account_signs_with_its_key() {
     let (planned, _) = provider.plan(VOLUME, None, &disk("two")).await.expect("a plan");
     let (created, diagnostics) = provider.apply(VOLUME, None, Some(planned)).await;
     assert!(created.is_none() && diagnostics[0].detail.contains("private_key_id"), "{diagnostics:?}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changed_user_data_replaces_or_reinitializes_the_instance() {
-    let fixture = fixture().await;
-    let mut provider = fixture.provider().await;
-    provider.create(VOLUME, &object(json!({ "name": "disk", "size_gb": 1, "sku_ref": "skus/LE500" }))).await;
-    let instance = "rempart_instance";
-    let config = |user_data: &str, on_change: Option<&str>| {
-        // There is no host that it could run on.
-        let timeouts = json!({ "create": "1s", "update": "1s" });
-        object(json!({
-            "name": "web", "sku_ref": "skus/DXS", "zone": "a", "boot_volume": { "device_ref": "disk" },
-            "user_data": user_data, "user_data_on_change": on_change, "timeouts": timeouts,
-        }))
-    };
-    let (planned, _) = provider.plan(instance, None, &config("#old", None)).await.expect("a plan");
-    let created = provider.apply(instance, None, Some(planned)).await.0.expect("it exists");
-    let mut plan = async |on_change: Option<&str>| {
-        let planned = provider.plan(instance, Some(&created), &config("#new", on_change)).await;
-        let (planned, replacing) = planned.expect("a plan");
-        (planned, replacing, provider.warnings.join("; "))
-    };
-    let (_, replacing, diagnostics) = plan(None).await;
-    assert!(
-        replacing.is_empty() && diagnostics.contains("user_data_on_change"),
-        "{replacing:?} {diagnostics}"
-    );
-    let (_, replacing, diagnostics) = plan(Some("replace")).await;
-    assert_eq!((replacing, diagnostics.as_str()), (vec!["user_data".to_owned()], ""));
-    let (planned, replacing, diagnostics) = plan(Some("reinitialize")).await;
-    assert!(
-        replacing.is_empty() && diagnostics.contains("rempart restart web"),
-        "{replacing:?} {diagnostics}"
-    );
-
-    provider.apply(instance, Some(&created), Some(planned)).await;
-    let urn = Urn::in_workspace(Kind::Instance, "acme", "w", "web");
-    assert_eq!(fixture.alice.get(&urn).await.expect("it exists").spec["userData"], "#new");
-    let trail = fixture.alice.audit(Some("acme"), &AuditQuery::default()).await.expect("the audit trail");
-    let done: Vec<_> = trail.items.into_iter().map(|entry| entry.action).collect();
-    assert!(done.iter().any(|action| action.contains("reinitialize")), "{done:?}");
 }

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::terraform::client::{fixture, object};
 use crate::terraform::crashes::configuration;
 use crate::terraform::driver::{TerraformCli, has_terraform};
+use crate::terraform::kinds::SSH_KEY;
 
 const VOLUME: &str = "rempart_block_storage";
 const INSTANCE: &str = "rempart_instance";
@@ -63,7 +64,19 @@ resource "rempart_instance" "web" {
   sku_ref     = "skus/DXS"
   zone        = "a"
   boot_volume = { device_ref = rempart_block_storage.all[0].id }
+
+  ssh_key_names       = [rempart_ssh_key.alice.name]
+  deletion_protection = true
 }
+resource "rempart_ssh_key" "alice" {
+  name       = "alice"
+  public_key = "SSH_KEY\n"
+}
+data "rempart_ssh_key" "alice" {
+  name       = "alice"
+  depends_on = [rempart_ssh_key.alice]
+}
+output "fingerprint" { value = data.rempart_ssh_key.alice.fingerprint }
 # more
 "#;
 
@@ -75,7 +88,7 @@ resource "rempart_internet_gateway" "copy" {
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replacement_is_distinguished_from_a_duplicate() {
+async fn replacement_respects_protection_and_is_distinguished_from_a_duplicate() {
     if !has_terraform() {
         return;
     }
@@ -86,9 +99,20 @@ async fn replacement_is_distinguished_from_a_duplicate() {
         (fixture.cluster.layout.url(1), fixture.cluster.layout.token("alice").expect("a token"));
     let environment =
         [("REMPART_SERVER", server.as_str()), ("REMPART_TOKEN", &token), ("REMPART_TENANT", "acme")];
-    let cli = TerraformCli::with_configuration(dir.path(), &(configuration(1) + WEB), &environment);
+    let text = configuration(1) + &WEB.replace("SSH_KEY", SSH_KEY);
+    let cli = TerraformCli::with_configuration(dir.path(), &text, &environment);
     cli.succeeds("init");
-    cli.succeeds("apply -auto-approve");
+    let applied = cli.succeeds("apply -auto-approve");
+    assert!(applied.contains("fingerprint = \"SHA256:") && !applied.contains("does not exist"), "{applied}");
+
+    for line in
+        ["plan -destroy", "plan -replace=rempart_instance.web", "plan -replace=rempart_block_storage.all[0]"]
+    {
+        cli.fails(line, "it has deletion protection");
+    }
+    cli.edit("deletion_protection = true", "");
+    let unprotected = cli.succeeds("apply -auto-approve");
+    assert!(unprotected.contains("0 added, 1 changed, 0 destroyed"), "{unprotected}");
 
     let plan = cli.succeeds("plan -replace=rempart_internet_gateway.all");
     assert!(plan.contains("Replacing internet gateway"), "{plan}");

@@ -1,0 +1,97 @@
+//! Changing an instance's SKU. A PUT cannot do that, so the provider calls the `resize` workflow.
+//!
+//! The plan makes a dry run of it. A cluster before version 4 has no workflows, so there the instance is replaced.
+
+use rempart_api::client::{Client, ClientError};
+use rempart_api::workflow::{ChangeAction, Mode, Resize, Workflow};
+use rempart_api::{Kind, Reference, Urn};
+
+use crate::convert::is_same;
+use crate::diagnostics::{at, error, from_failure, full_name, path, warning};
+use crate::kinds::Resource;
+use crate::plan::{Plan, urn_of};
+use crate::protocol::Diagnostic;
+use crate::schema::{Attribute, Mutability, Type};
+use crate::value::{Object, Value};
+
+/// The attribute with an instance's SKU.
+pub const SKU: &str = "sku_ref";
+
+/// Lets the SKU in an instance's spec change without a replacement.
+pub fn make_sku_mutable(spec: &mut [Attribute]) {
+    for sku in spec.iter_mut().filter(|one| one.name == SKU) {
+        sku.mutability = Mutability::Mutable;
+        sku.description =
+            "Instance SKU. Changing it resizes the instance in place, and restarts a running guest."
+                .to_owned();
+    }
+}
+
+/// Returns whether `urn` is an instance whose planned SKU may differ from the one in `prior`.
+pub fn is_planned(urn: &Urn, prior: &Object, planned: &Object) -> bool {
+    let [before, after] = [prior, planned].map(|instance| instance.get(SKU).unwrap_or(&Value::Null));
+    urn.kind() == Kind::Instance && !is_same(&Type::Reference, before, after, urn)
+}
+
+/// Returns the workflow that gives an instance the SKU in `attributes`.
+///
+/// # Errors
+/// When the SKU is not a valid reference.
+pub fn workflow(instance: &Urn, attributes: &Object) -> Result<Workflow, Vec<Diagnostic>> {
+    let reference = Reference::new(attributes.get(SKU).and_then(Value::text).unwrap_or_default());
+    let sku = reference.resolve(Kind::InstanceSku, instance, "");
+    let sku = sku.map_err(|why| vec![at(SKU, error("Invalid instance SKU", why.to_string()))])?;
+    let mut resize = Resize::default();
+    sku.name().clone_into(&mut resize.sku);
+    Ok(Workflow::Resize(resize))
+}
+
+/// Converts a failed resize to diagnostics at the SKU.
+pub fn refusal(resource: &Resource, instance: &Urn, failure: &ClientError) -> Vec<Diagnostic> {
+    from_failure(resource, "resize", instance, failure).into_iter().map(|fault| at(SKU, fault)).collect()
+}
+
+/// Checks a planned resize with the server, and returns warnings of a restart or a refusal. Makes `plan` a replacement if the cluster
+/// cannot resize.
+///
+/// A refusal is only a warning: the same apply may create the SKU or free capacity, and a refused resize leaves the guest running.
+///
+/// # Errors
+/// When the SKU is not a valid reference, or the server does not answer.
+pub async fn check(
+    resource: &Resource,
+    client: &Client,
+    prior: &Object,
+    plan: &mut Plan,
+) -> Result<Vec<Diagnostic>, Vec<Diagnostic>> {
+    let is_resized = |urn: &Urn| plan.replacing.is_empty() && is_planned(urn, prior, &plan.state);
+    let Some(urn) = urn_of(resource, prior).filter(is_resized) else { return Ok(Vec::new()) };
+    // While the new SKU is unknown, a dry run with the current one shows whether the cluster can resize.
+    let is_known = plan.state.get(SKU).is_some_and(Value::is_known);
+    let workflow = workflow(&urn, if is_known { &plan.state } else { prior })?;
+    let power =
+        |instance: &Object, state: &str| instance.get("power_state").and_then(Value::text) == Some(state);
+    let mut warnings = Vec::new();
+    let restarts = match client.workflow(&urn, &workflow, &Mode::DryRun).await {
+        Err(failure) if failure.is_unsupported() => {
+            plan.replacing.push(path(&[SKU]));
+            return Ok(Vec::new());
+        }
+        Err(failure) if failure.problem().is_none() || failure.is_transient() => {
+            return Err(refusal(resource, &urn, &failure));
+        }
+        _ if !is_known => power(prior, "on"),
+        Ok(changes) => changes.resources(ChangeAction::Restart).next().is_some(),
+        Err(failure) => {
+            let summary = format!("The server would currently refuse to resize {}", full_name(&urn));
+            let refusal = refusal(resource, &urn, &failure).into_iter().next();
+            warnings.extend(refusal.map(|fault| at(SKU, warning(summary, fault.detail))));
+            power(prior, "on")
+        }
+    };
+    if restarts && !power(&plan.state, "off") {
+        let detail = "The guest is shut down and started again with the new SKU. The instance keeps its volumes and addresses.";
+        warnings.push(at(SKU, warning(format!("Resizing {} restarts its guest", full_name(&urn)), detail)));
+    }
+    Ok(warnings)
+}
