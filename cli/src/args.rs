@@ -8,9 +8,9 @@ use crate::nouns::{self, Invocation};
 use crate::output::Format;
 use crate::session::ContextOverrides;
 use crate::{
-    apply, argument, audit, backup, change, cluster, console, context, create, dependence, export, fleet,
-    help, host, image, import, launch, mcp, net, power, rebuild, resize, snapshot, sovereignty, ssh, volume,
-    web,
+    apply, argument, audit, backup, backup_schedule, change, cluster, console, context, create, dependence,
+    export, fleet, help, host, image, import, launch, mcp, net, nic, power, protection, public_ip, rebuild,
+    resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
 
 const AFTER_HELP: &str = "\
@@ -84,7 +84,7 @@ pub(crate) struct Global {
     /// Workspace to use instead of the context's
     #[arg(short, long, global = true, value_name = "NAME", value_parser = argument::name)]
     workspace: Option<String>,
-    /// Network of a subnet or route table, or the network of a new instance
+    /// Network of a subnet or route table, or of a new instance or NIC
     #[arg(long, global = true, value_name = "NAME", value_parser = argument::name)]
     network: Option<String>,
     /// Output format
@@ -126,6 +126,17 @@ pub(crate) enum Command {
     Edit(change::Edit),
     /// Set or remove labels on a resource
     Label(change::Label),
+    /// Protect instances, volumes or public IPs from deletion
+    #[command(after_help = "\
+Examples: rempart protect vm db-1
+          rempart protect volume db-1-boot db-1-data
+
+The server refuses to delete a protected resource, or to rebuild a protected instance or boot volume, until
+you run rempart unprotect.")]
+    Protect(protection::Protection),
+    /// Turn off the deletion protection of instances, volumes or public IPs
+    #[command(after_help = "Example: rempart unprotect public-ip www")]
+    Unprotect(protection::Protection),
     /// Delete resources and wait for completion
     #[command(visible_alias = "rm")]
     Delete(Delete),
@@ -164,6 +175,16 @@ pub(crate) enum Command {
     /// Trace connections through networks
     #[command(subcommand)]
     Net(net::Command),
+    #[command(skip)]
+    Nic(nic::Command),
+    #[command(skip)]
+    PublicIp(public_ip::Command),
+    #[command(skip)]
+    SecurityGroup(security_group::Command),
+    #[command(skip)]
+    SshKey(ssh_key::Command),
+    #[command(skip)]
+    BackupSchedule(backup_schedule::Command),
     #[command(skip)]
     Volume(volume::Command),
     #[command(skip)]

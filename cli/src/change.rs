@@ -144,6 +144,24 @@ pub(crate) async fn modify(
     urn: &Urn,
     change: impl Fn(&mut Value) -> Result<()>,
 ) -> Result<ResourceView> {
+    read_and_write(session, urn, change, true).await.map(|((), view)| view)
+}
+
+/// Like [`modify`], but writes nothing if `change` leaves the resource as it is. Also returns the result of `change`.
+pub(crate) async fn modify_if_different<T>(
+    session: &Session<'_>,
+    urn: &Urn,
+    change: impl Fn(&mut Value) -> Result<T>,
+) -> Result<(T, ResourceView)> {
+    read_and_write(session, urn, change, false).await
+}
+
+async fn read_and_write<T>(
+    session: &Session<'_>,
+    urn: &Urn,
+    change: impl Fn(&mut Value) -> Result<T>,
+    write_unchanged: bool,
+) -> Result<(T, ResourceView)> {
     let mut attempt = 1;
     loop {
         let view = session.get(urn).await?;
@@ -153,9 +171,13 @@ pub(crate) async fn modify(
         {
             body[name] = json!(map.clone().unwrap_or_default());
         }
-        change(&mut body)?;
+        let before = body.clone();
+        let outcome = change(&mut body)?;
+        if body == before && !write_unchanged {
+            return Ok((outcome, view));
+        }
         match session.client.put_if(urn, &body, view.metadata.resource_version).await {
-            Ok((_, view)) => return Ok(view),
+            Ok((_, view)) => return Ok((outcome, view)),
             Err(error)
                 if attempt < ATTEMPTS
                     && error

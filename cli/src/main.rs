@@ -9,6 +9,7 @@ mod args;
 mod argument;
 mod audit;
 mod backup;
+mod backup_schedule;
 mod change;
 mod cluster;
 mod columns;
@@ -27,23 +28,29 @@ mod import;
 mod input;
 mod kinds;
 mod launch;
+mod legacy;
 mod listing;
 mod mcp;
 mod net;
+mod nic;
 mod nouns;
 mod output;
 mod power;
 mod preflight;
+mod protection;
+mod public_ip;
 mod quantity;
 mod rebuild;
 mod resize;
 mod resources;
 mod scope_options;
 mod screen;
+mod security_group;
 mod session;
 mod snapshot;
 mod sovereignty;
 mod ssh;
+mod ssh_key;
 mod status;
 mod suggestions;
 mod table;
@@ -53,6 +60,7 @@ mod volume;
 mod wait;
 mod watch;
 mod web;
+mod workflow;
 
 use std::process::ExitCode;
 
@@ -165,6 +173,10 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         }
         Command::Edit(edit) => change::edit(&open()?, format, edit).await,
         Command::Label(label) => change::label(&open()?, format, label).await,
+        Command::Protect(command) | Command::Unprotect(command) => {
+            command.check()?;
+            protection::set(&open()?, format, command, matches!(args.command, Command::Protect(_))).await
+        }
         Command::Grow(grow) => change::grow(&open()?, format, grow).await,
         Command::Resize(resize) => resize::run(&open()?, format, resize).await,
         Command::Reinitialize(command_args) => rebuild::reinitialize(&open()?, format, command_args).await,
@@ -198,6 +210,14 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             ssh::run(&open()?, ssh, &config::state_directory(env)?).await
         }
         Command::Net(command) => net::run(&open()?, format, command).await,
+        Command::Nic(command) => nic::run(&open()?, format, command).await,
+        Command::PublicIp(command) => public_ip::run(&open()?, format, command).await,
+        Command::SecurityGroup(command) => security_group::run(&open()?, format, command).await,
+        Command::SshKey(ssh_key::Command::Add(add)) => {
+            let file = add.read(screen, env("HOME")).await?;
+            ssh_key::add(&open()?, format, add, file).await
+        }
+        Command::BackupSchedule(command) => backup_schedule::run(&open()?, format, command).await,
         Command::Volume(command) => volume::run(&open()?, format, command).await,
         Command::Backup(command) => backup::run(&open()?, format, command).await,
         Command::Snapshot(command) => snapshot::run(&open()?, format, command).await,

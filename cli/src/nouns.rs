@@ -11,8 +11,10 @@ use rempart_api::Kind;
 use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArgs, List, ListArgs};
 use crate::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::kinds::KindName;
+use crate::protection::{Protection, ProtectionArgs};
 use crate::{
-    backup, cluster, console, create, host, image, launch, net, power, rebuild, resize, snapshot, ssh, volume,
+    backup, backup_schedule, cluster, console, create, host, image, launch, net, nic, power, public_ip,
+    rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
 };
 #[cfg(test)]
 pub(crate) use help::equivalent;
@@ -35,6 +37,9 @@ pub(crate) enum Invocation {
     /// Manage backups
     #[command(subcommand)]
     Backup(WithOwn<backup::Command>),
+    /// Manage backup schedules
+    #[command(subcommand)]
+    BackupSchedule(WithOwn<backup_schedule::Command>),
     /// Manage images
     #[command(subcommand)]
     Image(WithOwn<image::Command>),
@@ -46,13 +51,16 @@ pub(crate) enum Invocation {
     Subnet(ResourceVerb),
     /// Manage network interfaces
     #[command(subcommand)]
-    Nic(ResourceVerb),
+    Nic(WithOwn<nic::Command>),
     /// Manage public IP addresses
     #[command(subcommand, visible_alias = "ip")]
-    PublicIp(WithCreate<create::NewPublicIp>),
+    PublicIp(PublicIpVerb),
     /// Manage security groups
     #[command(subcommand, visible_alias = "sg")]
-    SecurityGroup(WithCreate<create::NewSecurityGroup>),
+    SecurityGroup(SecurityGroupVerb),
+    /// Manage SSH keys
+    #[command(subcommand)]
+    SshKey(WithOwn<ssh_key::Command>),
     /// Manage workspaces
     #[command(subcommand, visible_alias = "ws")]
     Workspace(WithCreate<create::NewWorkspace>),
@@ -88,6 +96,13 @@ pub(crate) enum ResourceVerb {
     Delete(DeleteArgs),
 }
 
+/// Verbs of the kinds that have deletion protection.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ProtectionVerb {
+    Protect(ProtectionArgs),
+    Unprotect(ProtectionArgs),
+}
+
 /// Verbs of a kind that `rempart create` supports.
 #[derive(Debug, Subcommand)]
 pub(crate) enum WithCreate<New: clap::Args> {
@@ -109,7 +124,7 @@ pub(crate) enum WithOwn<Verb: Subcommand> {
 #[derive(Debug, Subcommand)]
 pub(crate) enum InstanceVerb {
     #[command(flatten)]
-    Basic(WithCreate<launch::Run>),
+    Basic(Box<WithCreate<launch::Run>>),
     Remove(power::Remove),
     Start(power::Power),
     Stop(power::Power),
@@ -121,6 +136,8 @@ pub(crate) enum InstanceVerb {
     Ssh(ssh::Ssh),
     Console(console::Console),
     Logs(console::Logs),
+    #[command(flatten)]
+    Protection(ProtectionVerb),
 }
 
 /// Subcommands of `volume`.
@@ -132,6 +149,28 @@ pub(crate) enum VolumeVerb {
     Grow(Grow),
     #[command(flatten)]
     Own(volume::Command),
+    #[command(flatten)]
+    Protection(ProtectionVerb),
+}
+
+/// Subcommands of `public-ip`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum PublicIpVerb {
+    #[command(flatten)]
+    Basic(WithCreate<create::NewPublicIp>),
+    #[command(flatten)]
+    Own(public_ip::Command),
+    #[command(flatten)]
+    Protection(ProtectionVerb),
+}
+
+/// Subcommands of `security-group`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum SecurityGroupVerb {
+    #[command(flatten)]
+    Basic(WithCreate<create::NewSecurityGroup>),
+    #[command(flatten)]
+    Own(security_group::Command),
 }
 
 /// Subcommands of `network`.
@@ -172,21 +211,27 @@ impl From<Invocation> for Command {
             }
             Invocation::Volume(VolumeVerb::Grow(grow)) => Command::Grow(grow),
             Invocation::Volume(VolumeVerb::Own(own)) => Command::Volume(own),
+            Invocation::Volume(VolumeVerb::Protection(verb)) => verb.resolve(Kind::BlockStorage),
             Invocation::Snapshot(verb) => verb.resolve(Kind::Snapshot, Command::Snapshot),
             Invocation::Backup(verb) => verb.resolve(Kind::Backup, Command::Backup),
+            Invocation::BackupSchedule(verb) => verb.resolve(Kind::BackupSchedule, Command::BackupSchedule),
             Invocation::Image(verb) => verb.resolve(Kind::Image, Command::Image),
             Invocation::Network(NetworkVerb::Basic(verb)) => {
                 verb.resolve(Kind::Network, |new| Command::Create(Create::Network(new)))
             }
             Invocation::Network(NetworkVerb::Net(net)) => Command::Net(net),
             Invocation::Subnet(verb) => verb.resolve(Kind::Subnet),
-            Invocation::Nic(verb) => verb.resolve(Kind::Nic),
-            Invocation::PublicIp(verb) => {
+            Invocation::Nic(verb) => verb.resolve(Kind::Nic, Command::Nic),
+            Invocation::PublicIp(PublicIpVerb::Basic(verb)) => {
                 verb.resolve(Kind::PublicIp, |new| Command::Create(Create::PublicIp(new)))
             }
-            Invocation::SecurityGroup(verb) => {
+            Invocation::PublicIp(PublicIpVerb::Own(own)) => Command::PublicIp(own),
+            Invocation::PublicIp(PublicIpVerb::Protection(verb)) => verb.resolve(Kind::PublicIp),
+            Invocation::SecurityGroup(SecurityGroupVerb::Basic(verb)) => {
                 verb.resolve(Kind::SecurityGroup, |new| Command::Create(Create::SecurityGroup(new)))
             }
+            Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
+            Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Workspace(verb) => {
                 verb.resolve(Kind::Workspace, |new| Command::Create(Create::Workspace(new)))
             }
@@ -225,6 +270,16 @@ impl ResourceVerb {
     }
 }
 
+impl ProtectionVerb {
+    fn resolve(self, kind: Kind) -> Command {
+        let kind = KindName(kind);
+        match self {
+            ProtectionVerb::Protect(args) => Command::Protect(Protection { kind, args }),
+            ProtectionVerb::Unprotect(args) => Command::Unprotect(Protection { kind, args }),
+        }
+    }
+}
+
 impl<New: clap::Args> WithCreate<New> {
     fn resolve(self, kind: Kind, create: fn(New) -> Command) -> Command {
         match self {
@@ -258,6 +313,7 @@ impl InstanceVerb {
             InstanceVerb::Ssh(args) => Command::Ssh(args),
             InstanceVerb::Console(args) => Command::Console(args),
             InstanceVerb::Logs(args) => Command::Logs(args),
+            InstanceVerb::Protection(verb) => verb.resolve(Kind::Instance),
         }
     }
 }

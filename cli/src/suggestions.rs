@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::kinds;
 
 /// Unknown commands, with the commands to suggest for them.
-const COMMAND_SUGGESTIONS: [(&[&str], &str); 29] = [
+const COMMAND_SUGGESTIONS: [(&[&str], &str); 35] = [
     (&["ps", "instances", "vms"], "rempart list vms"),
     (&["describe", "inspect", "info"], "rempart explain KIND NAME, or rempart get KIND NAME -o yaml"),
     (&["show", "view", "cat"], "rempart get KIND NAME"),
@@ -33,6 +33,12 @@ const COMMAND_SUGGESTIONS: [(&[&str], &str); 29] = [
     (&["top", "quota", "quotas", "limits"], "rempart usage"),
     (&["attach"], "rempart volume attach NAME VOLUME"),
     (&["detach"], "rempart volume detach NAME VOLUME"),
+    (&["assign", "associate"], "rempart public-ip move NAME --instance INSTANCE"),
+    (&["unassign", "disassociate"], "rempart public-ip detach NAME"),
+    (&["allow", "authorize"], "rempart security-group add-rule GROUP tcp:443"),
+    (&["lock", "enable-protection"], "rempart protect KIND NAME"),
+    (&["disable-protection"], "rempart unprotect KIND NAME"),
+    (&["schedule", "enable-backup"], "rempart backup-schedule set NAME --instance INSTANCE --at 02:30"),
     (&["watch"], "rempart list KIND --watch"),
     (&["whoami", "who"], "rempart context show"),
     (&["token", "logout"], "rempart context add NAME --replace --token-file FILE"),
@@ -44,7 +50,8 @@ const COMMAND_SUGGESTIONS: [(&[&str], &str); 29] = [
 ];
 
 /// Commands that take a kind as their first argument.
-const VERBS: [&str; 8] = ["list", "get", "create", "delete", "explain", "label", "edit", "show"];
+const VERBS: [&str; 10] =
+    ["list", "get", "create", "delete", "explain", "label", "edit", "show", "protect", "unprotect"];
 
 /// Commands that apply only to instances.
 const INSTANCE_VERBS: [&str; 9] =
@@ -139,6 +146,9 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Image => format!("image upload FILE --name {name}"),
         Kind::Snapshot => format!("snapshot create {name} --volume VOLUME"),
         Kind::Backup => format!("backup create {name} --volume VOLUME"),
+        Kind::BackupSchedule => format!("backup-schedule set {name} --instance INSTANCE --at 02:30"),
+        Kind::SshKey => format!("ssh-key add {name} FILE"),
+        Kind::Nic => format!("nic attach INSTANCE {name}"),
         _ => {
             return format!(
                 "The kind {:?} is created from a file: rempart apply -f FILE. See the API reference (/docs) for its fields",
@@ -187,6 +197,13 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         }
         Some("create" | "new" | "add") if kind == Kind::Instance => {
             "rempart run NAME --image IMAGE".to_owned()
+        }
+        Some("create" | "new" | "add" | "update") if kind == Kind::BackupSchedule => {
+            format!("rempart backup-schedule set {name}")
+        }
+        Some("create" | "new" | "add") if kind == Kind::Nic => format!("rempart nic attach INSTANCE {name}"),
+        Some("create" | "new" | "add" | "import" | "upload") if kind == Kind::SshKey => {
+            format!("rempart ssh-key add {name} FILE")
         }
         Some("grow" | "resize" | "extend") if kind == Kind::BlockStorage => format!("rempart grow {name} GB"),
         Some("list" | "ls") | None => format!("rempart list {}", kinds::plural(kind)),
@@ -244,7 +261,12 @@ mod tests {
             ("rempart create server web", "rempart run web --image IMAGE?"),
             ("rempart create snapshot monday", "rempart snapshot create monday --volume"),
             ("rempart create sku d4", "rempart apply -f FILE"),
+            ("rempart create ssh-key laptop", "rempart ssh-key add laptop FILE?"),
+            ("rempart backup-schedule create nightly", "rempart backup-schedule set nightly?"),
+            ("rempart nic create back", "rempart nic attach INSTANCE back?"),
+            ("rempart ip assign www web-1", "rempart public-ip move NAME"),
             // Unknown kinds.
+            ("rempart protect db-1", "rempart protect vm db-1. Kinds"),
             ("rempart list servers", "Did you mean \"instance\"?"),
             ("rempart list instanec", "Did you mean \"instance\"?"),
             ("rempart list wms", "Did you mean \"vms\"?"),

@@ -6,17 +6,19 @@ use rempart_api::{Kind, Scope};
 use crate::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 14] = [
+pub(super) const NOUNS: [&str; 16] = [
     "instance",
     "volume",
     "snapshot",
     "backup",
+    "backup-schedule",
     "image",
     "network",
     "subnet",
     "nic",
     "public-ip",
     "security-group",
+    "ssh-key",
     "workspace",
     "tenant",
     "host",
@@ -35,7 +37,9 @@ pub(crate) fn equivalent(noun: &str, verb: &str) -> Option<String> {
         ("instance", "create") => "run".to_owned(),
         ("snapshot" | "backup", "create") => return None,
         (_, "show") => format!("get {noun}"),
-        (_, "create" | "list" | "explain" | "edit" | "label" | "delete") => format!("{verb} {noun}"),
+        (_, "create" | "list" | "explain" | "edit" | "label" | "delete" | "protect" | "unprotect") => {
+            format!("{verb} {noun}")
+        }
         ("instance", _) | ("volume", "grow") => verb.to_owned(),
         _ => return None,
     })
@@ -82,7 +86,7 @@ fn describe(verb: Command, noun: &str, equivalent: &str, root: &Command) -> Comm
 /// Returns the summary and example arguments of a verb that applies to any kind.
 fn generic_help(verb: &str, kind: Kind) -> Option<(String, String)> {
     let noun = kinds::noun(kind);
-    let one = format!("{} {noun}", if noun.starts_with('i') { "an" } else { "a" });
+    let one = format!("{} {noun}", if noun.starts_with('i') || kind == Kind::SshKey { "an" } else { "a" });
     let (about, arguments) = match verb {
         "list" => (format!("List {noun}s"), "--sort age"),
         "show" => (format!("Show {noun}s by name"), "NAME -o yaml"),
@@ -93,6 +97,8 @@ fn generic_help(verb: &str, kind: Kind) -> Option<(String, String)> {
             ("Delete instances but keep their volumes".to_owned(), "NAME --yes")
         }
         "delete" => (format!("Delete {noun}s"), "NAME --yes"),
+        "protect" => (format!("Protect {noun}s from deletion"), "NAME"),
+        "unprotect" => (format!("Turn off the deletion protection of {noun}s"), "NAME"),
         _ => return None,
     };
     let network = if kind.info().scope == Scope::Network { " --network NETWORK" } else { "" };

@@ -43,6 +43,9 @@ fn aliases_and_global_options_work_in_any_position() {
         ("instance ssh web -- instance list", "ssh web -- instance list"),
         ("volume resize data 5", "grow data 5"),
         ("sg create web --allow tcp:80", "create sg web --allow tcp:80"),
+        ("ip protect a b", "protect public-ip a b"),
+        ("ip attach www --nic web", "public-ip move www --nic web"),
+        ("sg delete-rule web any --egress", "security-group remove-rule web any --outbound"),
         ("controller ls", "cluster status"),
         // A resource may be named like a verb or a noun.
         ("instance start list instance", "start list instance"),

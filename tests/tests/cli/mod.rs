@@ -5,6 +5,7 @@ mod changes;
 mod creation;
 mod documented;
 mod enforced;
+mod everyday;
 mod https;
 mod limits;
 mod networks;
