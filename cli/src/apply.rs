@@ -1,8 +1,9 @@
 //! `rempart apply`: writes the desired state from resource files, in the form that `get -o yaml` and `list -o json` print.
 //!
 //! All files are parsed before anything is written. Resources are then written in order, stopping at the first failure. A resource
-//! with a `resourceVersion` is written only if it still has that version.
+//! with a `resourceVersion` is written only if it still has that version. With `--atomic`, the server writes all or none.
 
+mod atomic;
 mod documents;
 mod dry_run;
 mod unknown;
@@ -10,7 +11,7 @@ mod write;
 
 use std::path::PathBuf;
 
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Map, Value};
 
 use crate::args::WaitOptions;
@@ -46,6 +47,9 @@ pub(crate) struct Apply {
     /// Only create: fail without changing anything if a resource already exists
     #[arg(long)]
     create_only: bool,
+    /// Write all resources or none, in one request: at most 1000 resources and 1 MiB
+    #[arg(long)]
+    atomic: bool,
     /// Show what would be created or changed, without writing
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
@@ -62,6 +66,7 @@ impl Apply {
             wait: false,
             timeout: None,
             create_only: false,
+            atomic: false,
             dry_run: false,
             ignore_unknown_fields: false,
         }
@@ -109,6 +114,9 @@ async fn read_up_to(apply: &Apply, max_bytes: u64) -> Result<Vec<Document>> {
             }
             all.push(Document { location: at, content, unknown });
         }
+    }
+    if apply.atomic {
+        atomic::check_count(all.len())?;
     }
     if all.is_empty() {
         return Err(Failure::usage("the input contains no resources")
@@ -161,20 +169,55 @@ pub(crate) async fn run(
         .iter()
         .map(|document| resolve_document(session, &document.location, &document.content))
         .collect::<Result<Vec<_>>>()?;
+    if apply.atomic {
+        atomic::check_size(&wanted, apply.create_only)?;
+    }
     for (document, one) in documents.iter().zip(&wanted) {
         check_unknown(session, apply, document, &one.urn).await?;
     }
     if apply.dry_run {
-        return dry_run::run(session, format, apply.create_only, &wanted).await;
+        let problems = if apply.atomic {
+            atomic::check(session, documents, &wanted, apply.create_only).await?;
+            vec![None; wanted.len()]
+        } else {
+            let writes: Vec<_> = wanted.iter().map(|one| (one.urn.clone(), one.body.clone())).collect();
+            dry_run_problems(session, &writes).await?
+        };
+        return dry_run::run(session, format, apply.create_only, &wanted, problems).await;
     }
+    let mut views = match apply.atomic {
+        true => atomic::write(session, format, documents, &wanted, apply.create_only).await?,
+        false => write_each(session, format, &wanted, apply.create_only).await?,
+    };
+    if apply.wait {
+        session.screen.if_interrupted("All resources were written; the changes continue in the background.");
+        let wait_options = WaitOptions { no_wait: false, timeout: apply.timeout };
+        views.clear();
+        for one in &wanted {
+            views.extend(wait::until(session, &one.urn, Goal::Active, wait_options).await?);
+        }
+    }
+    match format {
+        Format::Table => Ok(()),
+        Format::Json | Format::Yaml => output::list(session.screen, format, wanted[0].urn.kind(), &views),
+    }
+}
+
+/// Writes the resources in order, and stops at the first failure.
+async fn write_each(
+    session: &Session<'_>,
+    format: Format,
+    wanted: &[DesiredResource],
+    create_only: bool,
+) -> Result<Vec<ResourceView>> {
     if wanted.len() > 1 {
-        dry_run::preflight(session, apply.create_only, &wanted).await?;
+        dry_run::preflight(session, create_only, wanted).await?;
     }
     let mut views = Vec::new();
     for (done, one) in wanted.iter().enumerate() {
-        match write(session, one, apply.create_only, format).await {
+        match write(session, one, create_only, format).await {
             Ok(view) => views.push(view),
-            Err(failure) if done > 0 && apply.create_only => {
+            Err(failure) if done > 0 && create_only => {
                 return Err(failure.next(format!(
                     "The first {done} resources were created; to continue, remove them and any existing ones from the files"
                 )));
@@ -186,19 +229,7 @@ pub(crate) async fn run(
             Err(failure) => return Err(failure),
         }
     }
-    if apply.wait {
-        session.screen.if_interrupted("All resources were written; the changes continue in the background.");
-        let wait_options = WaitOptions { no_wait: false, timeout: apply.timeout };
-        for (one, view) in wanted.iter().zip(&mut views) {
-            if let Some(now) = wait::until(session, &one.urn, Goal::Active, wait_options).await? {
-                *view = now;
-            }
-        }
-    }
-    match format {
-        Format::Table => Ok(()),
-        Format::Json | Format::Yaml => output::list(session.screen, format, wanted[0].urn.kind(), &views),
-    }
+    Ok(views)
 }
 
 /// Rejects fields that neither this client nor the server knows, or warns that they are dropped.

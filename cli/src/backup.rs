@@ -1,20 +1,21 @@
 //! `backup create` and `backup restore`.
 
-use rempart_api::backup::{BackedUpInstance, BackedUpVolume, BackupStatus, RESTORED_FROM};
+use rempart_api::backup::{BackedUpVolume, BackupStatus, RESTORED_FROM};
+use rempart_api::compute::PowerState;
+use rempart_api::workflow::{self as api, Mode, Workflow};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
 use crate::argument;
-use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
 use crate::import::is_same_sku;
-use crate::launch::{NetworkOptions, create_instance};
+use crate::launch::NetworkOptions;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
 use crate::snapshot::source;
-use crate::ssh::login;
 use crate::wait::{self, Goal};
+use crate::workflow::{self, DryRunOption, name_beside};
 
 /// Subcommands of `backup`.
 #[derive(Debug, clap::Subcommand)]
@@ -30,10 +31,12 @@ snapshot, it survives the loss of the volumes and their host.")]
     /// Restore a backup to a new instance or volume
     #[command(after_help = "\
 Examples: rempart backup restore monday db-2
+          rempart backup restore monday db-1 --to-workspace drill --start
           rempart backup restore monday old-data --volume db-1-data
 
-A restored instance is powered off. If it had a network, it joins the network and security group \"default\"
-unless you specify others. A restored volume is populated when an instance first uses it.")]
+A restored instance has the original's settings and security groups, and its addresses if they are free. It is
+powered off unless you pass --start, which waits until it is on. A restored volume is populated when an instance
+first uses it.")]
     Restore(Restore),
 }
 
@@ -64,6 +67,9 @@ pub(crate) struct Create {
 
 /// Arguments of `backup restore`.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("security_groups", |arg| {
+    arg.help("Security group that replaces those of the primary NIC; may be repeated")
+}))]
 pub(crate) struct Restore {
     /// Name of the backup
     #[arg(value_parser = argument::name)]
@@ -83,8 +89,21 @@ pub(crate) struct Restore {
     /// Storage SKU of the new volumes (default: their SKU at backup time)
     #[arg(long, value_name = "SKU")]
     volume_sku: Option<String>,
+    /// Workspace of the new instance (default: that of the backup)
+    #[arg(long, value_name = "NAME", value_parser = argument::name, conflicts_with = "volume")]
+    to_workspace: Option<String>,
+    /// Zone of the new instance (default: its zone at backup time)
+    #[arg(long, value_parser = argument::zone, conflicts_with = "volume")]
+    zone: Option<String>,
+    /// Start the new instance
+    #[arg(long, conflicts_with = "volume")]
+    start: bool,
     #[command(flatten)]
     network: NetworkOptions,
+    #[command(flatten)]
+    dry_run: DryRunOption,
+    #[command(flatten)]
+    wait_options: WaitOptions,
 }
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
@@ -122,33 +141,36 @@ async fn create(session: &Session<'_>, format: Format, create: &Create) -> Resul
 
 async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Result<()> {
     let backup = session.urn(Kind::Backup, &restore.name)?;
-    let status =
-        serde_json::from_value::<BackupStatus>(session.get(&backup).await?.status.unwrap_or_default());
-    let Some(status) = status.ok().filter(|status| status.stored_mb.is_some()) else {
-        return Err(Failure::usage(format!("{} is not ready yet", full_name(&backup)))
-            .next(format!("Check its progress: rempart explain backup {}", backup.name())));
-    };
+    let status = ready_status(session, &backup).await?;
     let names: Vec<_> = status.volumes.iter().map(|volume| volume.name.as_str()).collect();
     let usage_error =
         |why: String| Failure::usage(why).next(format!("Choose one with --volume: {}", names.join(", ")));
-    if let (Some(instance), None) = (&status.instance, &restore.volume) {
+    if status.instance.is_some() && restore.volume.is_none() {
         if restore.size.is_some() {
             return Err(usage_error("--size applies to a single volume".to_owned()));
         }
-        let to = session.urn(Kind::Instance, &restore.to)?;
-        let view = restore_instance(session, &backup, instance, &status.volumes, &to, restore).await?;
-        return show(session, format, Kind::Instance, &view);
+        return restore_instance(session, format, &backup, restore).await;
     }
-    if restore.sku.is_some() || restore.network.need_nic() {
-        let why =
-            "--sku, --public-ip and --security-group apply to an instance, but this restores a single volume";
-        return Err(Failure::usage(why).next("Omit them; --volume-sku sets the storage SKU"));
+    let instance_options = [
+        ("--sku", restore.sku.is_some()),
+        ("--public-ip or --security-group", restore.network.need_nic()),
+        ("--to-workspace", restore.to_workspace.is_some()),
+        ("--zone", restore.zone.is_some()),
+        ("--start", restore.start),
+        ("--dry-run", restore.dry_run.dry_run),
+    ];
+    if let Some((option, _)) = instance_options.iter().find(|(_, is_set)| *is_set) {
+        return Err(Failure::usage(format!(
+            "{option} applies to an instance, but this restores a single volume"
+        ))
+        .next("Omit it; --volume-sku sets the storage SKU"));
     }
     let found =
         status.volumes.iter().find(|volume| restore.volume.as_ref().is_none_or(|name| volume.name == *name));
     let found = found.ok_or_else(|| usage_error(format!("{} has no such volume", full_name(&backup))))?;
     let to = session.urn(Kind::BlockStorage, &restore.to)?;
-    let view = restore_volume(session, &backup, found, &to, restore).await?;
+    let view =
+        restore_volume(session, &backup, found, &to, (restore.size, restore.volume_sku.as_deref())).await?;
     session.screen.note(&format!(
         "Created {}; its data is restored from {} when an instance first uses it.",
         full_name(&to),
@@ -157,64 +179,71 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
     show(session, format, Kind::BlockStorage, &view)
 }
 
-/// Restores an instance. Volumes are renamed after it: `db-1-data` of `db-1` becomes `db-2-data` of `db-2`.
-async fn restore_instance(
-    session: &Session<'_>,
-    backup: &Urn,
-    original: &BackedUpInstance,
-    volumes: &[BackedUpVolume],
-    to: &Urn,
-    restore: &Restore,
-) -> Result<ResourceView> {
-    if session.find(to).await?.is_some() {
-        return Err(Failure::new(
-            Exit::Refused,
-            format!("{} already exists and was not changed", full_name(to)),
-        )
-        .next("Choose another name"));
-    }
-    let mut devices = Vec::new();
-    for (position, volume) in volumes.iter().enumerate() {
-        let short = volume
-            .name
-            .strip_prefix(&format!("{}-", original.name))
-            .filter(|short| volumes.iter().all(|other| other.name != *short));
-        let part = if position == 0 { "boot" } else { short.unwrap_or(&volume.name) };
-        let urn = to.sibling(Kind::BlockStorage, &format!("{}-{part}", to.name()));
-        restore_volume(session, backup, volume, &urn, restore).await?;
-        devices.push(json!({ "deviceRef": { "resource": format!("block-storages/{}", urn.name()) } }));
-    }
-    let spec = json!({ "skuRef": sku(restore.sku.as_deref(), &original.sku_ref), "bootVolume": devices.first(), "dataVolumes": devices.get(1..), "sshKeys": original.ssh_keys });
-    let is_connected = original.connected || restore.network.need_nic() || session.settings.network.is_some();
-    create_instance(session, to, spec, is_connected.then_some(&restore.network)).await.inspect_err(|_| {
-        session.screen.note(&format!(
-            "The volumes of {} were created and are kept; the next restore with this name reuses them.",
-            full_name(to)
-        ));
-    })?;
-    session.screen.note(&format!(
-        "{} is being restored. To start it: rempart start {}",
-        full_name(to),
-        to.name()
-    ));
-    let Some(user) = original.annotations.get(login::ANNOTATION) else { return session.get(to).await };
-    modify(session, to, |body| {
-        body["annotations"][login::ANNOTATION] = json!(user);
-        Ok(())
+/// Returns the status of a backup, provided that it is stored completely.
+pub(crate) async fn ready_status(session: &Session<'_>, backup: &Urn) -> Result<BackupStatus> {
+    let status =
+        serde_json::from_value::<BackupStatus>(session.get(backup).await?.status.unwrap_or_default());
+    status.ok().filter(|status| status.stored_mb.is_some()).ok_or_else(|| {
+        Failure::usage(format!("{} is not ready yet", full_name(backup)))
+            .next(format!("Check its progress: rempart explain backup {}", backup.name()))
     })
-    .await
 }
 
-async fn restore_volume(
+async fn restore_instance(
+    session: &Session<'_>,
+    format: Format,
+    backup: &Urn,
+    restore: &Restore,
+) -> Result<()> {
+    let mut to = session.urn(Kind::Instance, &restore.to)?;
+    if let Some(workspace) = &restore.to_workspace {
+        to = Urn::in_workspace(Kind::Instance, to.tenant(), workspace, to.name());
+    }
+    if to.tenant() != backup.tenant() {
+        return Err(Failure::usage(format!("{} cannot be restored into another tenant", full_name(backup)))
+            .next("Use rempart export and rempart import instead"));
+    }
+    let sku_name = |kind, argument: &Option<String>| {
+        argument.as_deref().map(|argument| name_beside(session, &to, kind, argument)).transpose()
+    };
+    let mut request = api::Restore::default();
+    request.backup = backup.name().to_owned();
+    request.backup_workspace = (to.workspace() != backup.workspace()).then(|| backup.workspace().to_owned());
+    request.sku = sku_name(Kind::InstanceSku, &restore.sku)?;
+    request.volume_sku = sku_name(Kind::StorageSku, &restore.volume_sku)?;
+    request.zone = restore.zone.clone();
+    request.network = restore.network.request(session, &to)?;
+    request.start = restore.start;
+    let request = Workflow::Restore(Box::new(request));
+    if restore.dry_run.dry_run {
+        return workflow::print_plan(session, format, &workflow::plan(session, &to, &request).await?);
+    }
+    workflow::execute(session, &to, &request, &Mode::Run).await?;
+    let name = full_name(&to);
+    if !restore.start {
+        let start = format!("rempart start {} -w {}", to.name(), to.workspace());
+        session.screen.note(&format!("{name} is being restored. To start it: {start}"));
+    } else if restore.wait_options.no_wait {
+        session.screen.note(&format!("{name} is being restored, and starts when its volumes are ready."));
+    } else {
+        session.screen.if_interrupted("Interrupted; the restore continues in the background.");
+        wait::until(session, &to, Goal::Power(PowerState::On), restore.wait_options).await?;
+        session.screen.note(&format!("{name} is restored and running."));
+    }
+    show(session, format, Kind::Instance, &session.get(&to).await?)
+}
+
+/// Creates a volume from a backup, optionally with another size or storage SKU. Accepts a matching volume.
+pub(crate) async fn restore_volume(
     session: &Session<'_>,
     backup: &Urn,
     original: &BackedUpVolume,
     to: &Urn,
-    restore: &Restore,
+    (size_gb, sku): (Option<u32>, Option<&str>),
 ) -> Result<ResourceView> {
     let from = format!("{}/{}", backup.name(), original.name);
-    let (size_gb, class) =
-        (restore.size.unwrap_or(original.size_gb), sku(restore.volume_sku.as_deref(), &original.sku_ref));
+    let size_gb = size_gb.unwrap_or(original.size_gb);
+    let class = sku.map_or_else(|| original.sku_ref.clone(), |name| Reference::new(format!("skus/{name}")));
     let body =
         json!({ "spec": { "sizeGB": size_gb, "skuRef": class }, "extensions": { RESTORED_FROM: from } });
     let class_of =
@@ -233,10 +262,6 @@ async fn restore_volume(
         is_of_it,
     )
     .await
-}
-
-fn sku(chosen: Option<&str>, original: &Reference) -> Reference {
-    chosen.map_or_else(|| original.clone(), |name| Reference::new(format!("skus/{name}")))
 }
 
 /// Creates a resource. An existing one is accepted if `is_it` matches, so that a repeated command resumes.

@@ -2,16 +2,18 @@
 
 use clap::Subcommand;
 use rempart_api::network::IpVersion;
+use rempart_api::workflow::{CreateNetwork, Mode, Workflow};
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
 use crate::argument::{self, Parsed};
-use crate::failure::{Exit, Failure, Result};
-use crate::launch::{default_sku, network_parts, storage_sku};
+use crate::failure::{Failure, Result};
+use crate::launch::{find_image, storage_sku};
 use crate::output::{self, Format};
 use crate::session::{Session, full_name};
 use crate::wait::{self, Goal};
+use crate::workflow::{self, DryRunOption, name_beside};
 
 /// Subcommands of `create`.
 #[derive(Debug, Subcommand)]
@@ -35,7 +37,7 @@ pub(crate) enum Command {
     #[command(
         visible_alias = "sg",
         after_help = "Example: rempart create security-group web --allow tcp:80 --allow tcp:443 --allow \
-            tcp:22@192.0.2.0/24\n\nAll outbound traffic is allowed. To change the rules later: rempart edit security-group NAME"
+            tcp:22@192.0.2.0/24\n\nAll outbound traffic is allowed. To change the rules later: rempart security-group add-rule NAME RULE"
     )]
     SecurityGroup(NewSecurityGroup),
     /// Create a tenant (operators only)
@@ -88,10 +90,12 @@ pub(crate) struct NewNetwork {
     name: String,
     /// IPv4 address range (default: chosen by the server)
     #[arg(long, value_name = "CIDR", value_parser = block)]
-    cidr: Option<Ipv4Block>,
+    cidr: Option<String>,
     /// Network SKU (bandwidth), if not the default; see rempart list network-skus
     #[arg(long)]
     sku: Option<String>,
+    #[command(flatten)]
+    dry_run: DryRunOption,
 }
 
 /// Arguments of `create public-ip`.
@@ -111,8 +115,8 @@ pub(crate) struct NewSecurityGroup {
     /// Name of the security group
     #[arg(value_parser = argument::target)]
     name: String,
-    /// Inbound rule: PROTOCOL[:PORT[-PORT]][@CIDR]; may be repeated
-    #[arg(long = "allow", value_name = "RULE", value_parser = rule)]
+    /// Inbound rule: PROTOCOL[:PORTS][@PEERS], as for rempart security-group add-rule; may be repeated
+    #[arg(long = "allow", value_name = "RULE", value_parser = crate::security_group::inbound_rule)]
     allow: Vec<Value>,
 }
 
@@ -127,59 +131,17 @@ pub(crate) struct NewTenant {
     owners: Vec<String>,
 }
 
-/// An IPv4 CIDR block.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Ipv4Block {
-    text: String,
-    prefix: u8,
-}
-
-fn block(text: &str) -> Parsed<Ipv4Block> {
-    let parts = text.split_once('/').and_then(|(address, prefix)| {
-        let _: std::net::Ipv4Addr = address.parse().ok()?;
-        prefix.parse().ok().filter(|prefix| *prefix <= 28)
+/// Parses an IPv4 CIDR block that is large enough for a subnet.
+fn block(text: &str) -> Parsed<String> {
+    let is_valid = text.split_once('/').is_some_and(|(address, prefix)| {
+        address.parse::<std::net::Ipv4Addr>().is_ok() && prefix.parse::<u8>().is_ok_and(|prefix| prefix <= 28)
     });
-    let prefix =
-        parts.ok_or("must be an IPv4 CIDR block with a prefix length up to 28, such as 10.20.0.0/16")?;
-    Ok(Ipv4Block { text: text.to_owned(), prefix })
-}
-
-impl Ipv4Block {
-    /// Returns a subnet of one sixteenth of the block, but at least a /29. The server chooses its position.
-    fn subnet(&self) -> String {
-        format!("0.0.0.0/{}", (self.prefix + 4).min(29))
+    if !is_valid {
+        return Err(
+            "must be an IPv4 CIDR block with a prefix length up to 28, such as 10.20.0.0/16".to_owned()
+        );
     }
-}
-
-/// Parses a security group rule such as `tcp:80-90@192.0.2.0/24`.
-fn rule(text: &str) -> Parsed<Value> {
-    let invalid = |why: &str| {
-        format!("{why}; a rule is PROTOCOL[:PORT[-PORT]][@CIDR], such as tcp:443 or tcp:22@192.0.2.0/24")
-    };
-    let (traffic, source) =
-        text.split_once('@').map_or((text, None), |(traffic, source)| (traffic, Some(source)));
-    let (protocol, ports) =
-        traffic.split_once(':').map_or((traffic, None), |(protocol, ports)| (protocol, Some(ports)));
-    let protocol = protocol.to_lowercase();
-    if !["tcp", "udp", "icmp"].contains(&protocol.as_str()) {
-        return Err(invalid("the protocol must be tcp, udp or icmp"));
-    }
-    let mut rule = json!({ "direction": "ingress", "protocol": protocol });
-    if let Some(ports) = ports {
-        let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port > 0);
-        let (from, to) = ports.split_once('-').map_or((ports, None), |(from, to)| (from, Some(to)));
-        let from = port(from).ok_or_else(|| invalid("a port must be a number from 1 to 65535"))?;
-        rule["ports"] = json!({ "from": from });
-        if let Some(to) = to {
-            let to = port(to).filter(|to| *to >= from);
-            rule["ports"]["to"] =
-                json!(to.ok_or_else(|| invalid("the second port must not be lower than the first"))?);
-        }
-    }
-    if let Some(source) = source {
-        rule["sourceRef"] = json!([source]);
-    }
-    Ok(rule)
+    Ok(text.to_owned())
 }
 
 impl Command {
@@ -202,15 +164,12 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             let sku = storage_sku(session, sku.as_deref()).await?;
             let mut spec = json!({ "sizeGB": size_gb, "skuRef": { "resource": format!("skus/{sku}") } });
             if let Some(image) = image {
-                let (reference, _) = crate::launch::find_image(session, image).await?;
-                spec["sourceImageRef"] = json!({ "resource": reference });
+                let (image, _) = find_image(session, image).await?;
+                spec["sourceImageRef"] = json!({ "resource": image.path() });
             }
             (Kind::BlockStorage, name, spec)
         }
-        Command::Network(NewNetwork { name, cidr, sku }) => {
-            let urn = session.urn(Kind::Network, name)?;
-            return network(session, format, &urn, (cidr.as_ref(), sku.as_deref())).await;
-        }
+        Command::Network(new) => return network(session, format, new).await,
         Command::PublicIp(NewPublicIp { name, ipv6 }) => {
             let version = if *ipv6 { IpVersion::V6 } else { IpVersion::V4 };
             (Kind::PublicIp, name, json!({ "version": version }))
@@ -235,45 +194,18 @@ async fn wait_and_print(session: &Session<'_>, format: Format, urn: &Urn) -> Res
     view.map_or(Ok(()), |view| output::one(session.screen, format, urn.kind(), &view))
 }
 
-async fn network(
-    session: &Session<'_>,
-    format: Format,
-    network: &Urn,
-    (cidr, sku): (Option<&Ipv4Block>, Option<&str>),
-) -> Result<()> {
-    let sku = match sku {
-        Some(sku) => sku.to_owned(),
-        None => default_sku(session, Kind::NetworkSku).await?,
-    };
-    let mut writes = Vec::new();
-    for (urn, mut spec) in network_parts(network, &sku) {
-        match (urn.kind(), cidr) {
-            (Kind::Network, Some(cidr)) => spec["cidr"]["ipv4"] = json!(cidr.text),
-            (Kind::Subnet, Some(cidr)) => spec["cidr"]["ipv4"] = json!(cidr.subnet()),
-            _ => {}
-        }
-        writes.push((urn, json!({ "spec": spec })));
+async fn network(session: &Session<'_>, format: Format, new: &NewNetwork) -> Result<()> {
+    let network = session.urn(Kind::Network, &new.name)?;
+    let mut request = CreateNetwork::default();
+    request.cidr = new.cidr.clone();
+    request.sku =
+        new.sku.as_deref().map(|sku| name_beside(session, &network, Kind::NetworkSku, sku)).transpose()?;
+    let request = Workflow::CreateNetwork(request);
+    if new.dry_run.dry_run {
+        return workflow::print_plan(session, format, &workflow::plan(session, &network, &request).await?);
     }
-    // The other parts are inside the new network, so only the gateway can exist without it.
-    let gateway = network.sibling(Kind::InternetGateway, network.name());
-    if session.client.get(network).await.is_err() {
-        if session.client.get(&gateway).await.is_ok() {
-            let why = format!("{} already exists, and the network needs that name", full_name(&gateway));
-            return Err(Failure::new(Exit::Refused, why).next("Choose another name, or delete the gateway"));
-        }
-        crate::preflight::check_writes(session, "create", &writes).await?;
-    }
-    let mut created = Vec::new();
-    for (urn, body) in writes {
-        if let Err(failure) = session.create(&urn, &body).await {
-            if created.is_empty() {
-                return Err(failure);
-            }
-            return Err(failure.next(format!("Already created and kept: {}", created.join(", "))));
-        }
-        created.push(full_name(&urn));
-    }
-    wait_and_print(session, format, network).await?;
+    workflow::execute(session, &network, &request, &Mode::Run).await?;
+    wait_and_print(session, format, &network).await?;
     session.screen.note(&format!("To use it: rempart run NAME --image IMAGE --network {}", network.name()));
     Ok(())
 }
@@ -283,24 +215,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rule_shorthand_is_parsed() {
-        for (text, expected) in [
-            ("icmp", json!({ "direction": "ingress", "protocol": "icmp" })),
-            ("TCP:22", json!({ "direction": "ingress", "protocol": "tcp", "ports": { "from": 22 } })),
-            (
-                "udp:1-9@192.0.2.0/24",
-                json!({ "direction": "ingress", "protocol": "udp", "ports": { "from": 1, "to": 9 }, "sourceRef": ["192.0.2.0/24"] }),
-            ),
-        ] {
-            assert_eq!(rule(text), Ok(expected), "{text}");
-        }
-        assert_eq!(block("10.0.0.0/8").map(|block| block.subnet()), Ok("0.0.0.0/12".to_owned()));
-        assert_eq!(block("10.0.0.0/28").map(|block| block.subnet()), Ok("0.0.0.0/29".to_owned()));
+    fn block_must_be_ipv4_and_at_least_a_28() {
+        assert_eq!(block("10.0.0.0/28"), Ok("10.0.0.0/28".to_owned()));
         for bad in ["10.0.0.0", "10.0.0/8", "10.0.0.0/29", "fd00::/48"] {
             assert!(block(bad).is_err(), "{bad}");
-        }
-        for bad in ["", "22", "http", "tcp:", "tcp:0", "tcp:9-1", "tcp:65536", "tcp:1-"] {
-            assert!(rule(bad).unwrap_err().contains("tcp:443"), "{bad}");
         }
     }
 }

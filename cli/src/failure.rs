@@ -133,18 +133,18 @@ impl Failure {
     /// States that operator permissions are required, in place of the server's general advice to ask an owner of the tenant.
     #[must_use]
     pub(crate) fn requiring_operator(mut self) -> Failure {
-        let Some(at) = self.text.find("you do not have permission to do this") else {
+        let Some((action, _)) =
+            self.text.split_once(": ").filter(|_| self.code == Some(ErrorCode::PermissionDenied))
+        else {
             return self.next("This requires operator permissions");
         };
-        self.text.truncate(at);
-        self.text.push_str("this requires operator permissions");
+        self.text = format!("{action}: this requires operator permissions");
         self
     }
 
     /// Returns whether the missing resource is the workspace, in a list or a create.
     pub(crate) fn is_missing_workspace_of(&self, urn: &Urn) -> bool {
-        !urn.workspace().is_empty()
-            && (urn.name().is_empty() || self.text.contains("create it before what is in it"))
+        !urn.workspace().is_empty() && (urn.name().is_empty() || self.code == Some(ErrorCode::ParentNotFound))
     }
 
     /// Returns whether a later retry may succeed.

@@ -1,22 +1,19 @@
-//! `start`, `stop`, `restart`, `upgrade-hardware` and `remove`. `remove` deletes an instance with its volumes, and with the NIC and
-//! public IP that `run` created for it.
-
-use std::collections::BTreeSet;
+//! `start`, `stop`, `restart`, `upgrade-hardware` and `remove`. `remove` deletes an instance with its parts.
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::workflow::{ChangeAction, DataVolumes, Delete};
+use rempart_api::{Kind, Urn};
 
 use crate::args::{Consent, WaitOptions};
 use crate::argument;
 use crate::failure::{Exit, Failure, Result};
-use crate::launch;
 use crate::output::{self, Format};
 use crate::preflight;
-use crate::resources::{note_submitted, request_deletion};
-use crate::session::{Session, full_name, is_too_new, referred};
-use crate::terminal::confirm;
+use crate::resources::{confirm_deletions, note_submitted, plan_deletions, wait_for_deletions};
+use crate::session::{Session, full_name};
 use crate::wait::{self, Goal};
+use crate::workflow::{self, DryRunOption};
 
 /// Arguments of `start`, `stop` and `restart`.
 #[derive(Debug, clap::Args)]
@@ -34,7 +31,7 @@ pub(crate) struct Power {
 Examples: rempart remove web-1 --keep-data --yes
           rempart remove web-1 web-2 web-3
 
-Lists everything that will be deleted and asks for confirmation; without a terminal, --yes is required.")]
+Lists the resources that will be deleted or kept, and asks for confirmation; without a terminal, --yes is required.")]
 pub(crate) struct Remove {
     /// Name of the instance
     #[arg(value_parser = argument::target)]
@@ -47,6 +44,8 @@ pub(crate) struct Remove {
     /// Keep the data volumes
     #[arg(long)]
     keep_data: bool,
+    #[command(flatten)]
+    dry_run: DryRunOption,
     #[command(flatten)]
     wait_options: WaitOptions,
 }
@@ -63,7 +62,7 @@ pub(crate) async fn request_action(session: &Session<'_>, urn: &Urn, action: &In
         action,
         InstanceAction::Resize(_) | InstanceAction::Reinitialize | InstanceAction::UpgradeHardware
     );
-    if !is_too_new(&error) || has_no_older_way {
+    if !error.is_unsupported() || has_no_older_way {
         return Err(session.failure(verb(action), urn, &error));
     }
     let view = wait::until(session, urn, Goal::Active, WaitOptions { no_wait: false, timeout: None }).await?;
@@ -149,103 +148,25 @@ async fn show(session: &Session<'_>, format: Format, urns: &[Urn]) -> Result<()>
 }
 
 pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remove) -> Result<()> {
-    // Collect all resources before deleting any.
-    let mut doomed: Vec<Urn> = Vec::new();
-    for name in [&remove.name].into_iter().chain(&remove.more) {
-        let instance = session.urn(Kind::Instance, name)?;
-        for urn in resources_to_delete(session, &instance, remove.keep_data).await? {
-            if !doomed.contains(&urn) {
-                doomed.push(urn);
-            }
+    let names = [&remove.name].into_iter().chain(&remove.more);
+    let instances = names.map(|name| session.urn(Kind::Instance, name)).collect::<Result<Vec<_>>>()?;
+    let mut delete = Delete::default();
+    delete.data_volumes = if remove.keep_data { DataVolumes::None } else { DataVolumes::All };
+    let pending = plan_deletions(session, &instances, &delete).await?;
+    for one in &pending {
+        let name = full_name(one.urn());
+        if one.plan.changes.is_empty() {
+            return Err(Failure::new(Exit::NotFound, format!("{name} not found"))
+                .next("To list them: rempart list instances"));
+        }
+        if !one.plan.resources(ChangeAction::Delete).any(|urn| urn == one.urn()) {
+            session.screen.note(&format!("{name} does not exist, but resources created for it do."));
         }
     }
-    check_no_snapshots(session, remove, &doomed).await?;
-    preflight::check_may_delete(session, &doomed).await?;
-    let names: Vec<String> = doomed.iter().map(full_name).collect();
-    let question = format!("Delete {} with all data?", names.join(", "));
-    confirm(session.screen, remove.consent.yes, &question).await?;
-    session.screen.if_interrupted(
-        "Interrupted. Submitted deletions continue in the background; repeat the command to delete the rest",
-    );
-    // The server deletes the volumes once the instance is gone, so there is no need to wait in between.
-    for urn in &doomed {
-        match request_deletion(session, urn).await {
-            Err(failure) if failure.exit == Exit::NotFound => {}
-            other => other?,
-        }
+    if remove.dry_run.dry_run {
+        return workflow::print_plans(session, format, &pending);
     }
-    for urn in &doomed {
-        if remove.wait_options.no_wait {
-            session.screen.note(&format!("{} is being deleted.", full_name(urn)));
-            continue;
-        }
-        wait::until(session, urn, Goal::Gone, remove.wait_options).await?;
-        session.screen.note(&format!("Deleted {}.", full_name(urn)));
-    }
-    output::deleted(session.screen, format, &doomed, !remove.wait_options.no_wait)
-}
-
-/// Fails early if a volume has snapshots. The server would refuse to delete it only after the instance is gone.
-async fn check_no_snapshots(session: &Session<'_>, remove: &Remove, doomed: &[Urn]) -> Result<()> {
-    let volumes = doomed.iter().filter(|urn| urn.kind() == Kind::BlockStorage);
-    for collection in volumes.map(|volume| volume.sibling(Kind::Snapshot, "")).collect::<BTreeSet<_>>() {
-        // An older server has no snapshots, and the caller may lack permission to list them.
-        let all = session.list_at(&collection).await.unwrap_or_default();
-        let is_in_the_way = |view: &&ResourceView| {
-            let volumes = view.status.iter().flat_map(|status| status["volumes"].as_array()).flatten();
-            let mut volumes = volumes.filter_map(|volume| referred(volume, Kind::BlockStorage, &collection));
-            view.metadata.deleted_at.is_none() && volumes.any(|volume| doomed.contains(&volume))
-        };
-        let names: Vec<_> =
-            all.iter().filter(is_in_the_way).map(|view| view.metadata.name.as_str()).collect();
-        if let Some(first) = names.first() {
-            let message = format!("nothing was deleted: the volumes have snapshots ({})", names.join(", "));
-            let mut instances = vec![remove.name.as_str()];
-            instances.extend(remove.more.iter().map(String::as_str));
-            return Err(Failure::new(Exit::Refused, message).next(format!(
-                "Delete those first: rempart delete snapshot {first} -w {}. To keep volumes and snapshots: rempart delete instance {}",
-                collection.workspace(),
-                instances.join(" ")
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Returns an instance and the resources deleted with it, or the leftovers of a failed `run`.
-async fn resources_to_delete(session: &Session<'_>, instance: &Urn, keep_data: bool) -> Result<Vec<Urn>> {
-    let mut parts = Vec::new();
-    if let Some(view) = session.find(instance).await? {
-        parts.push(instance.clone());
-        parts.extend(volumes(session, instance, &view, keep_data)?);
-        parts.extend(launch::owned_resources(session, instance).await?);
-        return Ok(parts);
-    }
-    let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
-    parts.extend(session.find(&boot).await?.map(|_| boot));
-    parts.extend(launch::owned_resources(session, instance).await?);
-    if parts.is_empty() {
-        return Err(Failure::new(Exit::NotFound, format!("{} not found", full_name(instance)))
-            .next("To list them: rempart list instances"));
-    }
-    session.screen.note(&format!("{} does not exist, but resources created for it do.", full_name(instance)));
-    Ok(parts)
-}
-
-/// Returns the volumes of an instance, boot volume first.
-fn volumes(session: &Session<'_>, instance: &Urn, view: &ResourceView, keep_data: bool) -> Result<Vec<Urn>> {
-    let data = view.spec["dataVolumes"].as_array().filter(|_| !keep_data);
-    let used = [&view.spec["bootVolume"]].into_iter().chain(data.into_iter().flatten());
-    used.filter_map(|volume| {
-        let reference = &volume["deviceRef"];
-        reference["resource"].as_str().or_else(|| reference.as_str())
-    })
-    .map(|name| {
-        let reference = rempart_api::Reference::new(name);
-        let urn = reference.resolve(Kind::BlockStorage, instance, "");
-        let urn = urn.map_err(|error| Failure::failed(format!("{}: {error}", full_name(instance))))?;
-        // Validate it like a command-line argument.
-        session.urn(Kind::BlockStorage, &urn.to_string())
-    })
-    .collect()
+    let deleted = confirm_deletions(session, &pending, remove.consent).await?;
+    wait_for_deletions(session, &deleted, remove.wait_options).await?;
+    output::deleted(session.screen, format, &deleted, !remove.wait_options.no_wait)
 }

@@ -2,13 +2,13 @@
 
 use rempart_api::compute::PowerState;
 use rempart_api::standing::{Standing, StandingStep};
+use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
 use rempart_api::{Kind, Urn, Verbs};
 
 use crate::addresses;
-use crate::args::{Delete, Explain, Get};
+use crate::args::{Consent, Delete, Explain, Get, WaitOptions};
 use crate::failure::{Exit, Failure, Result};
 use crate::kinds::{plural, word};
-use crate::launch;
 use crate::listing::ListOptions;
 use crate::output::{self, Format};
 use crate::preflight;
@@ -17,6 +17,7 @@ use crate::screen::sanitise;
 use crate::session::{Session, full_name};
 use crate::terminal::confirm;
 use crate::wait::{self, Goal};
+use crate::workflow::{self, DryRunOption, PendingWorkflow};
 
 /// `list KIND`
 pub(crate) async fn list(
@@ -161,19 +162,38 @@ impl Delete {
 /// `delete KIND NAME...`
 pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delete) -> Result<()> {
     let (kind, delete) = (delete.kind.0, &delete.args);
-    let requested = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
-    preflight::check_exist(session, "delete", &requested).await?;
-    let mut urns = Vec::new();
-    for urn in requested {
-        if kind.info().catalogue {
-            check_not_alias(session, &urn).await?;
-        }
-        if kind == Kind::Network {
-            urns.extend(launch::network_parts_there(session, &urn).await?);
-        }
-        urns.push(urn);
+    let DryRunOption { dry_run } = DryRunOption::default();
+    let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
+    let has_parts = matches!(kind, Kind::Network | Kind::Workspace);
+    if dry_run && !has_parts {
+        return Err(Failure::usage("--dry-run applies only to networks and workspaces")
+            .next("For an instance with its parts: rempart remove NAME --dry-run"));
     }
-    preflight::check_may_delete(session, &urns).await?;
+    preflight::check_exist(session, "delete", &urns).await?;
+    let deleted = if has_parts {
+        let pending = plan_deletions(session, &urns, &api::Delete::default()).await?;
+        if dry_run {
+            return workflow::print_plans(session, format, &pending);
+        }
+        confirm_deletions(session, &pending, delete.consent).await?
+    } else {
+        delete_each(session, kind, &urns, delete.consent).await?;
+        urns.clone()
+    };
+    wait_for_deletions(session, &deleted, delete.wait_options).await?;
+    // The released output lists the parts of a network, but not those of a workspace.
+    if kind == Kind::Network {
+        urns = deleted;
+    }
+    output::deleted(session.screen, format, &urns, !delete.wait_options.no_wait)
+}
+
+/// Asks for confirmation, and requests the deletion of resources without parts.
+async fn delete_each(session: &Session<'_>, kind: Kind, urns: &[Urn], consent: Consent) -> Result<()> {
+    for urn in urns.iter().filter(|_| kind.info().catalogue) {
+        check_not_alias(session, urn).await?;
+    }
+    preflight::check_may_delete(session, urns).await?;
     let names: Vec<String> = urns.iter().map(full_name).collect();
     let question = match kind {
         Kind::BackupTarget | Kind::BackupBucket => {
@@ -181,28 +201,72 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
         }
         _ => "Delete",
     };
-    confirm(session.screen, delete.consent.yes, &format!("{question} {}?", names.join(", "))).await?;
+    confirm(session.screen, consent.yes, &format!("{question} {}?", names.join(", "))).await?;
     for (done, urn) in urns.iter().enumerate() {
         request_deletion(session, urn)
             .await
             .map_err(|failure| note_submitted(failure, "deletion", &urns[..done]))?;
     }
-    if delete.wait_options.no_wait {
-        for urn in &urns {
-            session.screen.note(&format!("{} is being deleted.", full_name(urn)));
+    Ok(())
+}
+
+/// Plans the deletion of each resource with its parts, so that a refusal of one deletes none.
+pub(crate) async fn plan_deletions(
+    session: &Session<'_>,
+    urns: &[Urn],
+    delete: &api::Delete,
+) -> Result<Vec<PendingWorkflow>> {
+    let mut pending: Vec<PendingWorkflow> = Vec::new();
+    for urn in urns {
+        if pending.iter().all(|one| one.urn() != urn) {
+            pending.push(PendingWorkflow::plan(session, urn, Workflow::Delete(delete.clone())).await?);
         }
-        return output::deleted(session.screen, format, &urns, false);
     }
-    session.screen.if_interrupted(format!(
-        "The deletion continues in the background; check progress with rempart get {} {}",
-        word(kind),
-        delete.names.join(" ")
-    ));
-    for urn in &urns {
-        wait::until(session, urn, Goal::Gone, delete.wait_options).await?;
+    Ok(pending)
+}
+
+/// Asks for confirmation of planned deletions and starts them. Returns the resources that are being deleted.
+pub(crate) async fn confirm_deletions(
+    session: &Session<'_>,
+    pending: &[PendingWorkflow],
+    consent: Consent,
+) -> Result<Vec<Urn>> {
+    let deletions = |plan: &Plan| plan.resources(ChangeAction::Delete).cloned().collect::<Vec<_>>();
+    pending.iter().for_each(|one| one.note_caveats(session));
+    let planned: Vec<Urn> = pending.iter().flat_map(|one| deletions(&one.plan)).collect();
+    if planned.is_empty() {
+        return Ok(planned);
+    }
+    let names: Vec<String> = planned.iter().map(full_name).collect();
+    let data = if planned.iter().any(|urn| urn.kind() == Kind::BlockStorage) { " with all data" } else { "" };
+    confirm(session.screen, consent.yes, &format!("Delete {}{data}?", names.join(", "))).await?;
+    session.screen.if_interrupted(
+        "Interrupted. Submitted deletions continue in the background; repeat the command to delete the rest",
+    );
+    let mut deleted = Vec::new();
+    for one in pending {
+        let plan = one.execute(session, consent, None).await;
+        deleted.extend(deletions(&plan.map_err(|failure| note_submitted(failure, "deletion", &deleted))?));
+    }
+    Ok(deleted)
+}
+
+/// Waits until the resources are gone, unless `--no-wait` is set.
+pub(crate) async fn wait_for_deletions(
+    session: &Session<'_>,
+    urns: &[Urn],
+    wait_options: WaitOptions,
+) -> Result<()> {
+    for urn in urns {
+        if wait_options.no_wait {
+            session.screen.note(&format!("{} is being deleted.", full_name(urn)));
+            continue;
+        }
+        workflow::note_if_interrupted(session, "deletion", urn);
+        wait::until(session, urn, Goal::Gone, wait_options).await?;
         session.screen.note(&format!("Deleted {}.", full_name(urn)));
     }
-    output::deleted(session.screen, format, &urns, true)
+    Ok(())
 }
 
 /// Refuses to delete an SKU by an alias: once the SKU is gone, the short name may resolve to another SKU.
@@ -223,11 +287,8 @@ pub(crate) fn note_submitted(failure: Failure, operation: &str, done: &[Urn]) ->
     failure.next(format!("The {operation} was already requested and continues for: {}", names.join(", ")))
 }
 
-/// Requests a deletion. For a workspace, first deletes the default network that `run` created in it.
+/// Requests the deletion of one resource, without its parts.
 pub(crate) async fn request_deletion(session: &Session<'_>, urn: &Urn) -> Result<()> {
-    if urn.kind() == Kind::Workspace {
-        launch::remove_unused_network(session, urn).await?;
-    }
     session.client.delete(urn).await.map_err(|error| session.failure("delete", urn, &error))
 }
 

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rempart_api::client::{Client, ClientError};
-use rempart_api::{Kind, ProblemType, Reference, ReferenceError, ResourceView, Scope, Urn, check_name};
+use rempart_api::{
+    ErrorCode, Kind, Problem, ProblemType, Reference, ReferenceError, ResourceView, Scope, Urn, check_name,
+};
 use serde_json::Value;
 
 use crate::config::{Config, Context, Secret, read_private};
@@ -316,7 +318,7 @@ impl<'a> Session<'a> {
     /// Creates a resource, or returns the existing one unchanged.
     pub(crate) async fn create_or_find(&self, urn: &Urn, body: &Value) -> Result<Option<ResourceView>> {
         let Err(error) = self.client.create(urn, body).await else { return Ok(None) };
-        if lacks_create_only(&error) {
+        if error.code() == Some(ErrorCode::ClusterVersion) {
             if let Some(view) = self.find(urn).await? {
                 return Ok(Some(view));
             }
@@ -341,8 +343,10 @@ impl<'a> Session<'a> {
     }
 
     /// Appends advice based on the scope and on the token's source.
-    fn advise(&self, failure: Failure, error: &ClientError, urn: &Urn) -> Failure {
+    pub(crate) fn advise(&self, failure: Failure, error: &ClientError, urn: &Urn) -> Failure {
         let context = self.settings.context.as_deref().unwrap_or("NAME");
+        let missing = error.problem().and_then(missing_resource).filter(|_| failure.exit == Exit::NotFound);
+        let urn = missing.as_ref().unwrap_or(urn);
         match (failure.exit, error.status()) {
             (Exit::Refused, Some(401)) => match &self.settings.token {
                 TokenSource::Environment(_) => {
@@ -360,14 +364,14 @@ impl<'a> Session<'a> {
                 urn.tenant()
             )),
             (Exit::Refused, Some(403)) => failure.requiring_operator(),
-            (Exit::NotFound, _) if failure.text.contains("no such path") => failure.next(
+            (Exit::NotFound, _) if failure.code == Some(ErrorCode::UnknownRoute) => failure.next(
                 "The server does not support this request: it may be older than this client, or not a Rempart controller",
             ),
             // The resource may exist, but in another scope.
             (Exit::NotFound, _) if urn.kind().info().scope == Scope::Network => {
                 failure.next("To list them: rempart list networks")
             }
-            (Exit::NotFound, _) if failure.is_missing_workspace_of(urn) => {
+            (Exit::NotFound, _) if missing.is_none() && failure.is_missing_workspace_of(urn) => {
                 failure.next("To list workspaces: rempart list workspaces")
             }
             (Exit::NotFound, _) if !urn.name().is_empty() => {
@@ -382,20 +386,10 @@ fn class(error: &ClientError) -> Option<ProblemType> {
     error.problem().map(|problem| problem.class)
 }
 
-/// Returns whether the call was refused because some controllers are too old to support it.
-pub(crate) fn is_too_new(error: &ClientError) -> bool {
-    error.problem().is_some_and(|problem| {
-        let has = |phrase| problem.detail.contains(phrase);
-        has("needs cluster version") || has("no such path")
-    })
-}
-
-/// Returns whether the call was refused because some controllers are too old to support create-only writes.
-fn lacks_create_only(error: &ClientError) -> bool {
-    error.problem().is_some_and(|problem| {
-        let has = |phrase| problem.detail.contains(phrase);
-        has("needs cluster version") || has("if-none-match compares entity tags")
-    })
+/// Returns the missing resource that a server's error names.
+fn missing_resource(problem: &Problem) -> Option<Urn> {
+    let is_missing = matches!(problem.code(), Some(ErrorCode::NotFound | ErrorCode::ParentNotFound));
+    problem.resources().into_iter().next().filter(|_| is_missing)
 }
 
 /// A component of a resource's scope.

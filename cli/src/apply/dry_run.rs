@@ -12,16 +12,17 @@ use crate::preflight::{self, NOTHING_CHANGED};
 use crate::screen::sanitise;
 use crate::session::{Session, full_name};
 
+/// Prints the changes. `problems` has the server's verdict on each resource.
 pub(super) async fn run(
     session: &Session<'_>,
     format: Format,
     create_only: bool,
     wanted: &[DesiredResource],
+    problems: Vec<Option<Problem>>,
 ) -> Result<()> {
     let mut results = Vec::new();
     let mut refusals = Vec::new();
-    let writes: Vec<_> = wanted.iter().map(|one| (one.urn.clone(), one.body.clone())).collect();
-    for (one, problem) in wanted.iter().zip(dry_run_problems(session, &writes).await?) {
+    for (one, problem) in wanted.iter().zip(problems) {
         let (name, reference) = (full_name(&one.urn), one.urn.to_string());
         let existing = match session.find(&one.urn).await {
             // Reading inside a tenant that does not exist yet is forbidden. The server's dry run included the tenant's creation.

@@ -55,10 +55,9 @@ fn resource_is_named_once() {
 
 #[test]
 fn operator_permissions_replace_only_the_general_advice() {
-    let text = |message: &str| Failure::usage(message).requiring_operator().text;
-    let general = "cannot x: you do not have permission to do this; ask an owner of the tenant";
-    assert_eq!(text(general), "cannot x: this requires operator permissions");
-    assert_eq!(text("cannot x: why"), "cannot x: why. This requires operator permissions");
+    let text = |code| Failure { code, ..Failure::usage("cannot x: why") }.requiring_operator().text;
+    assert_eq!(text(Some(ErrorCode::PermissionDenied)), "cannot x: this requires operator permissions");
+    assert_eq!(text(None), "cannot x: why. This requires operator permissions");
 }
 
 #[test]

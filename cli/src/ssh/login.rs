@@ -1,23 +1,14 @@
-//! The SSH login name of a guest. An image declares it in an annotation, which `run` copies to the instance.
-//!
-//! Images without the annotation follow their distribution's convention: `debian` for Debian, and so on.
+//! Finds the SSH login name of a guest. [`rempart_api::login`] has the rules.
 
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::{Kind, ResourceView, StringMap, Urn, login};
 
 use crate::failure::Result;
 use crate::session::{Session, referred};
-
-/// The annotation with the login name, on images and instances.
-pub(crate) const ANNOTATION: &str = "rempart.login-name";
-
-/// Distributions whose default user has the distribution's name.
-const NAMESAKES: [&str; 9] =
-    ["almalinux", "alpine", "arch", "debian", "fedora", "freebsd", "opensuse", "rocky", "ubuntu"];
+pub(crate) use login::ANNOTATION;
 
 /// Parses a login name argument.
 pub(crate) fn parse(text: &str) -> std::result::Result<String, String> {
-    let is_allowed = |one: char| one.is_ascii_alphanumeric() || "_.-".contains(one);
-    if text.is_empty() || text.len() > 32 || text.starts_with(['-', '.']) || !text.chars().all(is_allowed) {
+    if !login::is_valid(text) {
         return Err(
             "a login name has 1 to 32 letters, digits, _, . and -, and must not start with . or -".to_owned()
         );
@@ -25,19 +16,14 @@ pub(crate) fn parse(text: &str) -> std::result::Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Returns the annotated login name of an image or instance, ignoring an invalid one.
-fn annotated_name(view: &ResourceView) -> Option<String> {
-    parse(view.annotations.as_ref()?.get(ANNOTATION)?).ok()
-}
-
 /// Returns the login name for an image.
 pub(crate) fn of_image(image: &ResourceView) -> String {
-    annotated_name(image).unwrap_or_else(|| by_name(&image.metadata.name))
+    login::of_image(&image.metadata.name, image.annotations.as_ref().unwrap_or(&StringMap::default()))
+        .to_owned()
 }
 
 fn by_name(image: &str) -> String {
-    let first = image.split(|one: char| !one.is_ascii_alphabetic()).next().unwrap_or_default();
-    if NAMESAKES.contains(&first) { first.to_owned() } else { "root".to_owned() }
+    login::of_image(image, &StringMap::default()).to_owned()
 }
 
 /// Returns the login name for an instance. Falls back to its image if `run` did not create it.
@@ -46,8 +32,8 @@ pub(super) async fn of_instance(
     instance: &Urn,
     view: &ResourceView,
 ) -> Result<String> {
-    if let Some(login) = annotated_name(view) {
-        return Ok(login);
+    if let Some(name) = view.annotations.as_ref().and_then(login::annotated) {
+        return Ok(name.to_owned());
     }
     let source = match referred(&view.spec["bootVolume"]["deviceRef"], Kind::BlockStorage, instance) {
         Some(volume) => session.find(&volume).await?.map(|view| (volume, view)),

@@ -1,0 +1,104 @@
+//! Legacy `delete`. The server refuses to delete a resource that is in use, so such a NIC, public IP or gateway is kept.
+
+use rempart_api::workflow::{ChangeAction, DEFAULT_NETWORK, DataVolumes, Delete, KeepReason};
+use rempart_api::{ErrorCode, Kind, Scope, Urn};
+
+use super::LegacyRunner;
+use super::network::owner;
+use crate::export::instance_volumes;
+use crate::failure::{Exit, Result};
+use crate::resources::request_deletion;
+
+impl LegacyRunner<'_> {
+    pub(super) async fn delete(&mut self, urn: &Urn, delete: &Delete) -> Result<()> {
+        let mut urns = match urn.kind() {
+            Kind::Instance => self.instance_with_parts(urn, delete.data_volumes).await?,
+            Kind::Network => [self.network_parts(urn).await, vec![urn.clone()]].concat(),
+            _ => [self.workspace_parts(urn).await, vec![urn.clone()]].concat(),
+        };
+        urns.retain(|part| !delete.keep.contains(part));
+        urns.iter().for_each(|part| self.record(ChangeAction::Delete, part));
+        if !self.seal()? {
+            return Ok(());
+        }
+        // The server defers the deletion of a part until its instance is gone.
+        for part in &urns {
+            let may_be_shared = matches!(part.kind(), Kind::Nic | Kind::PublicIp | Kind::InternetGateway);
+            match request_deletion(self.session, part).await {
+                Err(failure) if may_be_shared && failure.code == Some(ErrorCode::UsedBy) => {
+                    self.record_kept(part, KeepReason::InUse);
+                }
+                Err(failure) if failure.exit == Exit::NotFound && part != urn => {}
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns an instance with its parts, or the parts that it left.
+    async fn instance_with_parts(&self, instance: &Urn, data_volumes: DataVolumes) -> Result<Vec<Urn>> {
+        let mut urns = Vec::new();
+        if let Some(view) = self.session.find(instance).await? {
+            let count = if data_volumes == DataVolumes::All { usize::MAX } else { 1 };
+            urns.push(instance.clone());
+            urns.extend(instance_volumes(instance, &view).into_iter().take(count));
+        } else {
+            let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
+            urns.extend(self.session.find(&boot).await?.map(|_| boot));
+        }
+        for part in [Kind::Nic, Kind::PublicIp].map(|kind| instance.sibling(kind, instance.name())) {
+            match self.session.find(&part).await {
+                Ok(Some(view)) if owner(&view) == Some(instance.name()) => urns.push(part),
+                Err(failure) if !failure.forbidden => return Err(failure),
+                _ => {}
+            }
+        }
+        Ok(urns)
+    }
+
+    /// Returns the parts that were created with a network, or none if users have added others.
+    async fn network_parts(&self, network: &Urn) -> Vec<Urn> {
+        let name = network.name();
+        let mut parts = Vec::new();
+        for kind in [Kind::Subnet, Kind::RouteTable] {
+            let part = Urn::in_network(kind, network.tenant(), network.workspace(), name, name);
+            match self.session.list_at(&part.with_name("")).await.as_deref() {
+                Ok([]) => {}
+                Ok([only]) if only.metadata.name == name => parts.push(part),
+                _ => return Vec::new(),
+            }
+        }
+        let gateway = network.sibling(Kind::InternetGateway, name);
+        if !parts.is_empty() && self.session.get(&gateway).await.is_ok() {
+            parts.push(gateway);
+        }
+        parts
+    }
+
+    /// Returns the parts that launches left in a workspace, dependents first, or none if it contains anything else.
+    async fn workspace_parts(&self, workspace: &Urn) -> Vec<Urn> {
+        let inside = Urn::in_network(Kind::Subnet, workspace.tenant(), workspace.name(), DEFAULT_NETWORK, "");
+        let mut parts = Vec::new();
+        for row in Kind::table().iter().filter(|row| row.scope >= Scope::Workspace) {
+            let collection = inside.sibling(row.kind, "");
+            let views = match self.session.client.list_all(&collection, None).await {
+                Ok(views) => views,
+                Err(error) if error.status() == Some(404) || error.is_unsupported() => continue,
+                Err(_) => return Vec::new(),
+            };
+            for view in views.iter().filter(|view| view.metadata.deleted_at.is_none()) {
+                if owner(view).is_none() {
+                    return Vec::new();
+                }
+                parts.push(collection.with_name(&view.metadata.name));
+            }
+        }
+        parts.sort_by_key(|urn| match urn.kind() {
+            Kind::Nic => 0,
+            Kind::Subnet => 1,
+            Kind::RouteTable => 2,
+            _ => 3,
+        });
+        parts
+    }
+}
