@@ -79,7 +79,7 @@ fn networks(alice: &CliUser) {
     assert_eq!(names(alice, "list gateways"), ["back", "front"]);
     assert_eq!(alice.pipes(&body("back"), "apply -f -").code, Some(0));
     alice.succeeds("delete gateway front --yes");
-    alice.fails(REFUSED, "delete network back --yes", &["still contains", "route-tables/more"]);
+    alice.fails(REFUSED, "delete network back --yes", &["still contains", "route table \"more\""]);
     alice.succeeds("delete route-table more --network back --yes");
     alice.succeeds("delete network back --yes");
     assert_eq!((names(alice, "list gateways"), names(alice, "list networks")), (vec![], vec![]));

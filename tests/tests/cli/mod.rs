@@ -7,12 +7,14 @@ mod documented;
 mod enforced;
 mod everyday;
 mod https;
+mod legacy;
 mod limits;
 mod networks;
 mod nouns;
 mod rebuild;
 mod uploads;
 mod usage_errors;
+mod workflows;
 
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -117,8 +119,13 @@ struct Fixture {
 impl Fixture {
     /// Starts one controller with tenant `acme`, owned by alice.
     async fn open() -> Fixture {
+        Fixture::open_with(&[]).await
+    }
+
+    /// Like [`Fixture::open`], with environment variables for the controller.
+    async fn open_with(environment: &[(&'static str, &str)]) -> Fixture {
         let dir = tempfile::tempdir().expect("a directory");
-        let cluster = Cluster::start(&dir.path().join("c"), 1).await.expect("a cluster");
+        let cluster = Cluster::start_with(&dir.path().join("c"), 1, environment).await.expect("a cluster");
         let operator = cluster.client(1, "operator").expect("a client");
         let tenant = json!({ "spec": { "owners": ["alice"] } });
         operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
@@ -447,13 +454,11 @@ async fn instance_lifecycle_from_run_to_remove() {
     alice.fails(REFUSED, &format!("{run} --zone nowhere"), &["/spec/zone", "Nothing was created"]);
     alice.fails(REFUSED, &format!("{run} --public-ip"), &["pool", "Nothing was created"]);
     alice.fails(NOT_FOUND, "list vms", &[]);
-    // Resources created before a refusal are reported or removed.
+    // A refusal leaves nothing behind.
     alice.succeeds("create workspace fresh");
     alice.succeeds("create volume web-data --size-gb 2");
     let other = format!("{run} --data-volume web-data:1");
-    alice.fails(REFUSED, &other, &["sizeGB", "volume \"web-boot\"", "rempart remove web"]);
-    alice.succeeds("remove web --yes");
-    alice.fails(REFUSED, &format!("{other} --rm-on-failure"), &["sizeGB", "were deleted"]);
+    alice.fails(REFUSED, &other, &["volume \"web-data\"", "sizeGB", "Nothing was created"]);
     alice.succeeds("delete volume web-data --yes");
     assert_eq!(alice.succeeds("list volumes"), "");
 

@@ -43,13 +43,14 @@ async fn run_and_remove_manage_network_resources() {
     custom_networks(&alice);
     without_network_permissions(&fixture, &alice);
     default_network_is_deleted_with_workspace(&alice);
+    super::workflows::check(&alice);
 }
 
 fn default_network(alice: &CliUser) {
     let run = "run web --image disk --no-wait --no-start --create-workspace";
     let output = alice.run(run);
     assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(output.stderr.contains("Created network \"default\" in acme/demo"), "{output:?}");
+    assert!(output.stderr.contains("Creating network \"default\" in acme/demo"), "{output:?}");
     assert!(output.stderr.contains("seca.d2xs, the default"), "the default SKU must be reported: {output:?}");
     let subnet = &json_of(alice, "list subnets --network default")[0];
     assert_eq!(subnet["spec"]["zone"], "", "it serves every zone");
@@ -62,8 +63,8 @@ fn default_network(alice: &CliUser) {
     assert_eq!(web["annotations"]["rempart.login-name"], "admin", "the login name comes from the image");
 
     let again = alice.run(run);
-    assert!(again.code == Some(0) && !again.stderr.contains("Created "), "{again:?}");
-    // The next command creates the resources that an interrupted one left out.
+    assert!(again.code == Some(0) && !again.stderr.contains("Creating "), "{again:?}");
+    // The next command recreates missing parts of the default network.
     alice.succeeds("remove web --yes");
     assert_eq!(names(alice, "nics"), [""; 0]);
     alice.succeeds("delete subnet default --network default --yes");
@@ -75,8 +76,8 @@ fn default_network(alice: &CliUser) {
     alice.succeeds("run bare --image disk --no-wait --no-start");
     alice.fails(
         REFUSED,
-        "run bare --image disk --no-wait --no-start --public-ip",
-        &["has no NIC", "another name"],
+        "run bare --image disk --no-wait --no-start --network default",
+        &["primaryNicRef", "another name"],
     );
     assert_eq!(names(alice, "nics"), ["web"]);
     alice.succeeds("remove bare --yes");
@@ -99,14 +100,10 @@ fn public_addresses(alice: &CliUser, operator: &CliUser) {
     // A public address is neither kept without being requested, nor created for an existing instance that has none.
     alice.succeeds("delete vm pub --yes");
     let without_public_ip = "run pub --image disk --no-wait --no-start";
-    alice.fails(
-        REFUSED,
-        without_public_ip,
-        &["has a public address", "--public-ip", "rempart delete nic pub"],
-    );
+    alice.fails(REFUSED, without_public_ip, &["NIC \"pub\"", "has a public address"]);
     alice.succeeds(run);
     let with_public_ip = "run web --image disk --no-wait --no-start --public-ip";
-    alice.fails(REFUSED, with_public_ip, &["publicIpRefs", "rempart get nic web"]);
+    alice.fails(REFUSED, with_public_ip, &["NIC \"web\"", "publicIpRefs"]);
     assert_eq!(names(alice, "public-ips"), ["pub"]);
     // Editing a NIC does not change its origin: it is still removed with its instance.
     let edited = json!({ "metadata": { "kind": "nic", "name": "pub" }, "spec": json_of(alice, "get nic pub")["spec"] });
@@ -137,7 +134,7 @@ fn public_addresses(alice: &CliUser, operator: &CliUser) {
     let output = alice.run("remove pub --yes");
     assert!(
         output.code == Some(0)
-            && output.stderr.contains("public IP \"pub\" in acme/demo is kept: NIC \"second\""),
+            && output.stderr.contains("public IP \"pub\" in acme/demo is kept: another resource uses it"),
         "{output:?}"
     );
     assert_eq!(names(alice, "nics"), ["second", "web"]);
@@ -169,7 +166,7 @@ spec: {}
     let other_zone = "run x --image disk --no-wait --no-start --zone a --network front";
     alice.fails(NOT_FOUND, other_zone, &["no subnet for zone a", "list subnets --network front"]);
     let missing = "run x --image disk --no-wait --no-start --zone b --network front --security-group nope";
-    alice.fails(NOT_FOUND, missing, &["group \"nope\"", "it does not exist"]);
+    alice.fails(NOT_FOUND, missing, &["group \"nope\"", "does not exist", "list security-groups"]);
     assert!(
         !names(alice, "volumes").contains(&"x-boot".to_owned()),
         "nothing may be created before validation"
@@ -227,7 +224,7 @@ fn without_network_permissions(fixture: &Fixture, alice: &CliUser) {
 }
 
 fn default_network_is_deleted_with_workspace(alice: &CliUser) {
-    alice.fails(REFUSED, "delete workspace demo --yes", &["still contains", "instances/web"]);
+    alice.fails(REFUSED, "delete workspace demo --yes", &["still contains", "instance \"web\""]);
     assert!(
         names(alice, "networks").contains(&"default".to_owned()),
         "nothing is touched while there is more"
@@ -247,9 +244,6 @@ fn default_network_is_deleted_with_workspace(alice: &CliUser) {
     alice.succeeds("delete security-group closed --yes");
     let output = alice.run("delete workspace demo --yes");
     assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(
-        output.stderr.contains("Deleted network \"default\" in acme/demo with its workspace"),
-        "{output:?}"
-    );
+    assert!(output.stderr.contains("Deleted network \"default\" in acme/demo"), "{output:?}");
     alice.fails(NOT_FOUND, "list networks", &[]);
 }

@@ -40,10 +40,16 @@ fn resize(alice: &CliUser, operator: &CliUser) {
     let since = || json_of(alice, "vm web")["status"]["powerStateSince"].clone();
     let before = since();
     let resize = "resize web --sku large --yes --timeout 300";
+    let plan = alice.succeeds("resize web --sku d2xs --dry-run");
+    assert_eq!(plan, "", "the instance already has that SKU");
     apply(alice, "metadata: {kind: workspace-quota, name: fresh}\nspec: {quota: {ramGB: 7}}\n");
-    alice.fails(REFUSED, resize, &["workspace fresh is limited to 7 GB of memory", "8 with this request"]);
+    alice.fails(
+        REFUSED,
+        resize,
+        &["workspace fresh of tenant acme is limited to 7 GB of memory", "8 with this request"],
+    );
     apply(operator, "metadata: {kind: tenant, name: acme}\nspec: {owners: [alice], quota: {vCPU: 3}}\n");
-    alice.fails(REFUSED, resize, &["tenant acme is limited to 3 vCPUs", "keeps running"]);
+    alice.fails(REFUSED, resize, &["tenant acme is limited to 3 vCPUs", "Nothing was changed"]);
     assert!(before.is_string() && since() == before, "it was never off");
 }
 
@@ -56,9 +62,15 @@ fn rebuild(alice: &CliUser) {
     apply(alice, &format!("metadata: {{kind: backup-schedule, name: nightly}}\nspec: {spec}\n"));
     alice.succeeds("snapshot create before --instance web --timeout 300");
 
+    alice.fails(REFUSED, "remove web --yes", &["has snapshots", "rempart delete snapshot before"]);
+    let plan = alice.succeeds("run clone --snapshot before --sku d2xs --no-network --dry-run");
+    assert!(plan.contains("clone-boot"), "{plan}");
+    let plan = alice.succeeds("rebuild web --dry-run");
+    assert!(plan.contains("web-boot-2") && plan.contains("it has snapshots"), "{plan}");
     let output = alice.run("rebuild web --yes --timeout 300");
     assert_eq!(output.code, Some(0), "{output:?}");
-    for expected in ["old boot volume was not deleted", "before", "rempart delete volume web-boot"] {
+    for expected in ["old boot volume was not deleted", "it has snapshots", "rempart delete volume web-boot"]
+    {
         assert!(output.stderr.contains(expected), "{expected:?} is missing in: {}", output.stderr);
     }
     let new = json_of(alice, "volume web-boot-2");

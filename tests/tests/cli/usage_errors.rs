@@ -24,6 +24,7 @@ fn usage_errors_precede_missing_context_errors() {
         ("disk.raw", "QFI\u{fb}"),
         ("disk.img", "x"),
         ("no-key", "hello\n"),
+        ("many.yaml", &"metadata: {kind: workspace, name: w}\n---\n".repeat(1001)),
     ] {
         std::fs::write(user.home.join(name), text).expect("written");
     }
@@ -34,7 +35,13 @@ fn usage_errors_precede_missing_context_errors() {
         (format!("{run} --data-volume A:1"), &["lower-case letters"]),
         (format!("{run} --size-gb 1000001"), &["from 1 to 1000000"]),
         (format!("{run} --timeout 99999999999"), &["from 0 to 31536000"]),
-        (format!("{run} --ssh-key nope"), &["nope", "not found", "Check the path"]),
+        (format!("{run} --ssh-key ./nope"), &["nope", "not found", "Check the path"]),
+        (format!("{run} --snapshot s"), &["--image", "--snapshot"]),
+        (format!("{run} --label tier"), &["KEY=VALUE"]),
+        (
+            "apply -f many.yaml --atomic".to_owned(),
+            &["1001 resources", "at most 1000", "Nothing was changed"],
+        ),
         (format!("{run} --ssh-key no-key"), &["no SSH public key"]),
         (format!("{run} --user-data nope"), &["nope", "not found"]),
         (format!("{run} --user-data ."), &["is a directory"]),

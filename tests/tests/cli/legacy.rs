@@ -1,0 +1,50 @@
+//! Tests that the released commands work against a cluster without workflows, as during an upgrade.
+
+use serde_json::json;
+
+use super::networks::json_of;
+use super::{Fixture, NOT_FOUND, REFUSED, UNREACHABLE, USAGE, check_failure};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_commands_work_at_cluster_version_3() {
+    let fixture = Fixture::open_with(&[("REMPART_CLUSTER_VERSION_LIMIT", "3")]).await;
+    fixture.cluster.wait_for_version(3).await;
+    let alice = fixture.user("alice");
+    alice.succeeds("create workspace images");
+    std::fs::write(alice.home.join("disk.raw"), vec![1; 1 << 20]).expect("written");
+    alice.succeeds("-w images image upload disk.raw --name disk --boot bios --initializer none");
+
+    let run = "run web --image disk --create-workspace --data-volume web-data:1 --no-wait";
+    for option in ["--dry-run", "--protect", "--label a=b"] {
+        alice.fails(REFUSED, &format!("{run} {option}"), &["requires cluster version 4"]);
+    }
+    alice.fails(USAGE, &format!("{run} --ssh-key laptop"), &["laptop", "not found"]);
+    let atomic = alice.pipes("metadata: {kind: workspace, name: demo}", "apply -f - --atomic");
+    check_failure(&atomic, REFUSED, "apply --atomic", &["--atomic requires cluster version 4"]);
+    alice.fails(NOT_FOUND, "get workspace demo", &[]);
+
+    assert!(!json_of(&alice, run)["spec"]["primaryNicRef"].is_null());
+    let again = alice.run(run);
+    assert!(again.code == Some(0) && !again.stderr.contains("Creating "), "{again:?}");
+    alice.fails(REFUSED, &format!("{run} --size-gb 9"), &["volume \"web-boot\"", "sizeGB"]);
+    // No host has joined, so the instance never becomes ready.
+    alice.succeeds("stop web --no-wait");
+    alice.fails(UNREACHABLE, "resize web --sku dxl --timeout 0", &["is not ready yet"]);
+    assert_eq!(json_of(&alice, "get vm web")["spec"]["skuRef"], json!({ "resource": "skus/dxl" }));
+    alice.fails(USAGE, "rebuild web", &["Delete volume \"web-boot\"", "--yes"]);
+
+    let deleted = json_of(&alice, "remove web --keep-data --yes");
+    assert_eq!(
+        deleted.as_array().map(Vec::len),
+        Some(3),
+        "the instance, its boot volume and its NIC: {deleted}"
+    );
+    alice.fails(NOT_FOUND, "remove web --yes", &["instance \"web\""]);
+    alice.succeeds("create network back --cidr 10.20.0.0/16");
+    assert!(alice.succeeds("list subnets --network back").contains("10.20.0.0/20"));
+    assert_eq!(json_of(&alice, "delete network back --yes").as_array().map(Vec::len), Some(4));
+    alice.fails(REFUSED, "delete workspace demo --yes", &["still contains", "web-data"]);
+    alice.succeeds("get network default");
+    alice.succeeds("delete volume web-data --yes");
+    alice.succeeds("delete workspace demo --yes");
+}
