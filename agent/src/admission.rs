@@ -13,6 +13,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use rempart_proto::refusal::HostRefusal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
@@ -47,11 +48,19 @@ impl AdmissionState {
     }
 }
 
-/// Returns whether `status` refuses this host's identity. Controllers of every release begin such a message with "host NAME"; an
-/// expired certificate and a restored cluster that does not know the host yet have the same codes.
-pub fn is_refusal(status: &Status) -> bool {
-    matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
-        && status.message().starts_with("host ")
+/// Returns the refusal of this host's identity that `status` carries, if any. The code alone does not identify one: an expired
+/// certificate, and a restored cluster that does not know the host yet, have the same codes.
+pub fn refusal(status: &Status) -> Option<HostRefusal> {
+    HostRefusal::of(status).or_else(|| unmarked_refusal(status))
+}
+
+/// Recognises a refusal by its message, because controllers up to 0.2.0 send no marker.
+fn unmarked_refusal(status: &Status) -> Option<HostRefusal> {
+    let is_denied = matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied);
+    let message = status.message();
+    let refusal =
+        if message.contains("was revoked") { HostRefusal::Revoked } else { HostRefusal::NotEnrolled };
+    (is_denied && message.starts_with("host ")).then_some(refusal)
 }
 
 /// Shared handle to the [`AdmissionState`]. The default is offline and stores nothing.
@@ -115,14 +124,14 @@ impl Admission {
 
     /// Handles one controller's refusal of a session. That controller may lag behind, so the leader decides. Without a leader, a
     /// serving host is disconnected only for an explicit revocation.
-    pub async fn session_refused(&self, controllers: &Controllers, why: &str) {
+    pub async fn session_refused(&self, controllers: &Controllers, refusal: HostRefusal, why: &str) {
         let before = self.state();
         if before == AdmissionState::Refused {
             return;
         }
         match query_leader(controllers).await {
             Some(IdentityVerdict::Refused(why)) => self.refuse(&why),
-            None if before == AdmissionState::Pending || why.contains("was revoked") => self.refuse(why),
+            None if before == AdmissionState::Pending || refusal == HostRefusal::Revoked => self.refuse(why),
             Some(IdentityVerdict::Admitted) | None => {}
         }
     }
@@ -194,6 +203,24 @@ mod tests {
         assert_eq!(restart().state(), AdmissionState::Pending);
     }
 
+    #[test]
+    fn marker_decides_and_the_message_counts_only_without_one() {
+        use HostRefusal::{NotEnrolled, Revoked};
+        assert_eq!(refusal(&Revoked.mark(Status::unauthenticated("any text"))), Some(Revoked));
+        assert_eq!(
+            refusal(&NotEnrolled.mark(Status::unauthenticated("host h1 was revoked"))),
+            Some(NotEnrolled)
+        );
+        for (status, expected) in [
+            (Status::unauthenticated("host h1 was revoked; to readmit it"), Some(Revoked)),
+            (Status::permission_denied("host h1 is not enrolled, or was deleted"), Some(NotEnrolled)),
+            (Status::unauthenticated("the certificate of host h1 has expired"), None),
+            (Status::failed_precondition("host h1 was revoked"), None),
+        ] {
+            assert_eq!(refusal(&status), expected, "{status}");
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn without_a_leader_guests_start_and_only_a_revocation_disconnects() {
         let directory = tempfile::tempdir().unwrap();
@@ -201,9 +228,9 @@ mod tests {
         let controllers = crate::identity::tests::controllers(Vec::new());
         assert!(!admission.state().allows_starts());
         admission.clone().check_at_startup(controllers.clone()).await;
-        admission.session_refused(&controllers, "host h1 is not enrolled, or was deleted").await;
+        admission.session_refused(&controllers, HostRefusal::NotEnrolled, "any text").await;
         assert!(admission.state().allows_starts());
-        admission.session_refused(&controllers, "host h1 was revoked").await;
+        admission.session_refused(&controllers, HostRefusal::Revoked, "any text").await;
         assert_eq!(admission.state(), AdmissionState::Refused);
     }
 }

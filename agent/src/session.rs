@@ -25,6 +25,7 @@ use crate::reconcile::Observations;
 use crate::report::{self, Observation};
 use crate::stop::StopSignal;
 use rempart_proto::agent::v1 as wire;
+use rempart_proto::refusal::HostRefusal;
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ pub(crate) enum SessionEnd {
     /// The connection was refused or lost, or the controller fell silent.
     Lost(String),
     /// The controller does not admit this host: it was revoked, removed or replaced.
-    Refused(String),
+    Refused(HostRefusal, String),
     /// The ledger refused the controller's desired state: the controller lags behind, or belongs to another cluster.
     Stale(String),
     /// The hypervisor was unavailable at the time of the Hello, and is available now.
@@ -313,9 +314,9 @@ impl Session {
 
 impl SessionEnd {
     fn of_status(status: &Status) -> Self {
-        match crate::admission::is_refusal(status) {
-            true => Self::Refused(status.message().to_owned()),
-            false => Self::Lost(status.to_string()),
+        match crate::admission::refusal(status) {
+            Some(refusal) => Self::Refused(refusal, status.message().to_owned()),
+            None => Self::Lost(status.to_string()),
         }
     }
 

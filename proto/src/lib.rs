@@ -49,6 +49,8 @@ pub mod raft {
     }
 }
 
+pub mod refusal;
+
 /// Many unary calls on one stream (`trunk/v1/trunk.proto`).
 #[allow(missing_docs, unreachable_pub, clippy::all, rust_2018_idioms)]
 pub mod trunk {

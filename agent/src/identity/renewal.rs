@@ -12,7 +12,7 @@ use tonic::Status;
 
 use super::controllers::Controllers;
 use super::host_identity::HostIdentity;
-use crate::admission::{Admission, is_refusal};
+use crate::admission::{Admission, refusal};
 use crate::stop::StopSignal;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -82,7 +82,7 @@ async fn renew(controllers: &Controllers, admission: &Admission) -> Result<Certi
                     }
                     address = redirect.leader_address;
                 }
-                Err(status) if is_refusal(&status) => {
+                Err(status) if refusal(&status).is_some() => {
                     admission.refuse(status.message());
                     return Err(format!("{address}: refused: {}", status.message()));
                 }
@@ -125,7 +125,7 @@ pub async fn query_leader(controllers: &Controllers) -> Option<IdentityVerdict> 
     while let Some(answer) = answers.join_next().await {
         match answer {
             Ok(Ok(Outcome::Certificate(_))) => return Some(IdentityVerdict::Admitted),
-            Ok(Err(status)) if is_refusal(&status) => {
+            Ok(Err(status)) if refusal(&status).is_some() => {
                 return Some(IdentityVerdict::Refused(status.message().to_owned()));
             }
             _ => {}

@@ -61,10 +61,10 @@ pub async fn run(controllers: Controllers, context: SessionContext) {
                 redirected = Some(address);
             }
             SessionEnd::Lost(why) => tracing::warn!(%address, why, "session ended"),
-            SessionEnd::Refused(why) => {
+            SessionEnd::Refused(refusal, why) => {
                 tracing::warn!(%address, why, "session refused");
                 tokio::select! {
-                    () = context.ledger.admission().session_refused(&controllers, &why) => {}
+                    () = context.ledger.admission().session_refused(&controllers, refusal, &why) => {}
                     () = stop.wait() => return,
                 }
             }

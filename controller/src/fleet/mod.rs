@@ -239,8 +239,15 @@ impl FleetRpc for Fleet {
         &self,
         request: Request<Streaming<AgentMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let host = rempart_identity::require_host(&request)?;
         let certificate = rempart_identity::peer::certificate(&request);
+        let host = rempart_identity::require_host(&request).map_err(|status| {
+            // The listener's refusal is only text, so repeat its check to get the marker.
+            let state = self.inner.replica.state();
+            let valid = certificate.as_deref().filter(|certificate| !certificate.is_expired());
+            valid
+                .and_then(|valid| crate::pki::check_caller(&state, valid, status.code()).err())
+                .unwrap_or(status)
+        })?;
         let certificate =
             certificate.ok_or_else(|| Status::unauthenticated("a session requires a client certificate"))?;
         let (sender, receiver) = mpsc::channel(64);

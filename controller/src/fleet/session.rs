@@ -200,7 +200,7 @@ async fn serve(
                 let mut changed = changes.take();
                 let state = fleet.inner.replica.state();
                 // Revoking or re-enrolling a host changes its object, which wakes this session.
-                crate::pki::check_certificate(&state, certificate).map_err(Status::permission_denied)?;
+                crate::pki::check_caller(&state, certificate, tonic::Code::PermissionDenied)?;
                 // The host was marked unreachable just before this session began, and the session's start needed no entry. Or the
                 // cluster version was raised, and State now keeps more of the host's report.
                 let itself = changed.iter().any(|urn| urn.kind() == Kind::Host);

@@ -31,13 +31,13 @@ use rempart_proto::enrol::v1::{
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
 use super::cluster_dir::{ClusterDir, ControllerKeys};
 use super::founding_tokens::FoundingTokens;
 use super::token::JoinScope;
-use super::{Peers, check_certificate, transfer};
+use super::{Peers, check_caller, transfer};
 use crate::auth::{OneTimeToken, TokenAudience};
 use crate::raft::{Node, Proposal, ProposeError, ReadError};
 use crate::replica::{Replica, now};
@@ -298,9 +298,8 @@ impl Enrolment {
             Ok(state) => state,
             Err(redirect) => return Ok(Err(redirect)),
         };
-        check_certificate(&state, presented).map_err(|why| {
-            tracing::warn!(host, why, "certificate renewal refused");
-            Status::permission_denied(why)
+        check_caller(&state, presented, Code::PermissionDenied).inspect_err(|status| {
+            tracing::warn!(host, why = status.message(), "certificate renewal refused")
         })?;
         let requested = RequestedKey::from_certificate(presented);
         let requested = requested.map_err(|error| Status::invalid_argument(error.to_string()))?;

@@ -36,6 +36,8 @@ use std::time::Duration;
 
 use rempart_identity::{AcceptedStream, Certificate, Identity};
 use rempart_model::{ReplicaIntent, State};
+use rempart_proto::refusal::HostRefusal;
+use tonic::{Code, Status};
 
 use crate::replica::Replica;
 
@@ -50,39 +52,64 @@ const DISMISSAL_GRACE: Duration = Duration::from_millis(500);
 /// # Errors
 /// The reason for the refusal.
 pub fn check_certificate(state: &State, certificate: &Certificate) -> Result<(), String> {
+    refusal(state, certificate).map_or(Ok(()), |(_, why)| Err(why))
+}
+
+/// Checks the holder of a certificate like [`check_certificate`], for a response to an agent.
+///
+/// # Errors
+/// A status with `code`, which is marked with a [`HostRefusal`] if the host must stop acting on its ledger.
+pub fn check_caller(state: &State, certificate: &Certificate, code: Code) -> Result<(), Status> {
+    match refusal(state, certificate) {
+        None => Ok(()),
+        Some((None, why)) => Err(Status::new(code, why)),
+        Some((Some(refusal), why)) => Err(refusal.mark(Status::new(code, why))),
+    }
+}
+
+/// Returns the marker and the message with which State refuses a certificate, if it does.
+///
+/// Keep the wording: a marked message begins with "host ", and a revocation contains "was revoked". Agents that predate the marker
+/// rely on both.
+fn refusal(state: &State, certificate: &Certificate) -> Option<(Option<HostRefusal>, String)> {
     let host = match &certificate.identity {
         Identity::Host(host) => host,
         Identity::Controller(id) if state.core().replicas.get(id) == Some(&ReplicaIntent::Leave) => {
-            return Err(format!("controller {id} was removed; wipe it and rejoin it with a new ID"));
+            return Some((None, format!("controller {id} was removed; wipe it and rejoin it with a new ID")));
         }
         Identity::Controller(id)
             if state.core().restored.as_ref().is_some_and(|restored| *id < restored.first_replica_id) =>
         {
-            return Err(format!(
+            let why = format!(
                 "controller {id} belongs to the cluster as it was before a restore from backup; wipe it and rejoin it with a new ID"
-            ));
+            );
+            return Some((None, why));
         }
-        Identity::Controller(_) => return Ok(()),
+        Identity::Controller(_) => return None,
     };
-    // Agents take a message that begins with "host " as a refusal of their identity.
     let known = state.host_identity(host);
     if state.read_only().is_some() && known.is_none_or(|known| known.key_sha256 != certificate.key_sha256) {
         // It may have joined after the backup, and its guests keep their network meanwhile.
-        return Err(format!(
+        let why = format!(
             "in the restored cluster, host {host} is not enrolled with this key; enrol it with a new token"
-        ));
+        );
+        return Some((None, why));
     }
-    match known {
+    let not_enrolled = Some(HostRefusal::NotEnrolled);
+    Some(match known {
         None if state.core().cluster_id.is_none() => {
-            Err("this controller has no cluster state yet".to_owned())
+            (None, "this controller has no cluster state yet".to_owned())
         }
-        Some(known) if known.revoked_at.is_some() => {
-            Err(format!("host {host} was revoked; to readmit it, enrol it with a new token"))
+        Some(known) if known.revoked_at.is_some() => (
+            Some(HostRefusal::Revoked),
+            format!("host {host} was revoked; to readmit it, enrol it with a new token"),
+        ),
+        Some(known) if known.key_sha256 == certificate.key_sha256 => return None,
+        Some(_) => {
+            (not_enrolled, format!("host {host} was replaced: another server has enrolled under its name"))
         }
-        Some(known) if known.key_sha256 == certificate.key_sha256 => Ok(()),
-        Some(_) => Err(format!("host {host} was replaced: another server has enrolled under its name")),
-        None => Err(format!("host {host} is not enrolled, or was deleted")),
-    }
+        None => (not_enrolled, format!("host {host} is not enrolled, or was deleted")),
+    })
 }
 
 /// Wraps a connection so that it closes, for all services, as soon as State refuses its holder. A peer that is refused from the
