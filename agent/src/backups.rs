@@ -191,8 +191,14 @@ impl Backups {
         false
     }
 
-    /// Restores a volume's source backup to a new qcow2 file of `size_bytes`. Blocks; must not be called on a runtime thread.
-    pub fn restore(&self, volume: Uuid, target: VolumePath<'_>, size_bytes: u64) -> Result<(), DiskError> {
+    /// Restores a volume's source backup to a new qcow2 file of `size_bytes`, and returns the backup's UEFI variable store, if it has
+    /// one. Blocks; must not be called on a runtime thread.
+    pub fn restore(
+        &self,
+        volume: Uuid,
+        target: VolumePath<'_>,
+        size_bytes: u64,
+    ) -> Result<Option<Vec<u8>>, DiskError> {
         let path = target.path;
         let restoring = async {
             let request = wire::OpenRequest { volume_uid: volume.to_string(), knows_generations: true };
@@ -229,7 +235,7 @@ impl Backups {
         volume: Uuid,
         target: VolumePath<'_>,
         size_bytes: u64,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Option<Vec<u8>>, BackupError> {
         let path = target.path;
         let archive = repositories::open_archive(opened, self).await?;
         let id = BackupId::new(repositories::generation(opened.generation.as_ref())?, opened.taken_unix_ms);
@@ -241,20 +247,23 @@ impl Backups {
                 RepositoryError::Damaged { path: id.path(), why: "it is larger than its volume" }.into()
             );
         }
+        let variables = archive.uefi_variables(&index).await?;
         if target.key.is_some() {
             // QEMU encrypts the data as it is written, so plaintext never reaches the disk, even temporarily.
             volume::create(target, size_bytes, None).map_err(unwritten)?;
             let socket = durable::unfinished(&self.data.volume_file(volume).with_extension("nbd"));
             let mut output = NbdExport::to_write(target, &socket).map_err(BackupError::Volume)?;
             archive.restore(&index, &mut output).await?;
-            return output.finish().map_err(BackupError::Volume);
+            output.finish().map_err(BackupError::Volume)?;
+            return Ok(variables);
         }
         let size = index.head.size_bytes;
         let mut output =
             DiskImageWriter::create(path, rempart_vault::Format::Qcow2, size).map_err(BackupError::Volume)?;
         archive.restore(&index, &mut output).await?;
         output.finish().map_err(BackupError::Volume)?;
-        volume::grow(path, size_bytes).map_err(unwritten)
+        volume::grow(path, size_bytes).map_err(unwritten)?;
+        Ok(variables)
     }
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 mod quiesce;
+mod uefi_variables;
 
 pub use quiesce::QuiesceError;
 
@@ -167,6 +168,10 @@ impl Executor {
             Action::TakeSnapshot { snapshot, volumes, quiesce } => {
                 // Leftovers of an interrupted attempt are from a different point in time.
                 self.drop_snapshot(*snapshot, volumes)?;
+                // The variables go first, so that a snapshot never exists without them.
+                for (volume, _) in volumes {
+                    self.disks.save_uefi_variables(*volume, *snapshot, self.uefi_guest_of(*volume)?)?;
+                }
                 for (volume, _) in volumes.iter().filter(|(_, guest)| guest.is_none()) {
                     self.disks.take_snapshot(*volume, *snapshot)?;
                 }
@@ -208,11 +213,11 @@ impl Executor {
             Action::MarkFirstBoot { instance, volume } => {
                 self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
             }
+            Action::ReplaceUefiVariables { instance, volume, or_defaults } => {
+                self.replace_uefi_variables(*instance, *volume, *or_defaults)?;
+            }
             Action::Define(guest) => {
-                let record = self.ledger.lock().snapshot().instances.get(&guest.uuid).cloned();
-                if let Some(record) = record.filter(|record| !record.instance.uefi_variables.is_empty()) {
-                    self.disks.seed_uefi_variables(guest.uuid, &record.instance.uefi_variables)?;
-                }
+                self.seed_uefi_variables(guest.uuid)?;
                 self.hypervisor.define(guest)?;
                 self.ledger.lock().release_former_volumes(guest.uuid)?;
             }
@@ -225,10 +230,12 @@ impl Executor {
                 return Err(ActionError::HostRefused);
             }
             Action::Start(uid) => self.hypervisor.start(*uid)?,
-            Action::AttachNic { network, nic } => {
-                let networks = self.networks.as_ref().ok_or(NetworkError::NotCarried)?;
-                networks.attach(*network, *nic)?;
+            Action::HotPlugNic { instance, network, nic } => {
+                self.networks()?.prepare_hot_plug(*network)?;
+                self.hypervisor.attach_nic(*instance, nic)?;
             }
+            Action::AttachNic { network, nic } => self.networks()?.attach(*network, *nic)?,
+            Action::EnableLink(uid, tap) => self.hypervisor.enable_link(*uid, tap)?,
             Action::AttachDisk(uid, disk) => self.hypervisor.attach_disk(*uid, disk)?,
             Action::DetachDisk(uid, disk) => self.hypervisor.detach_disk(*uid, disk)?,
             Action::LimitDisk(uid, disk) => self.hypervisor.limit_disk(*uid, disk)?,
@@ -250,9 +257,14 @@ impl Executor {
         Ok(())
     }
 
+    fn networks(&self) -> Result<&Networks, NetworkError> {
+        self.networks.as_deref().ok_or(NetworkError::NotCarried)
+    }
+
     /// Deletes a snapshot from those volumes that have it.
     fn drop_snapshot(&self, snapshot: Uuid, volumes: &[(Uuid, Option<Uuid>)]) -> Result<(), ActionError> {
         for (volume, guest) in volumes {
+            self.disks.drop_uefi_variables(*volume, snapshot)?;
             if !self.disks.volume(*volume)?.is_some_and(|file| file.snapshots.contains_key(&snapshot)) {
                 continue;
             }

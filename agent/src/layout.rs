@@ -8,6 +8,7 @@
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
+//!   volumes/<uid>.nvram/          0700  UEFI variables of a boot volume and its snapshots (see `disk::saved_variables`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes to be uploaded as images; files 0600
 //!   seeds/<uid>.img               0711
 //!   quarantine/<uid>/             0700  orphans quarantined on an operator's order (see `orphans`)
@@ -220,6 +221,11 @@ impl DataDir {
     pub fn run_dir(&self, instance: Uuid) -> PathBuf {
         self.guests_dir().join(instance.hyphenated().to_string())
     }
+}
+
+/// Returns the directory of the UEFI variables that are saved with the volume at `volume_file`.
+pub fn saved_variables_dir(volume_file: &Path) -> PathBuf {
+    volume_file.with_extension("nvram")
 }
 
 /// Creates `path` and its parents, and sets its `mode` even if it already exists.

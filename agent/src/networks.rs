@@ -3,13 +3,14 @@
 //! ```text
 //!   ledger changed, start, retry after a failure ──> each network that differs ──> DataPlane::apply or remove
 //!   a guest starts, paused ──> its networks first, then its NICs into them ──> it executes
+//!   a running guest gains a NIC ──> its network first, then the NIC with its link down, then into the network ──> link up
 //! ```
 //!
 //! A network is applied as one value in one call, which changes only the differences, so it needs no plan. Packets flow without the
 //! agent.
 //!
-//! Invariants: calls for one network never overlap; a guest never executes before the rules of its networks are in force; a network
-//! is never removed while a guest is in it.
+//! Invariants: calls for one network never overlap; no packet of a guest passes before the rules of its network are in force; a
+//! network is never removed while a guest is in it.
 
 mod public_addresses;
 
@@ -87,10 +88,16 @@ impl Networks {
         self.notify.notify_one();
     }
 
-    /// Applies a network, then moves the tap of a newly started guest into it. Blocks.
+    /// Applies a network and the host's own rules, which must be in force before a running guest gets a tap. Blocks.
+    pub fn prepare_hot_plug(&self, network: Uuid) -> Result<(), NetworkError> {
+        let wanted = self.desired(network)?;
+        self.apply(&mut lock(&self.slot(network)), &wanted)?;
+        Ok(self.plane.restore_host_rules()?)
+    }
+
+    /// Applies a network, then moves the tap of a newly started guest, or of a hot-plugged NIC, into it. Blocks.
     pub fn attach(&self, network: Uuid, nic: Uuid) -> Result<(), NetworkError> {
-        let desired = self.ledger.lock().snapshot().networks.get(&network).cloned().flatten();
-        let wanted = desired.ok_or(NetworkError::Unknown(network))?;
+        let wanted = self.desired(network)?;
         let slot = self.slot(network);
         let mut applied = lock(&slot);
         self.apply(&mut applied, &wanted)?;
@@ -98,6 +105,11 @@ impl Networks {
         lock(&self.started).insert(nic, Instant::now());
         self.plane.attach(&wanted, nic)?;
         Ok(())
+    }
+
+    fn desired(&self, network: Uuid) -> Result<Arc<Network>, NetworkError> {
+        let desired = self.ledger.lock().snapshot().networks.get(&network).cloned().flatten();
+        desired.ok_or(NetworkError::Unknown(network))
     }
 
     /// Returns, per NIC, whether its guest has had time to boot but has not requested an address. Guests started by an earlier agent

@@ -2,7 +2,7 @@
 //! alone until an operator orders an action.
 //!
 //! ```text
-//!   orphan ── Quarantine ──> quarantine/<uid>/ volume.qcow2, seed.img, guest/, capture.<image>.qcow2; the domain undefined
+//!   orphan ── Quarantine ──> quarantine/<uid>/ volume.qcow2, volume.nvram/, seed.img, guest/, capture.<image>.qcow2; the domain undefined
 //!          ── Remove ──────> deleted; applies only to quarantined files
 //! ```
 //!
@@ -263,7 +263,9 @@ fn execute_order(
             layout::create_directory(&quarantine_dir, 0o700).map_err(io::Error::other)?;
             durable::sync_directory(&host.data.quarantine_dir())?;
             let data = &host.data;
-            quarantine(&data.volume_file(uid), &quarantine_dir.join(QUARANTINED_VOLUME))?;
+            let (volume, quarantined) = (data.volume_file(uid), quarantine_dir.join(QUARANTINED_VOLUME));
+            quarantine(&layout::saved_variables_dir(&volume), &layout::saved_variables_dir(&quarantined))?;
+            quarantine(&volume, &quarantined)?;
             quarantine(&data.seed_file(uid), &quarantine_dir.join("seed.img"))?;
             // Move the directory first: undefining the domain would delete its firmware variables.
             quarantine(&data.run_dir(uid), &quarantine_dir.join("guest"))?;

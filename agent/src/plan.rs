@@ -12,9 +12,11 @@
 //!                    CaptureVolume, then SendCapture       an image is requested, and no guest runs on it
 //!           ABSENT   DeleteVolume                          no domain may use it
 //! instance  PRESENT  AttachDisk, then DetachDisk           running, and its disks differ from the desired ones
+//!                    HotPlugNic, AttachNic -> EnableLink   running, and it lacks a NIC (`plan::hot_plug`)
 //!                    LimitDisk                             running, and a disk's I/O limits differ
 //!                    CreateRunDir -> WriteSeed -> Define   off, volumes ready, or created just before; then power (`plan::power`)
 //!                    MarkFirstBoot, before Define          it has a new boot volume, created from an image
+//!                    ReplaceUefiVariables, before Define   it has a new boot volume, and boots with UEFI
 //!           ABSENT   PowerOff -> Undefine -> RemoveSeed -> RemoveRunDir
 //! ```
 //!
@@ -22,7 +24,7 @@
 //! and seed of a running guest never change; a volume file is never deleted while a domain may use it, and never recreated, whether
 //! it exists or was lost; nothing is concluded while the hypervisor is unavailable.
 
-use crate::desired::{Blob, CopySource, Digest, Object, Restore, Seed, VolumePool};
+use crate::desired::{Blob, CopySource, Digest, Nic, Object, Restore, Seed, VolumePool};
 use crate::layout::DataDir;
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
@@ -33,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
 
+mod hot_plug;
 mod instance;
 pub mod power;
 mod snapshot;
@@ -186,6 +189,15 @@ pub enum Action {
         /// Its new boot volume.
         volume: Uuid,
     },
+    /// Replaces a guest's UEFI variables, which belong to its former boot volume, with those saved with the new one.
+    ReplaceUefiVariables {
+        /// The guest.
+        instance: Uuid,
+        /// Its new boot volume.
+        volume: Uuid,
+        /// Whether to use the firmware's defaults if the volume has no variables. Otherwise the guest keeps its own.
+        or_defaults: bool,
+    },
     /// Defines a guest's domain in the hypervisor.
     Define(Guest),
     /// Records a power generation's progress in the ledger.
@@ -194,13 +206,24 @@ pub enum Action {
     GiveKey(Uuid),
     /// Launches a guest's QEMU, paused.
     Start(Uuid),
-    /// Moves a paused guest's network interface into its network.
+    /// Hot-plugs a NIC into a running guest, with its link down.
+    HotPlugNic {
+        /// The guest.
+        instance: Uuid,
+        /// The uid of the NIC's network.
+        network: Uuid,
+        /// The device.
+        nic: GuestNic,
+    },
+    /// Moves a NIC's tap into its network, while its guest is paused or its link is down.
     AttachNic {
         /// The network's uid.
         network: Uuid,
         /// The NIC's uid.
         nic: Uuid,
     },
+    /// Brings up the link of a guest's hot-plugged NIC, identified by its tap.
+    EnableLink(Uuid, String),
     /// Hot-plugs a disk into a running guest.
     AttachDisk(Uuid, GuestDisk),
     /// Requests the hot-unplug of a disk from a running guest.
@@ -247,11 +270,14 @@ impl Action {
             Self::CreateRunDir(_) => "create run directory",
             Self::WriteSeed(..) => "write seed",
             Self::MarkFirstBoot { .. } => "mark first boot",
+            Self::ReplaceUefiVariables { .. } => "replace UEFI variables",
             Self::Define(_) => "define",
             Self::RecordPower(..) => "record power",
             Self::GiveKey(_) => "give key",
             Self::Start(_) => "start",
+            Self::HotPlugNic { .. } => "hot-plug NIC",
             Self::AttachNic { .. } => "attach NIC",
+            Self::EnableLink(..) => "enable link",
             Self::AttachDisk(..) => "attach disk",
             Self::DetachDisk(..) => "detach disk",
             Self::LimitDisk(..) => "limit disk",
@@ -397,12 +423,7 @@ pub fn guest(data: &DataDir, ledger: &LedgerSnapshot, record: &InstanceRecord) -
             limits: volume.map(|volume| volume.limits).unwrap_or_default(),
         }
     });
-    let nics = hardware.nics.iter().filter(|nic| nic.network.is_some()).map(|nic| GuestNic {
-        tap: rempart_net::tap(nic.uid),
-        mac: nic.mac.clone(),
-        mtu: nic.mtu,
-        slot: nic.slot,
-    });
+    let nics = hardware.nics.iter().filter(|nic| nic.network.is_some()).map(guest_nic);
     Some(Guest {
         uuid: instance.uid,
         machine: hardware.machine.clone(),
@@ -416,4 +437,8 @@ pub fn guest(data: &DataDir, ledger: &LedgerSnapshot, record: &InstanceRecord) -
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })
+}
+
+fn guest_nic(nic: &Nic) -> GuestNic {
+    GuestNic { tap: rempart_net::tap(nic.uid), mac: nic.mac.clone(), mtu: nic.mtu, slot: nic.slot }
 }

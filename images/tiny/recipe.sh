@@ -11,7 +11,7 @@ INPUT_PACKAGES=(busybox-static jq libjq1 libonig5 libc6 grub-common grub-pc-bin 
 
 # Required kernel modules that are not built in. Their dependencies are added automatically.
 MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio-rng button evdev
-    vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 isofs)
+    vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 isofs efivarfs)
 
 # Skip the kernel's crypto self-tests, which take over a third of its boot time under emulation.
 CMDLINE="console=ttyS0 quiet panic=10 cryptomgr.notests no_timer_check"

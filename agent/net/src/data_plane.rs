@@ -27,7 +27,7 @@ use crate::tunnels::TunnelFilter;
 use crate::{Mac, firewall};
 
 /// Name prefix of tap devices.
-const TAP_PREFIX: &str = "nic";
+pub(crate) const TAP_PREFIX: &str = "nic";
 
 /// Enables forwarding, and proxy ARP for any address that has a route. Firewall rules check source addresses.
 const SYSCTLS: [(&str, &str); 9] = [

@@ -2,6 +2,9 @@
 //!
 //! VXLAN has no authentication. Without this filter, anyone who can reach a host's tunnel address could inject packets into any
 //! network.
+//!
+//! The same table drops packets from taps that are still in the host's namespace. libvirt creates the tap of a hot-plugged NIC
+//! there, while its guest is running.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,6 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 
+use crate::data_plane::TAP_PREFIX;
 use crate::error::Error;
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::nft::{self, InstalledRulesets};
@@ -94,5 +98,8 @@ fn rules(peers: Vec<String>) -> Ruleset {
     let untracked = || ["udp dport 4789 notrack".to_owned()];
     rules.chain("received", "type filter hook prerouting priority -300; policy accept;", untracked());
     rules.chain("sent", "type filter hook output priority -300; policy accept;", untracked());
+    // The kind excludes physical interfaces with names like "nic0".
+    let unattached = [format!("iifname \"{TAP_PREFIX}*\" meta iifkind \"tun\" drop")];
+    rules.chain("taps", "type filter hook prerouting priority -450; policy accept;", unattached);
     rules
 }

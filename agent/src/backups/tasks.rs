@@ -3,13 +3,16 @@
 use super::Backups;
 use super::export::NbdExport;
 use super::repositories::{self, BackupError};
-use crate::disk::snapshots;
+use crate::disk::saved_variables::{SavePoint, SavedVariables};
 use crate::disk::volume_path::VolumePath;
+use crate::disk::{snapshots, uefi_variables};
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
 use rempart_vault::index::{IndexHeader, InstanceConfig};
-use rempart_vault::{BackupId, GcOutcome, Lineage};
+use rempart_vault::{BackupId, GcOutcome, Lineage, SourceDisk};
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -17,6 +20,22 @@ use uuid::Uuid;
 const GRACE: Duration = Duration::from_secs(24 * 3600);
 
 type Events = Vec<(String, Event)>;
+
+/// A snapshot that is open for a backup.
+struct SnapshotSource {
+    export: NbdExport,
+    uefi_variables: Option<Vec<u8>>,
+}
+
+impl SourceDisk for SnapshotSource {
+    fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.export.read(offset, buffer)
+    }
+
+    fn uefi_variables(&self) -> Option<Vec<u8>> {
+        self.uefi_variables.clone()
+    }
+}
 
 impl Backups {
     pub(super) async fn store(&self, task: &wire::Task, of_tenants: bool) -> Result<Events, BackupError> {
@@ -31,7 +50,7 @@ impl Backups {
             {
                 tracing::warn!(%volume, %error, "an abandoned attempt stays until the next garbage collection");
             }
-            let (export, size_bytes) = self.open_snapshot(volume, snapshot, of_tenants).await?;
+            let (source, size_bytes) = self.open_snapshot(volume, snapshot, of_tenants).await?;
             // Without a generation, a new size cannot be reported, and the controllers would restore to a volume that is too small.
             if generation.is_none() && size_bytes > disk.size_bytes {
                 return Err(BackupError::VolumeGrew);
@@ -42,12 +61,13 @@ impl Backups {
                 taken_unix_ms: task.taken_unix_ms,
                 size_bytes,
                 machine: instance.clone(),
+                has_uefi_variables: false,
                 recipient: None,
                 record: generation.map(|_| task.record.clone()),
             };
             let base = repositories::generation(disk.base.as_ref())?;
             let lineage = generation.map(|generation| Lineage { generation, base });
-            let stats = repository.take(head, lineage, export, Some(self.rate_limit)).await?;
+            let stats = repository.take(head, lineage, source, Some(self.rate_limit)).await?;
             metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(stats.new_bytes);
             tracing::info!(%volume, backup = %snapshot, new_bytes = stats.new_bytes, "backup completed");
             stored.new_bytes += stats.new_bytes;
@@ -67,13 +87,14 @@ impl Backups {
         volume: Uuid,
         snapshot: Uuid,
         of_tenants: bool,
-    ) -> Result<(NbdExport, u64), BackupError> {
+    ) -> Result<(SnapshotSource, u64), BackupError> {
         let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket(of_tenants));
         let key = self.keys.of(volume);
         let opened = tokio::task::spawn_blocking(move || {
             let export = NbdExport::open(VolumePath { path: &file, key: key.as_ref() }, snapshot, &socket)?;
             let size_bytes = snapshots::size_bytes(&file, snapshot)?;
-            Ok((export, size_bytes))
+            let uefi_variables = saved_variables(&file, snapshot)?;
+            Ok((SnapshotSource { export, uefi_variables }, size_bytes))
         });
         opened
             .await
@@ -150,6 +171,16 @@ impl Backups {
         }
         Ok(vec![(task.backup_uid.clone(), Event::Removed(wire::Removed {}))])
     }
+}
+
+/// Returns the UEFI variable store that was saved with a snapshot. A damaged one is left out, so that the disk is still backed up.
+fn saved_variables(file: &Path, snapshot: Uuid) -> io::Result<Option<Vec<u8>>> {
+    let encoded = SavedVariables::of(file).read(SavePoint::Snapshot(snapshot)).map_err(io::Error::other)?;
+    let decoded = encoded.as_deref().map(uefi_variables::decode).transpose();
+    Ok(decoded.unwrap_or_else(|error| {
+        tracing::warn!(file = %file.display(), %snapshot, %error, "the snapshot's UEFI variables are damaged; omitting them");
+        None
+    }))
 }
 
 fn id(backup: &wire::Sibling) -> Result<BackupId, BackupError> {

@@ -3,6 +3,7 @@
 use super::fetch::ImageSource;
 use super::image::{ImageState, ImageStore};
 use super::pool::{self, PoolLink, StoragePool};
+use super::saved_variables::{SavePoint, SavedVariables};
 use super::volume::{self, VolumeFile};
 use super::volume_path::VolumePath;
 use super::{DiskError, Disks, capture, seed, snapshots, uefi_variables, usage};
@@ -65,6 +66,26 @@ impl LocalDisks {
         })
     }
 
+    fn saved_variables(&self, volume: Uuid) -> SavedVariables {
+        SavedVariables::of(&self.data.volume_file(volume))
+    }
+
+    /// Saves a new volume's initial UEFI variables, then calls `create` to make its file appear.
+    fn create_with_variables(
+        &self,
+        volume: Uuid,
+        encoded: Option<&str>,
+        create: impl FnOnce() -> Result<(), DiskError>,
+    ) -> Result<(), DiskError> {
+        let saved = self.saved_variables(volume);
+        let created = saved.write(SavePoint::Initial, encoded).and_then(|()| create());
+        // Without a file, the volume is never deleted, so its variables would stay.
+        if created.is_err() && self.file(volume).try_exists().is_ok_and(|exists| !exists) {
+            _ = saved.delete();
+        }
+        created
+    }
+
     /// Calls `act` with a volume's path and its key, if any.
     fn at<T>(&self, volume: Uuid, act: impl FnOnce(VolumePath<'_>) -> T) -> T {
         let (path, key) = (self.file(volume), self.keys.of(volume));
@@ -120,6 +141,7 @@ impl Disks for LocalDisks {
     }
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
+        self.saved_variables(volume).delete()?;
         // Delete temporary files too: storage pools are never swept, because other hosts use them.
         let file = self.file(volume);
         let restored = restored_file(&file);
@@ -155,8 +177,11 @@ impl Disks for LocalDisks {
     ) -> Result<(), DiskError> {
         let base = base.map(|blob| (self.images.file(blob), blob.format));
         let base = base.as_ref().map(|(file, format)| (file.as_path(), *format));
-        self.at(from.volume, |source| {
-            self.at(volume, |target| snapshots::copy(source, from.snapshot, target, size_bytes, base))
+        let variables = self.saved_variables(from.volume).read(SavePoint::Snapshot(from.snapshot))?;
+        self.create_with_variables(volume, variables.as_deref(), || {
+            self.at(from.volume, |source| {
+                self.at(volume, |target| snapshots::copy(source, from.snapshot, target, size_bytes, base))
+            })
         })
     }
 
@@ -177,9 +202,37 @@ impl Disks for LocalDisks {
         durable::remove(&restored).map_err(DiskError::at(&restored))?;
         let key = self.keys.of(volume);
         let target = VolumePath { path: &restored, key: key.as_ref() };
-        let result =
-            self.backups.restore(volume, target, size_bytes).and_then(|()| volume::finish(&restored, &path));
+        let result = self.backups.restore(volume, target, size_bytes).and_then(|variables| {
+            let encoded =
+                variables.as_deref().map(uefi_variables::encode).transpose().map_err(DiskError::at(&path))?;
+            self.create_with_variables(volume, encoded.as_deref(), || volume::finish(&restored, &path))
+        });
         result.inspect_err(|_| _ = fs::remove_file(&restored))
+    }
+
+    fn initial_uefi_variables(&self, volume: Uuid) -> Result<Option<String>, DiskError> {
+        self.saved_variables(volume).read(SavePoint::Initial)
+    }
+
+    fn save_uefi_variables(
+        &self,
+        volume: Uuid,
+        snapshot: Uuid,
+        guest: Option<Uuid>,
+    ) -> Result<(), DiskError> {
+        let mut encoded = None;
+        if let Some(run_dir) = guest.map(|guest| self.data.run_dir(guest)) {
+            encoded = Some(uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?);
+        }
+        let encoded = match encoded.filter(|encoded| !encoded.is_empty()) {
+            None => self.initial_uefi_variables(volume)?,
+            own => own,
+        };
+        self.saved_variables(volume).write(SavePoint::Snapshot(snapshot), encoded.as_deref())
+    }
+
+    fn drop_uefi_variables(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
+        self.saved_variables(volume).write(SavePoint::Snapshot(snapshot), None)
     }
 
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>> {
@@ -257,6 +310,13 @@ impl Disks for LocalDisks {
         let Some(firmware) = crate::vm::firmware::uefi_of_this_host() else { return Ok(()) };
         let run_dir = self.data.run_dir(instance);
         uefi_variables::seed(&run_dir, encoded, &firmware.variables_template).map_err(DiskError::at(&run_dir))
+    }
+
+    fn replace_uefi_variables(&self, instance: Uuid, encoded: Option<&str>) -> Result<(), DiskError> {
+        let Some(firmware) = crate::vm::firmware::uefi_of_this_host() else { return Ok(()) };
+        let run_dir = self.data.run_dir(instance);
+        uefi_variables::replace(&run_dir, encoded, &firmware.variables_template)
+            .map_err(DiskError::at(&run_dir))
     }
 
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {

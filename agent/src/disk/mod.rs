@@ -19,6 +19,7 @@ pub mod fetch;
 pub mod image;
 pub mod local;
 pub mod pool;
+pub mod saved_variables;
 pub mod seed;
 pub mod simulated;
 pub mod snapshots;
@@ -75,6 +76,14 @@ pub trait Disks: Send + Sync + 'static {
     /// Creates a volume's file of `size_bytes` from the backup that the controllers specify.
     fn restore_backup(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError>;
 
+    /// Returns the encoded UEFI variables that a volume got from its source backup or snapshot, if any.
+    fn initial_uefi_variables(&self, volume: Uuid) -> Result<Option<String>, DiskError>;
+    /// Saves UEFI variables for a snapshot of a volume: those of `guest`, or else the volume's initial ones, if any.
+    fn save_uefi_variables(&self, volume: Uuid, snapshot: Uuid, guest: Option<Uuid>)
+    -> Result<(), DiskError>;
+    /// Deletes the UEFI variables of a snapshot, if it has any.
+    fn drop_uefi_variables(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;
+
     /// Lists the complete captures, as image uids by volume.
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>>;
     /// Copies a volume that no guest has open.
@@ -107,6 +116,8 @@ pub trait Disks: Send + Sync + 'static {
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
     /// Writes the encoded UEFI variable store into the run directory, unless the guest already has one.
     fn seed_uefi_variables(&self, instance: Uuid, encoded: &str) -> Result<(), DiskError>;
+    /// Overwrites the UEFI variable store of a guest that is off with an encoded one, or else with the firmware's defaults.
+    fn replace_uefi_variables(&self, instance: Uuid, encoded: Option<&str>) -> Result<(), DiskError>;
     /// Deletes the run directory and its contents, if it exists.
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
 

@@ -261,6 +261,22 @@ impl Disks for SimulatedDisks {
         Ok(())
     }
 
+    fn replace_uefi_variables(&self, _: Uuid, _: Option<&str>) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    fn initial_uefi_variables(&self, _: Uuid) -> Result<Option<String>, DiskError> {
+        Ok(None)
+    }
+
+    fn save_uefi_variables(&self, _: Uuid, _: Uuid, _: Option<Uuid>) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    fn drop_uefi_variables(&self, _: Uuid, _: Uuid) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
         self.lock().run_dirs.remove(&instance);
         Ok(())

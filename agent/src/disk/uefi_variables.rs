@@ -1,6 +1,6 @@
-//! Reads and seeds the UEFI variable store of a guest, which travels gzip-compressed and base64-encoded.
+//! Reads and writes the UEFI variable store of a guest, which travels gzip-compressed and base64-encoded.
 //!
-//! Invariants: an existing store is never overwritten; only the guest's firmware interprets its content.
+//! Invariants: an existing store is overwritten only for a new boot volume; only the guest's firmware interprets its content.
 
 use crate::durable;
 use base64::Engine as _;
@@ -8,8 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use std::fs;
-use std::io::{self, Read as _, Write as _};
+use rempart_vault::MAX_UEFI_VARIABLES_BYTES;
+use std::fs::{self, File};
+use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 /// Name of the store in a guest's directory.
@@ -24,30 +25,65 @@ pub fn read(run_dir: &Path) -> io::Result<String> {
         return Ok(String::new());
     }
     for _ in 0..ATTEMPTS {
-        let store = fs::read(&path)?;
-        if fs::read(&path)? == store {
-            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-            encoder.write_all(&store)?;
-            return Ok(STANDARD.encode(encoder.finish()?));
+        let store = read_bounded(File::open(&path)?)?;
+        if read_bounded(File::open(&path)?)? == store {
+            return encode(&store);
         }
     }
     Err(io::Error::other("the guest keeps writing to its UEFI variables"))
 }
 
-/// Writes the store unless the guest has one. A store that is damaged, or whose size differs from the firmware's `template`, would
-/// keep the guest from starting, so it is skipped.
+/// Compresses and encodes a store.
+pub fn encode(store: &[u8]) -> io::Result<String> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(store)?;
+    Ok(STANDARD.encode(encoder.finish()?))
+}
+
+/// Decodes and decompresses a store. Fails if it is damaged or too large.
+pub fn decode(encoded: &str) -> io::Result<Vec<u8>> {
+    let compressed = STANDARD.decode(encoded).map_err(io::Error::other)?;
+    read_bounded(GzDecoder::new(&compressed[..]))
+}
+
+fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
+    let mut store = Vec::new();
+    source.take(MAX_UEFI_VARIABLES_BYTES as u64 + 1).read_to_end(&mut store)?;
+    if store.len() > MAX_UEFI_VARIABLES_BYTES {
+        return Err(io::Error::other(format!(
+            "the UEFI variable store exceeds {MAX_UEFI_VARIABLES_BYTES} bytes"
+        )));
+    }
+    Ok(store)
+}
+
+/// Writes the store unless the guest has one, or it does not fit the firmware's `template`.
 pub fn seed(run_dir: &Path, encoded: &str, template: &Path) -> io::Result<()> {
     let path = run_dir.join(FILE);
     if path.try_exists()? {
         return Ok(());
     }
+    fitting(&path, encoded, template)?.map_or(Ok(()), |store| durable::replace(&path, &store))
+}
+
+/// Overwrites the store, with the firmware's `template` if there is no store that fits it. Deleting the file instead would let
+/// [`seed`] bring back the variables of an import.
+pub fn replace(run_dir: &Path, encoded: Option<&str>, template: &Path) -> io::Result<()> {
+    let path = run_dir.join(FILE);
+    let store = encoded.map(|encoded| fitting(&path, encoded, template)).transpose()?.flatten();
+    durable::replace(&path, &store.map_or_else(|| fs::read(template), Ok)?)
+}
+
+/// Decodes a store for `path`. Returns `None` if it is damaged or its size differs from the `template`'s: it would keep the guest
+/// from starting.
+fn fitting(path: &Path, encoded: &str, template: &Path) -> io::Result<Option<Vec<u8>>> {
     let size_bytes = fs::metadata(template)?.len();
-    let (compressed, mut store) = (STANDARD.decode(encoded).unwrap_or_default(), Vec::new());
-    match GzDecoder::new(&compressed[..]).take(size_bytes + 1).read_to_end(&mut store) {
-        Ok(count) if count as u64 == size_bytes => durable::replace(&path, &store),
+    match decode(encoded) {
+        Ok(store) if store.len() as u64 == size_bytes => Ok(Some(store)),
         outcome => {
-            tracing::warn!(file = %path.display(), ?outcome, size_bytes, "imported UEFI variables do not fit this host's firmware; using its defaults");
-            Ok(())
+            let outcome = outcome.map(|store| store.len());
+            tracing::warn!(file = %path.display(), ?outcome, size_bytes, "UEFI variables do not fit this host's firmware; ignoring them");
+            Ok(None)
         }
     }
 }
@@ -74,5 +110,28 @@ mod tests {
         fs::write(new.join(FILE), [8; 4096]).unwrap();
         seed(new, &encoded, &template).unwrap();
         assert_eq!(fs::read(new.join(FILE)).unwrap(), [8; 4096], "the guest's own changes stay");
+    }
+
+    #[test]
+    fn replaced_store_is_the_new_one_or_the_template_and_is_not_seeded_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let (run_dir, template) = (directory.path(), directory.path().join("template"));
+        fs::write(&template, [0xff; 64]).unwrap();
+        let [imported, restored, misfit] =
+            [&[1; 64][..], &[2; 64], &[3; 65]].map(|store| encode(store).unwrap());
+        for (encoded, expected) in [(None, 0xff), (Some(&*restored), 2), (Some(&*misfit), 0xff)] {
+            fs::write(run_dir.join(FILE), [7; 64]).unwrap();
+            replace(run_dir, encoded, &template).unwrap();
+            seed(run_dir, &imported, &template).unwrap();
+            assert_eq!(fs::read(run_dir.join(FILE)).unwrap(), [expected; 64]);
+        }
+    }
+
+    #[test]
+    fn oversized_store_is_rejected() {
+        let (directory, store) = (tempfile::tempdir().unwrap(), vec![0; MAX_UEFI_VARIABLES_BYTES + 1]);
+        fs::write(directory.path().join(FILE), &store).unwrap();
+        assert!(read(directory.path()).is_err());
+        assert!(decode(&encode(&store).unwrap()).is_err());
     }
 }

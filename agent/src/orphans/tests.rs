@@ -1,6 +1,7 @@
 use super::*;
 use crate::desired::wire::Desired;
 use crate::disk::image::ImageStore;
+use crate::disk::saved_variables::{SavePoint, SavedVariables};
 use crate::disk::simulated::SimulatedDisks;
 use crate::layout::DataDir;
 use crate::plan::tests::{INSTANCE, VOLUME, stamp};
@@ -85,6 +86,9 @@ fn orphans_are_reported_and_untouched_until_quarantined() {
     let mut fixture = Fixture::new();
     fixture.create_leftovers(STRAY);
     fixture.hypervisor.add_foreign(domain(STRAY, false, Some("d")));
+    SavedVariables::of(&fixture.host.data.volume_file(STRAY))
+        .write(SavePoint::Initial, Some("saved"))
+        .unwrap();
     // Names that the agent would not generate are ignored.
     fs::write(fixture.host.data.volumes_dir().join("notes.qcow2"), "").unwrap();
     fs::write(fixture.host.data.volumes_dir().join(format!("{}.qcow2", STRAY.simple())), "").unwrap();
@@ -100,6 +104,7 @@ fn orphans_are_reported_and_untouched_until_quarantined() {
     let quarantine_dir = fixture.host.data.quarantine_of(STRAY);
     let read = |name: &str| fs::read_to_string(quarantine_dir.join(name)).unwrap();
     assert_eq!(["volume.qcow2", "seed.img", "guest/nvram.fd"].map(read), ["disk", "seed", "variables"]);
+    assert_eq!(read("volume.nvram/initial"), "saved");
     assert_eq!(read(&format!("capture.{}.qcow2", Uuid::from_u128(9))), "copy");
     assert_eq!(fixture.hypervisor.domains().unwrap(), []);
     assert_eq!(parts(&fixture.scan()), [Part::Quarantined], "once more is the same");

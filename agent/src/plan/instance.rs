@@ -1,14 +1,14 @@
-//! Plans the steps of one instance. `power` decides its power steps.
+//! Plans the steps of one instance. `power` decides its power steps, and `hot_plug` the device changes of a running guest.
 
+use super::hot_plug::HotPlug;
 use super::power::{self, PowerMove};
 use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, SharedSeed, volume};
-use crate::desired::Presence;
+use crate::desired::{Nic, Presence, Volume};
 use crate::disk::usage;
 use crate::ledger::InstanceRecord;
 use crate::vm::definition::target_name;
-use crate::vm::{Domain, GuestDisk};
+use crate::vm::{Domain, Firmware};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -71,16 +71,16 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         power.moves.clear();
     }
     if let Some(domain) = domain.filter(|_| running) {
-        // A running guest keeps its definition and seed: changes other than to disks apply at its next start.
+        // A running guest keeps its definition and seed: changes other than to devices apply at its next start.
         let mut plan = ObjectPlan::new(power_actions(input, record, power.moves), claims(record));
         plan.wake_after = power.wake_after;
         // A paused guest cannot process a thaw request.
         if plan.actions.is_empty() && !domain.paused && input.world.frozen.contains(&uid) {
             plan.actions.push(Action::Thaw(uid));
         }
-        let exchange = HotPlug::of(input, record, domain, &waiting);
+        let exchange = HotPlug::of(input, record, &domain.attached, &waiting);
         plan.awaits_restart = exchange.awaits_restart;
-        let is_done = exchange.steps.is_empty();
+        let is_done = !exchange.is_pending;
         if is_done && plan.actions.is_empty() {
             plan.actions = exchange.limits;
         }
@@ -89,7 +89,7 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
             let has_free_space = has_free_space(input, record, domain);
             plan.actions.extend(has_free_space.then_some(Action::ResumeAfterFullDisk(uid)));
             plan.wake_after = Some(plan.wake_after.map_or(FREE_SPACE_POLL, |wake| wake.min(FREE_SPACE_POLL)));
-        } else if plan.actions.is_empty() && !is_done {
+        } else if plan.actions.is_empty() && !exchange.steps.is_empty() {
             let opened = exchange
                 .steps
                 .iter()
@@ -154,66 +154,6 @@ fn has_free_space(input: PlanInput<'_>, record: &InstanceRecord, domain: &Domain
     })
 }
 
-/// The hot-plug steps that give a running guest its desired disks.
-struct HotPlug {
-    steps: Vec<Action>,
-    /// Whether a disk has no free port, or a network interface is missing.
-    awaits_restart: bool,
-    /// Changes to the I/O limits of attached disks, which do not affect progress.
-    limits: Vec<Action>,
-}
-
-impl HotPlug {
-    /// Volumes that are `waiting` are attached once they are ready.
-    fn of(input: PlanInput<'_>, record: &InstanceRecord, domain: &Domain, waiting: &[Uuid]) -> Self {
-        let attached = &domain.attached;
-        let Some(guest) = super::guest(&input.host.data, input.ledger, record) else {
-            return Self { steps: Vec::new(), awaits_restart: false, limits: Vec::new() };
-        };
-        let waiting: Vec<_> = waiting.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
-        // Leave manually attached disks alone, and those that a restore of the cluster lost track of.
-        let volumes = input.host.data.volumes_dir();
-        let kept: Vec<_> =
-            record.kept_volumes.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
-        let former = |path: &PathBuf| {
-            path.starts_with(&volumes)
-                && !kept.contains(path)
-                && !guest.disks.iter().any(|disk| disk.path == *path)
-        };
-        let has_port = |disk: &&GuestDisk| {
-            disk.slot < attached.slots
-                && !attached.nic_slots.contains(&disk.slot)
-                && attached.disks.iter().all(|(path, slot)| *slot != disk.slot || former(path))
-        };
-        let missing = |disk: &&GuestDisk| !attached.disks.contains_key(&disk.path);
-        let (possible, deferred): (Vec<_>, Vec<_>) = guest.disks.iter().filter(missing).partition(has_port);
-        let is_free = |disk: &&GuestDisk| !attached.disks.values().any(|slot| *slot == disk.slot);
-        let attach = possible.into_iter().filter(is_free).filter(|disk| !waiting.contains(&disk.path));
-        let detach = attached.disks.iter().filter(|(path, _)| former(path));
-        let attach = attach.flat_map(|disk| {
-            let key = disk.key.map(Action::GiveKey);
-            key.into_iter().chain([Action::AttachDisk(guest.uuid, disk.clone())])
-        });
-        let detach = detach.map(|(path, slot)| {
-            let disk = GuestDisk { path: path.clone(), slot: *slot, ..GuestDisk::default() };
-            Action::DetachDisk(guest.uuid, disk)
-        });
-        // Hot-unplug depends on the guest and may be slow, so it runs only when nothing is left to attach.
-        let mut steps: Vec<_> = attach.collect();
-        if steps.is_empty() {
-            steps.extend(detach);
-        }
-        let is_connected = guest.nics.iter().all(|nic| attached.taps.contains(&nic.tap));
-        let differs = |disk: &&GuestDisk| {
-            attached.disks.contains_key(&disk.path)
-                && attached.limits.get(&disk.path).copied().unwrap_or_default() != disk.limits
-        };
-        let limits = guest.disks.iter().filter(differs);
-        let limits = limits.map(|disk| Action::LimitDisk(guest.uuid, disk.clone())).collect();
-        Self { steps, awaits_restart: !deferred.is_empty() || !is_connected, limits }
-    }
-}
-
 /// Returns the steps that prepare a stopped guest for a start.
 fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domain>) -> Vec<Action> {
     let uid = record.instance.uid;
@@ -230,27 +170,38 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     if let Some(guest) = super::guest(&input.host.data, input.ledger, record)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
-        let volume = domain.and_then(|domain| newly_installed_boot_volume(input, record, domain));
-        actions.extend(volume.map(|volume| Action::MarkFirstBoot { instance: uid, volume }));
+        if let Some(volume) = domain.and_then(|domain| new_boot_volume(input, record, domain)) {
+            // A copy of a snapshot or backup has booted before.
+            let is_image = volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
+            let (instance, volume) = (uid, volume.uid);
+            if is_image {
+                actions.push(Action::MarkFirstBoot { instance, volume });
+            }
+            if guest.firmware == Firmware::Uefi {
+                actions.push(Action::ReplaceUefiVariables { instance, volume, or_defaults: is_image });
+            }
+        }
         actions.push(Action::Define(guest));
     }
     actions
 }
 
-/// Returns the boot volume if it is new to `domain` and created from an image. A copy of a snapshot or backup has booted before.
-fn newly_installed_boot_volume(
-    input: PlanInput<'_>,
-    record: &InstanceRecord,
-    domain: &Domain,
-) -> Option<Uuid> {
+/// Returns the boot volume if `domain` was defined without it.
+fn new_boot_volume<'a>(input: PlanInput<'a>, record: &InstanceRecord, domain: &Domain) -> Option<&'a Volume> {
     let volume = &input.ledger.volumes.get(&record.instance.volumes().next()?)?.volume;
-    let is_new = !domain.attached.disks.contains_key(&input.host.data.volume_file(volume.uid));
-    let is_image = volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
-    (domain.definition.is_some() && is_new && is_image).then_some(volume.uid)
+    // Compare file names, so that no volume appears new after the data directory has moved.
+    let file = input.host.data.volume_file(volume.uid);
+    let is_new = domain.attached.disks.keys().all(|path| path.file_name() != file.file_name());
+    (domain.definition.is_some() && is_new).then_some(volume)
 }
 
 fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<PowerMove>) -> Vec<Action> {
     let uid = record.instance.uid;
+    // A NIC that was added after QEMU's launch has no tap yet. It is hot-plugged once the guest executes.
+    let launched =
+        input.world.domains.as_ref().and_then(|domains| domains.get(&uid)).filter(|domain| domain.running);
+    let has_tap =
+        |nic: &&Nic| launched.is_none_or(|domain| domain.attached.taps.contains(&rempart_net::tap(nic.uid)));
     let mut actions = Vec::new();
     for power_move in moves {
         let action = match power_move {
@@ -258,7 +209,8 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
             PowerMove::Start => Action::Start(uid),
             PowerMove::Resume => {
                 // The guest must not execute before the rules of its networks are in force.
-                let nics = record.instance.hardware.iter().flat_map(|hardware| &hardware.nics);
+                let nics =
+                    record.instance.hardware.iter().flat_map(|hardware| &hardware.nics).filter(has_tap);
                 let nics =
                     nics.filter_map(|nic| Some(Action::AttachNic { network: nic.network?, nic: nic.uid }));
                 actions.extend(nics);

@@ -9,6 +9,8 @@ use crate::vm::{AttachedDevices, Domain, OffCause};
 use crate::world::VolumeState;
 
 mod crash;
+mod nics;
+mod rebuild;
 mod rules;
 
 pub(crate) const VOLUME: Uuid = Uuid::from_u128(0xa);
@@ -117,6 +119,10 @@ pub(super) struct Fixture {
     pub(super) defined: AttachedDevices,
     /// Copies the controllers were given.
     pub(super) sent: Vec<Uuid>,
+    /// Taps that are in their network.
+    pub(super) wired: BTreeSet<String>,
+    /// The latest steps, if the world does not show their effect. A worker goes on to the next step; a restarted agent repeats them.
+    unobserved: Vec<Action>,
 }
 
 impl Fixture {
@@ -145,6 +151,8 @@ impl Fixture {
             snapshot_clock: 0,
             defined: AttachedDevices::default(),
             sent: Vec::new(),
+            wired: BTreeSet::new(),
+            unobserved: Vec::new(),
         }
     }
 
@@ -182,6 +190,29 @@ impl Fixture {
         self.ledger.put_instance(record);
     }
 
+    /// Desires another volume.
+    fn add_volume(&mut self, volume: Volume) {
+        let record = VolumeRecord { stamp: stamp(), listed: true, restored: None, volume };
+        self.ledger.volumes.insert(record.volume.uid, Arc::new(record));
+    }
+
+    fn want_hardware(&mut self, change: impl FnOnce(&mut Hardware)) {
+        self.want(|instance| change(instance.hardware.as_mut().unwrap()));
+    }
+
+    /// Desires another NIC.
+    fn add_nic(&mut self, slot: u32) {
+        let (uid, network) = (Uuid::from_u128(0x100 + u128::from(slot)), Some(Uuid::from_u128(0x99)));
+        let nic = Nic { uid, mac: format!("02:00:00:00:00:{slot:02x}"), slot, network, mtu: 1450 };
+        self.want_hardware(|hardware| hardware.nics.push(nic));
+    }
+
+    /// Loses the agent's in-memory state.
+    fn crash(&mut self) {
+        self.pressed.clear();
+        self.unobserved.clear();
+    }
+
     pub(super) fn power(&mut self, on: bool, generation: u64, restart: bool) {
         self.want(|instance| instance.power = Power { on, generation, restart });
     }
@@ -209,7 +240,10 @@ impl Fixture {
 
     /// The next step of any object, the order of objects being the map's.
     pub(super) fn next(&self) -> Option<Action> {
-        self.plan().into_values().find_map(|plan| plan.actions.into_iter().next())
+        self.plan()
+            .into_values()
+            .flat_map(|plan| plan.actions)
+            .find(|action| !self.unobserved.contains(action))
     }
 
     /// Takes steps, planning anew after each, until there is nothing left to do; waits out graces.
@@ -237,6 +271,12 @@ impl Fixture {
     }
 
     pub(super) fn take(&mut self, action: &Action) {
+        match action {
+            Action::AttachNic { .. } | Action::MarkFirstBoot { .. } | Action::ReplaceUefiVariables { .. } => {
+                self.unobserved.push(action.clone());
+            }
+            _ => self.unobserved.clear(),
+        }
         match action {
             Action::FetchImage(blob) => {
                 let before = self.world.images.insert(blob.clone(), ImageState::Verified);
@@ -312,7 +352,12 @@ impl Fixture {
                 file.virtual_size_bytes = *size_bytes;
             }
             Action::DeleteVolume(volume) => {
-                assert!(self.world.domains.as_ref().unwrap().is_empty(), "deleted under a domain");
+                let (file, mut domains) =
+                    (self.host.data.volume_file(*volume), self.world.domains.iter().flatten());
+                assert!(
+                    domains.all(|(_, domain)| !domain.attached.disks.contains_key(&file)),
+                    "deleted under a domain"
+                );
                 self.world.volumes.remove(volume);
             }
             Action::CaptureVolume { volume, image } => {
@@ -331,17 +376,31 @@ impl Fixture {
                 }
             }
             Action::CreateRunDir(uid) => _ = self.world.run_dirs.insert(*uid),
-            Action::MarkFirstBoot { .. } => assert!(!self.is_running()),
+            Action::MarkFirstBoot { .. } | Action::ReplaceUefiVariables { .. } => assert!(!self.is_running()),
             Action::WriteSeed(uid, shared) => {
                 assert!(!self.is_running());
                 self.world.seeds.insert(*uid, seed::fingerprint(shared.seed()));
             }
             Action::Define(guest) => self.define(guest),
             Action::RecordPower(uid, record) => _ = self.ledger.power.insert(*uid, record.clone()),
-            Action::AttachNic { .. } => assert!(self.domain().paused, "it executes already"),
+            Action::HotPlugNic { nic, .. } => {
+                let Domain { running, attached, .. } = self.domain();
+                let taken =
+                    attached.nic_slots.iter().chain(attached.disks.values()).any(|slot| *slot == nic.slot);
+                assert!(*running && !taken && nic.slot < attached.slots && !attached.taps.contains(&nic.tap));
+                attached.add_nic(nic);
+            }
+            Action::AttachNic { nic, .. } => {
+                let (tap, domain) = (rempart_net::tap(*nic), self.domain());
+                assert!(domain.running && domain.attached.taps.contains(&tap), "it has no tap");
+                assert!(domain.paused || domain.attached.links_down.contains(&tap), "it sends already");
+                self.wired.insert(tap);
+            }
+            Action::EnableLink(_, tap) => assert!(self.domain().attached.links_down.remove(tap), "it was up"),
             Action::AttachDisk(_, disk) => {
                 assert!(self.world.volumes.len() > self.domain().attached.disks.len(), "it has no file");
                 let taken = self.domain().attached.disks.values().any(|slot| *slot == disk.slot);
+                let taken = taken || self.domain().attached.nic_slots.contains(&disk.slot);
                 assert!(self.is_running() && !taken && disk.slot < self.domain().attached.slots);
                 self.domain().attached.disks.insert(disk.path.clone(), disk.slot);
                 self.domain().attached.limit(disk);
@@ -361,8 +420,9 @@ impl Fixture {
             Action::Start(_) => {
                 if !self.is_running() {
                     self.starts += 1;
-                    let ready =
-                        self.world.volumes.contains_key(&VOLUME) && self.world.seeds.contains_key(&INSTANCE);
+                    let mut volumes = self.ledger.instances[&INSTANCE].instance.volumes();
+                    let ready = volumes.all(|uid| self.world.volumes.contains_key(&uid))
+                        && self.world.seeds.contains_key(&INSTANCE);
                     assert!(ready, "started without its disk or seed");
                 }
                 let domain = self.domain();
@@ -404,6 +464,14 @@ impl Fixture {
             Action::RemoveSeed(uid) => _ = self.world.seeds.remove(uid),
             Action::RemoveRunDir(uid) => _ = self.world.run_dirs.remove(uid),
         }
+        let domains = self.world.domains.iter().flatten().map(|(_, domain)| domain);
+        for Domain { attached, .. } in domains.filter(|domain| domain.running && !domain.paused) {
+            let mut sending = attached.taps.difference(&attached.links_down);
+            assert!(
+                sending.all(|tap| self.wired.contains(tap)),
+                "a NIC sends outside its network after {action:?}"
+            );
+        }
     }
 
     fn define(&mut self, guest: &Guest) {
@@ -433,6 +501,8 @@ impl Fixture {
             let domain = self.domain();
             (domain.running, domain.paused, domain.off_cause) = (false, false, Some(cause));
             domain.attached = attached;
+            self.wired.clear();
+            self.unobserved.clear();
         }
     }
 
@@ -442,7 +512,8 @@ impl Fixture {
             (domain.running, domain.paused, domain.off_cause) = (false, false, None);
             domain.attached = self.defined.clone();
         }
-        self.pressed.clear();
+        self.crash();
+        self.wired.clear();
         self.world.boot_id = boot_id.into();
         self.host.boot_id = boot_id.into();
     }

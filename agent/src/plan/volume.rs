@@ -245,7 +245,7 @@ pub(super) struct VolumeUsers {
     pub(super) running: Option<Uuid>,
     /// Whether a domain that stays on this host uses the volume.
     staying: bool,
-    /// Whether a domain that is being removed uses the volume.
+    /// Whether the volume is used by a domain that is being removed, or that is off and about to be redefined without it.
     leaving: bool,
     /// Whether one of our domains is missing from the ledger, and so might use the volume.
     pub(super) maybe_unknown_domain: bool,
@@ -259,11 +259,13 @@ pub(super) fn users(input: PlanInput<'_>, domains: &BTreeMap<Uuid, Domain>, volu
             continue;
         };
         let is_attached = domain.attached.disks.contains_key(&file);
-        if is_attached || record.instance.volumes().any(|used| used == volume) {
+        let is_desired = record.instance.volumes().any(|used| used == volume);
+        if is_attached || is_desired {
             if domain.running && is_attached {
                 users.running = Some(*uid);
             }
-            let leaving = record.instance.presence == Presence::Absent;
+            let awaits_redefinition = record.listed && !domain.running && !is_desired;
+            let leaving = record.instance.presence == Presence::Absent || awaits_redefinition;
             users.staying |= !leaving;
             users.leaving |= leaving;
         }

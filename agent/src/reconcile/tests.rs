@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 
 mod pool;
 pub(crate) mod test_hypervisor;
+mod uefi_variables;
 
 use test_hypervisor::TestHypervisor;
 

@@ -179,6 +179,23 @@ pub fn write_disk(disk: &GuestDisk) -> Result<String, DefinitionError> {
     print(&volume(disk, None)?)
 }
 
+/// Writes the element of a NIC that is hot-plugged into a running guest, with its link down.
+pub fn write_nic(nic: &GuestNic) -> Result<String, DefinitionError> {
+    print(&Interface { link: Some(State { state: "down" }), ..interface(nic)? })
+}
+
+/// Returns the element of the interface on `tap` with its link up, or `None` unless that link is down.
+///
+/// `document` is libvirt's live XML. libvirt rejects an update that differs from it in anything else, such as the MTU.
+pub fn with_link_up(document: &str, tap: &str) -> Option<String> {
+    const DOWN: &str = "<link state='down'/>";
+    let target = format!("<target dev='{tap}'");
+    let mut interfaces =
+        document.split("<interface ").skip(1).filter_map(|rest| rest.split_once("</interface>"));
+    let (content, _) = interfaces.find(|(content, _)| content.contains(&target) && content.contains(DOWN))?;
+    Some(format!("<interface {}</interface>", content.replace(DOWN, "<link state='up'/>")))
+}
+
 fn os<'a>(guest: &'a Guest, uefi: Option<&'a UefiImage>) -> Result<Os<'a>, DefinitionError> {
     // Require "pc-q35-" and a version: plain "q35" and "pc-q35" depend on the installed QEMU.
     if !guest.machine.starts_with("pc-q35-") {
@@ -308,6 +325,7 @@ fn interface(nic: &GuestNic) -> Result<Interface<'_>, DefinitionError> {
         target: TapTarget { name: writable("tap", &nic.tap)? },
         model: InterfaceModel { kind: "virtio" },
         mtu: (nic.mtu > 0).then_some(Mtu { size: nic.mtu }),
+        link: None,
         address: port.address_behind(),
     })
 }

@@ -14,8 +14,8 @@
 
 use super::definition::{self, DefinitionError};
 use super::{
-    ChangedDomains, Domain, Guest, GuestDisk, GuestRequest, HostShutdown, Hypervisor, HypervisorError,
-    HypervisorSurvey, RunningDomain,
+    ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
+    HypervisorError, HypervisorSurvey, RunningDomain,
 };
 use crate::keys::VolumeKey;
 use call::{CallPermits, CallTimeout};
@@ -285,6 +285,36 @@ impl Hypervisor for Libvirt {
         let disk = disk.clone();
         self.call_domain("limit a disk", uuid, Ok(()), move |domain| {
             limits::set(domain, &disk.path, disk.limits).or_else(|error| unless_exiting(domain, error))
+        })
+    }
+
+    fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {
+        let nic = nic.clone();
+        let unknown = Err(CallFailure::refused("the domain is not defined"));
+        self.call_domain("attach a NIC", uuid, unknown, move |domain| {
+            // Check first: libvirt would create a second tap of this name, as the first is in another namespace.
+            if listing::attached(domain)?.taps.contains(&nic.tap) {
+                return Ok(());
+            }
+            let attached =
+                domain.attach_device_flags(&definition::write_nic(&nic)?, sys::VIR_DOMAIN_AFFECT_LIVE);
+            attached.map(drop).or_else(|error| unless_exiting(domain, error))
+        })
+    }
+
+    fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError> {
+        let tap = tap.to_owned();
+        self.call_domain("enable a link", uuid, Ok(()), move |domain| {
+            let Some(xml) = definition::with_link_up(&domain.get_xml_desc(0)?, &tap) else {
+                let is_down = listing::attached(domain)?.links_down.contains(&tap);
+                return if is_down {
+                    Err(CallFailure::refused("cannot parse libvirt's interface XML"))
+                } else {
+                    Ok(())
+                };
+            };
+            let updated = domain.update_device_flags(&xml, sys::VIR_DOMAIN_AFFECT_LIVE);
+            updated.map(drop).or_else(|error| unless_exiting(domain, error))
         })
     }
 

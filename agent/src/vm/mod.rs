@@ -67,6 +67,10 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
     /// Applies a disk's I/O limits to a running guest.
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
+    /// Hot-plugs a NIC into a running guest, with its link down. Its tap appears in the host's network namespace.
+    fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError>;
+    /// Brings up the link of a running guest's NIC. Does nothing if it is up.
+    fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError>;
     /// Takes a snapshot of disks of a running guest, all at one moment. The guest is not paused.
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError>;
     /// Sends a request to the guest agent, and waits a few seconds at most. Does nothing for a guest that is off.
@@ -231,7 +235,8 @@ pub struct GuestDisk {
     pub limits: VolumeLimits,
 }
 
-/// A virtio network interface. Its tap is created when the guest starts, and removed when it stops.
+/// A virtio network interface. Its tap is created when the guest starts or the NIC is hot-plugged, and removed when the guest
+/// stops.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestNic {
     /// Name of its tap on the host.

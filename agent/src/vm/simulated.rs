@@ -4,8 +4,8 @@
 
 use super::guest_hardware::GuestHardware;
 use super::{
-    Acceleration, AttachedDevices, ChangeNotifier, ChangedDomains, Domain, Guest, GuestDisk, Hypervisor,
-    HypervisorError, HypervisorSurvey, OffCause, RunningDomain,
+    Acceleration, AttachedDevices, ChangeNotifier, ChangedDomains, Domain, Guest, GuestDisk, GuestNic,
+    Hypervisor, HypervisorError, HypervisorSurvey, OffCause, RunningDomain,
 };
 use crate::disk::simulated::SimulatedDisks;
 use crate::disk::{DiskError, Disks as _, snapshots, volume};
@@ -138,7 +138,7 @@ impl SimulatedHypervisor {
         changed.map_err(|error| refused(error.to_string()))
     }
 
-    fn change_disks(
+    fn change_devices(
         &self,
         uuid: Uuid,
         change: impl FnOnce(&mut AttachedDevices),
@@ -146,7 +146,7 @@ impl SimulatedHypervisor {
         let mut state = self.available()?;
         let Some(domain) = state.domains.get_mut(&uuid).filter(|domain| domain.running) else {
             let cause = "the domain is not running".into();
-            return Err(HypervisorError::Refused { action: "change the disks", uuid, cause });
+            return Err(HypervisorError::Refused { action: "change the devices", uuid, cause });
         };
         change(&mut domain.attached);
         let files = domain.attached.disks.keys().cloned().collect();
@@ -292,7 +292,7 @@ impl Hypervisor for SimulatedHypervisor {
     }
 
     fn attach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        self.change_disks(uuid, |attached| {
+        self.change_devices(uuid, |attached| {
             attached.disks.insert(disk.path.clone(), disk.slot);
             attached.limit(disk);
         })
@@ -300,14 +300,22 @@ impl Hypervisor for SimulatedHypervisor {
 
     /// Simulated guests release the disk immediately.
     fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        self.change_disks(uuid, |attached| {
+        self.change_devices(uuid, |attached| {
             attached.disks.remove(&disk.path);
             attached.limits.remove(&disk.path);
         })
     }
 
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        self.change_disks(uuid, |attached| attached.limit(disk))
+        self.change_devices(uuid, |attached| attached.limit(disk))
+    }
+
+    fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {
+        self.change_devices(uuid, |attached| attached.add_nic(nic))
+    }
+
+    fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError> {
+        self.change_devices(uuid, |attached| _ = attached.links_down.remove(tap))
     }
 
     fn call_guest_agent(&self, _uuid: Uuid, _request: super::GuestRequest) -> Result<(), HypervisorError> {

@@ -85,6 +85,7 @@ impl MockBackupService {
             taken_unix_ms: 1,
             size_bytes: SIZE_BYTES,
             machine: None,
+            has_uefi_variables: false,
             recipient: None,
             record: None,
         };

@@ -5,6 +5,8 @@
 //!   rempart backup 1 \n  head as JSON \n  32 bytes for each chunk  mark (32 bytes)
 //!   rempart backup 2 \n  head as JSON \n  count, table of generations  36 bytes for each chunk  mark (32 bytes)
 //! ```
+//!
+//! In format 2, the chunks of a boot disk may be followed by one more, which holds the guest's UEFI variable store.
 
 use std::collections::BTreeSet;
 
@@ -46,6 +48,9 @@ pub struct IndexHeader {
     /// The instance whose disks were backed up together.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub machine: Option<InstanceConfig>,
+    /// Whether the backup includes a UEFI variable store. The repository sets it in format 2.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub has_uefi_variables: bool,
     /// The public key that the chunks are sealed to. The repository sets it in format 2.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recipient: Option<String>,
@@ -99,6 +104,8 @@ pub struct Index {
     pub head: IndexHeader,
     /// The chunks in disk order.
     pub(crate) chunks: Vec<ChunkRef>,
+    /// The chunk that holds the UEFI variable store.
+    pub(crate) uefi_variables: Option<ChunkRef>,
 }
 
 /// Splits an index into its parsed head and the remaining bytes.
@@ -111,9 +118,14 @@ pub(crate) fn split(stored: &[u8]) -> Result<(IndexHeader, &[u8]), &'static str>
 }
 
 impl Index {
-    /// Returns its chunks, except those of zeroes.
+    /// Returns the chunks of the disk, then that of the UEFI variables.
+    fn entries(&self) -> impl Iterator<Item = ChunkRef> {
+        self.chunks.iter().copied().chain(self.uefi_variables)
+    }
+
+    /// Returns all chunks that verification reads and garbage collection keeps: every entry except those of zeroes.
     pub(crate) fn stored_chunks(&self) -> impl Iterator<Item = ChunkRef> {
-        self.chunks.iter().copied().filter(|chunk| *chunk != ChunkRef::ZEROES)
+        self.entries().filter(|chunk| *chunk != ChunkRef::ZEROES)
     }
 
     pub(crate) fn encode(&self, marker: &ChunkMac, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
@@ -121,7 +133,7 @@ impl Index {
             .map_err(|_| RepositoryError::Failed("cannot serialise an index header"))?;
         let is_format_2 = matches!(id, BackupId::Generation(_));
         let mut stored = [if is_format_2 { MAGIC_2 } else { MAGIC_1 }, &head, b"\n"].concat();
-        let table: BTreeSet<_> = self.chunks.iter().filter_map(|chunk| chunk.generation).collect();
+        let table: BTreeSet<_> = self.entries().filter_map(|chunk| chunk.generation).collect();
         let table = Vec::from_iter(table);
         let number = |number: usize| u32::try_from(number).unwrap_or(u32::MAX).to_be_bytes();
         if is_format_2 {
@@ -131,7 +143,7 @@ impl Index {
                 stored.extend(generation.backup.as_bytes());
             }
         }
-        for chunk in &self.chunks {
+        for chunk in self.entries() {
             stored.extend_from_slice(&chunk.name.0);
             if is_format_2 {
                 stored.extend(number(table.partition_point(|other| Some(*other) < chunk.generation)));
@@ -147,8 +159,11 @@ impl Index {
         let (head, body) = split(bytes)?;
         let chunks =
             if bytes.starts_with(MAGIC_2) { chunks_of_format_2(body) } else { chunks_of_format_1(body) };
-        let chunks = chunks.filter(|chunks| chunks.len() as u64 == head.chunks());
-        Ok(Index { chunks: chunks.ok_or("its chunk count does not match the disk size")?, head })
+        let count = head.chunks() + u64::from(head.has_uefi_variables);
+        let chunks = chunks.filter(|chunks| chunks.len() as u64 == count);
+        let mut chunks = chunks.ok_or("its chunk count does not match the disk size")?;
+        let uefi_variables = chunks.pop_if(|_| head.has_uefi_variables);
+        Ok(Index { head, chunks, uefi_variables })
     }
 }
 

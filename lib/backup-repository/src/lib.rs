@@ -38,6 +38,8 @@ pub use take::{BackupOutcome, Lineage, SourceDisk};
 
 /// Size of a chunk in bytes. The last chunk of a disk may be smaller.
 pub const CHUNK_BYTES: usize = 4 << 20;
+/// Maximum size of the UEFI variable store of a backup, which is stored as one chunk.
+pub const MAX_UEFI_VARIABLES_BYTES: usize = CHUNK_BYTES;
 /// Number of chunks processed concurrently. Each takes up to three times its size in memory.
 const CONCURRENCY: usize = 4;
 

@@ -171,6 +171,15 @@ impl Archive {
         Ok(())
     }
 
+    /// Returns the verified UEFI variable store of a backup, if it has one.
+    ///
+    /// # Errors
+    /// When its chunk is missing or damaged.
+    pub async fn uefi_variables(&self, index: &Index) -> Result<Option<Vec<u8>>, RepositoryError> {
+        let Some(chunk) = index.uefi_variables else { return Ok(None) };
+        self.plaintext(chunk).await.map(Some)
+    }
+
     /// Decrypts and verifies every chunk of a backup, without writing anything.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use std::io;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use futures_util::{StreamExt as _, TryStreamExt as _};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -16,7 +16,7 @@ use crate::index::{Index, IndexHeader};
 use crate::layout::{BackupId, ChunkRef, METADATA_FILE};
 use crate::repository::{Repository, RepositoryMetadata};
 use crate::seal::{self, ChunkName};
-use crate::{CHUNK_BYTES, CONCURRENCY, RepositoryError};
+use crate::{CHUNK_BYTES, CONCURRENCY, MAX_UEFI_VARIABLES_BYTES, RepositoryError};
 
 /// The source disk of a backup. Reads may block.
 pub trait SourceDisk: Send + 'static {
@@ -25,6 +25,11 @@ pub trait SourceDisk: Send + 'static {
     /// # Errors
     /// Any error aborts the backup.
     fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
+
+    /// Returns the UEFI variable store that belongs to a boot disk, of at most [`MAX_UEFI_VARIABLES_BYTES`]. Format 1 omits it.
+    fn uefi_variables(&self) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// The generation and base of a format 2 backup, as assigned by the controllers.
@@ -104,6 +109,11 @@ impl Repository {
         pace: Option<u64>,
         outcome: &mut BackupOutcome,
     ) -> Result<(), RepositoryError> {
+        let variables = lineage.and_then(|_| disk.uefi_variables());
+        if variables.as_ref().is_some_and(|store| store.len() > MAX_UEFI_VARIABLES_BYTES) {
+            return Err(RepositoryError::Failed("the UEFI variable store is too large for a backup"));
+        }
+        head.has_uefi_variables = variables.is_some();
         let mut earlier = EarlierChunks::default();
         if lineage.is_some() {
             head.recipient = Some(self.recipient.to_string());
@@ -127,6 +137,7 @@ impl Repository {
         let (sender, receiver) = mpsc::channel(1);
         let reading = tokio::task::spawn_blocking(move || read(disk, size, pace, &sender));
         let mut stored = ReceiverStream::new(receiver)
+            .chain(stream::iter(variables.map(Some)))
             .map(|clear| self.store_chunk(clear, generation, &earlier))
             .buffered(CONCURRENCY);
         let mut chunks = Vec::new();
@@ -137,7 +148,8 @@ impl Repository {
             outcome.found_damage |= repaired;
         }
         reading.await.map_err(|_| RepositoryError::Failed("reading the disk panicked"))??;
-        let index = Index { head, chunks }.encode(&self.marker, &outcome.id)?;
+        let uefi_variables = chunks.pop_if(|_| head.has_uefi_variables);
+        let index = Index { head, chunks, uefi_variables }.encode(&self.marker, &outcome.id)?;
         Ok(self.store.put(&outcome.id.path(), index).await?)
     }
 

@@ -2,10 +2,12 @@
 
 mod debian;
 mod fixture;
+mod hot_plug;
 mod login;
 mod revocation;
 
 use fixture::{Fixture, Guest, address};
+use rempart_api::Kind;
 use rempart_api::trace::Connection;
 use rempart_tests::{ROUTER, instance, metrics};
 use serde_json::json;
@@ -69,9 +71,13 @@ async fn guests_reach_each_other_and_only_open_ports_are_exposed() {
     login::check_run_and_ssh(&fixture).await;
     fixture.log_progress("a user has logged in to an instance");
 
+    let added = hot_plug::add_nic(&fixture, &first, &second).await;
+    fixture.log_progress("a hot-plugged NIC carries packets");
+
     fixture.reboot(first.host);
     first.wait_for_console("tiny: boot 2 of this disk").await;
     second.fetch(&address).await;
+    hot_plug::check_after_restart(&first, &added).await;
     let page = fixture.external.run(&format!("curl -sS -m 20 --retry 20 --retry-connrefused http://{web}/"));
     assert!(page.expect("an open port").contains("web"));
     fixture.log_progress("an instance is back on its networks after its host restarted");
@@ -82,6 +88,7 @@ async fn guests_reach_each_other_and_only_open_ports_are_exposed() {
 
     // Remove everything.
     tokio::join!(fixture.remove("web"), fixture.remove("peer"));
+    fixture.alice.delete(&fixture.in_workspace(Kind::Nic, hot_plug::NIC)).await.expect("the NIC is free");
     fixture.wait_for_network_cleanup().await;
 }
 

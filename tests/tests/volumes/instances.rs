@@ -1,5 +1,5 @@
 //! Backs up a whole instance to its tenant's own bucket, and recovers it in three ways: by a restore, without the cluster, and from
-//! an image.
+//! an image. The first two keep its UEFI variables.
 
 use std::path::Path;
 
@@ -9,6 +9,42 @@ use hyper_util::server::conn::auto::Builder;
 use super::backups::{backup, verified};
 use super::export::succeeds;
 use super::*;
+
+/// Shell commands that set `$v` to the file of a UEFI variable. Linux leaves the variables of this vendor GUID writable.
+const FIND_VARIABLE: &str = "v=/sys/firmware/efi/efivars; mount -t efivarfs none $v 2>/dev/null; \
+    v=$v/Rempart-cfc8fc79-be2e-4ddc-97f0-9f98bfe298a0";
+
+/// Sets the UEFI variable in a guest that has the disk `volume`.
+async fn write_uefi_variable(shell: &mut Shell<'_>, volume: &str, value: &str) {
+    // The attributes (non-volatile, and accessible at run time) and the value must arrive in one write.
+    let line = format!(
+        "{FIND_VARIABLE}; printf '\\007\\000\\000\\000{value}' >/run/v; dd if=/run/v of=$v conv=notrunc; echo variable=$(tail -c +5 $v)"
+    );
+    shell.run(volume, &line, &format!("variable={value}")).await;
+}
+
+/// Starts a guest that boots with UEFI, and returns its domain's uid.
+async fn start_uefi_guest(lab: &Lab, name: &str) -> String {
+    let from =
+        |image: &str| json!({ "spec": { "sizeGB": 1, "skuRef": "skus/le500", "sourceImageRef": image } });
+    lab.alice.put(&volume("source"), &from("tenants/public/images/tiny")).await.expect("a volume");
+    let image = json!({ "blockStorageRef": "workspaces/w/block-storages/source", "cpuArchitecture": "amd64", "boot": "UEFI" });
+    lab.alice
+        .put(&Urn::in_tenant(Kind::Image, "acme", "uefi"), &json!({ "spec": image }))
+        .await
+        .expect("an image");
+    lab.alice.put(&volume(name), &from("images/uefi")).await.expect("a volume");
+    lab.alice.put(&instance(name), &lab.instance_body(name, json!({}))).await.expect("an instance");
+    lab.wait_until_active(&instance(name)).await;
+    lab.alice.act(&instance(name), "start").await.expect("accepted");
+    let uid = booted(lab, name, 1).await;
+    lab.wait_for_console(&uid, "-----END SSH HOST KEY KEYS-----").await;
+    lab.wait_for_status(&instance(name), "to be on", |status| {
+        status["powerState"] == "on" && status["state"] == "active"
+    })
+    .await;
+    uid
+}
 
 /// The URL of an S3 server whose buckets are the directories in `root`.
 async fn s3(root: &Path) -> String {
@@ -48,9 +84,12 @@ async fn instance_is_restored_from_its_tenants_bucket() {
             .expect("a bucket");
     }
     assert!(!succeeds(&lab, home, "list backup-buckets -w w -o json").contains("secretAccessKey"));
-    let uid = start_guest(&lab, "web").await;
+    let uid = start_uefi_guest(&lab, "web").await;
     let data = new_volume(&lab, "web", "web-data").await;
-    Shell::open(&lab, &uid).write(&data, "then").await;
+    let mut shell = Shell::open(&lab, &uid);
+    shell.write(&data, "then").await;
+    write_uefi_variable(&mut shell, &data, "then").await;
+    drop(shell);
 
     succeeds(&lab, home, "backup create refused -w w --volume web-data --bucket inside --no-wait");
     lab.wait_for_status(&backup("refused"), "to say why", |status| {
@@ -59,7 +98,10 @@ async fn instance_is_restored_from_its_tenants_bucket() {
     .await;
     succeeds(&lab, home, "backup create b -w w --instance web --bucket mine --timeout 120");
     verified(&lab, "b").await;
-    Shell::open(&lab, &uid).write(&data, "later").await;
+    let mut shell = Shell::open(&lab, &uid);
+    shell.write(&data, "later").await;
+    write_uefi_variable(&mut shell, &data, "later").await;
+    drop(shell);
     succeeds(&lab, home, "backup restore b again -w w --volume-sku le5k");
     assert!(succeeds(&lab, home, "get volume again-boot -w w -o json").contains("le5k"));
 
@@ -75,7 +117,9 @@ async fn instance_is_restored_from_its_tenants_bucket() {
     for (name, volume) in [("again", "again-data"), ("far", "far-data-1")] {
         succeeds(&lab, home, &format!("start {name} -w w --timeout 120"));
         let uid = booted(&lab, name, 1).await;
-        Shell::open(&lab, &uid).check(&volume_uid(&lab, volume).await, "then").await;
+        let (mut shell, data) = (Shell::open(&lab, &uid), volume_uid(&lab, volume).await);
+        shell.check(&data, "then").await;
+        shell.run(&data, &format!("{FIND_VARIABLE}; echo variable=$(tail -c +5 $v)"), "variable=then").await;
     }
 
     succeeds(&lab, home, "snapshot create s -w w --instance web");

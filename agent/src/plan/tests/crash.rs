@@ -13,7 +13,7 @@ fn check(prepare: impl Fn() -> Fixture, starts: std::ops::RangeInclusive<usize>)
             let mut fixture = prepare();
             for steps in [first, second] {
                 fixture.drive_for(steps);
-                fixture.pressed.clear();
+                fixture.crash();
             }
             fixture.drive();
             assert_eq!(fixture.world, expected.world, "after crashes at {first} and {second}");
@@ -143,4 +143,20 @@ fn disk_hot_plug_survives_crashes() {
         fixture.want(|instance| instance.hardware.as_mut().unwrap().disks.truncate(1));
     };
     check(after(taken), 0..=0);
+}
+
+#[test]
+fn nic_hot_plug_survives_crashes() {
+    check(after(|fixture| [1, 2].into_iter().for_each(|slot| fixture.add_nic(slot))), 0..=0);
+}
+
+#[test]
+fn rebuild_survives_crashes() {
+    let rebuilding = || {
+        let mut fixture = rebuild::stopping_for_a_rebuild();
+        fixture.drive();
+        rebuild::swap_boot_volume(&mut fixture);
+        fixture
+    };
+    check(rebuilding, 1..=1);
 }

@@ -6,7 +6,7 @@ use rempart_proto::agent::v1::DiskUsage;
 const OTHER: Uuid = Uuid::from_u128(0xc);
 
 /// Expects exactly these steps, by name, of all objects in order.
-fn check(fixture: &Fixture, expected: &[&str]) {
+pub(super) fn check(fixture: &Fixture, expected: &[&str]) {
     let plans = fixture.plan();
     let names: Vec<&str> = plans.values().flat_map(|plan| plan.actions.iter().map(Action::name)).collect();
     assert_eq!(names, expected, "{plans:?}");

@@ -2,8 +2,8 @@
 
 use crate::vm::simulated::{GuestBehaviour, SimulatedHypervisor};
 use crate::vm::{
-    ChangedDomains, Domain, Guest, GuestDisk, Hypervisor, HypervisorError, HypervisorSurvey, OffCause,
-    RunningDomain,
+    ChangedDomains, Domain, Guest, GuestDisk, GuestNic, Hypervisor, HypervisorError, HypervisorSurvey,
+    OffCause, RunningDomain,
 };
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -181,6 +181,14 @@ impl Hypervisor for TestHypervisor {
 
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
         self.simulated.limit_disk(uuid, disk)
+    }
+
+    fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError> {
+        self.simulated.attach_nic(uuid, nic)
+    }
+
+    fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError> {
+        self.simulated.enable_link(uuid, tap)
     }
 
     fn call_guest_agent(&self, uuid: Uuid, request: crate::vm::GuestRequest) -> Result<(), HypervisorError> {

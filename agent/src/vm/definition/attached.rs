@@ -4,7 +4,7 @@
 
 use super::pci;
 use crate::desired::VolumeLimits;
-use crate::vm::{Guest, GuestDisk};
+use crate::vm::{Guest, GuestDisk, GuestNic};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -18,6 +18,8 @@ pub struct AttachedDevices {
     pub limits: BTreeMap<PathBuf, VolumeLimits>,
     /// Taps of its network interfaces.
     pub taps: BTreeSet<String>,
+    /// Taps of the interfaces whose link is down, because their hot-plug is incomplete.
+    pub links_down: BTreeSet<String>,
     /// Slots of its network interfaces.
     pub nic_slots: BTreeSet<u32>,
     /// Number of slots that have a root port. Ports cannot be hot-plugged.
@@ -33,6 +35,7 @@ impl AttachedDevices {
             disks: guest.disks.iter().map(|disk| (disk.path.clone(), disk.slot)).collect(),
             limits: limited.map(|disk| (disk.path.clone(), disk.limits)).collect(),
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
+            links_down: BTreeSet::new(),
             nic_slots: guest.nics.iter().map(|nic| nic.slot).collect(),
             slots: pci::ports_of(slots.max().unwrap_or_default()),
         }
@@ -43,6 +46,14 @@ impl AttachedDevices {
         match disk.limits.is_unlimited() {
             true => _ = self.limits.remove(&disk.path),
             false => _ = self.limits.insert(disk.path.clone(), disk.limits),
+        }
+    }
+
+    /// Records a hot-plugged NIC, whose link is down. Does nothing if the NIC is already attached.
+    pub(crate) fn add_nic(&mut self, nic: &GuestNic) {
+        if self.taps.insert(nic.tap.clone()) {
+            self.links_down.insert(nic.tap.clone());
+            self.nic_slots.insert(nic.slot);
         }
     }
 
@@ -66,14 +77,25 @@ impl AttachedDevices {
             }
             disks.insert(file.into(), slot);
         }
-        let (mut taps, mut nic_slots) = (BTreeSet::new(), BTreeSet::new());
+        let (mut taps, mut links_down, mut nic_slots) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for interface in devices.interface {
-            taps.extend(interface.target.and_then(|target| target.dev));
+            let tap = interface.target.and_then(|target| target.dev);
+            if interface.link.and_then(|link| link.state).is_some_and(|state| state == "down") {
+                links_down.extend(tap.clone());
+            }
+            taps.extend(tap);
             nic_slots.extend(slot(interface.address));
         }
         let ports = devices.controller.into_iter().filter(|controller| controller.kind == "pci");
         let ports = ports.filter_map(|controller| pci::slot_of_bus(controller.index?));
-        Some(Self { disks, limits, taps, nic_slots, slots: ports.max().map_or(0, |highest| highest + 1) })
+        Some(Self {
+            disks,
+            limits,
+            taps,
+            links_down,
+            nic_slots,
+            slots: ports.max().map_or(0, |highest| highest + 1),
+        })
     }
 }
 
@@ -129,7 +151,14 @@ struct Controller {
 #[derive(Deserialize)]
 struct Interface {
     target: Option<Target>,
+    link: Option<Link>,
     address: Option<Address>,
+}
+
+#[derive(Deserialize)]
+struct Link {
+    #[serde(rename = "@state")]
+    state: Option<String>,
 }
 
 #[derive(Deserialize)]

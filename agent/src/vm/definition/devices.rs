@@ -1,6 +1,6 @@
 //! The `<devices>` half of libvirt's domain document: data only, like [`super::domain`].
 
-use super::domain::Empty;
+use super::domain::{Empty, State};
 use super::pci::PciAddress;
 use serde::Serialize;
 
@@ -142,6 +142,7 @@ pub(super) struct DiskTarget {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename = "interface")]
 pub(super) struct Interface<'a> {
     #[serde(rename = "@type")]
     pub(super) kind: &'static str,
@@ -150,6 +151,8 @@ pub(super) struct Interface<'a> {
     pub(super) model: InterfaceModel,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) mtu: Option<Mtu>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) link: Option<State>,
     pub(super) address: PciAddress,
 }
 

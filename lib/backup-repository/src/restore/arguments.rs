@@ -70,6 +70,9 @@ pub(crate) enum Command {
         /// Disk image format
         #[arg(long, value_enum, default_value = "qcow2")]
         format: FormatName,
+        /// File to write a boot volume's UEFI variables to; an instance's are always written to its directory
+        #[arg(long, value_name = "FILE", conflicts_with = "instance")]
+        uefi_variables: Option<PathBuf>,
     },
 }
 

@@ -11,6 +11,9 @@ use uuid::Uuid;
 
 type Xml = Writer<Vec<u8>>;
 
+/// Name of the UEFI variable store, which is stored next to the XML file.
+pub(crate) const VARIABLES_FILE: &str = "nvram.fd";
+
 /// Returns the name of a volume's image file, which is stored next to the XML file.
 pub(crate) fn disk_file(volume: Uuid, format: Format) -> String {
     format!("{volume}.{}", word(format))
@@ -23,8 +26,13 @@ fn word(format: Format) -> &'static str {
     }
 }
 
-/// Generates the domain XML for an instance whose disks are in `directory`.
-pub(crate) fn document(instance: &InstanceConfig, directory: &Path, format: Format) -> io::Result<Vec<u8>> {
+/// Generates the domain XML for an instance whose disks, and UEFI variables if it has any, are in `directory`.
+pub(crate) fn document(
+    instance: &InstanceConfig,
+    directory: &Path,
+    format: Format,
+    has_variables: bool,
+) -> io::Result<Vec<u8>> {
     let mut xml = Writer::new_with_indent(Vec::new(), b' ', 2);
     parent(&mut xml, "domain", &[("type", "kvm")], |xml| {
         leaf(xml, "name", &[], &instance.name)?;
@@ -32,7 +40,11 @@ pub(crate) fn document(instance: &InstanceConfig, directory: &Path, format: Form
         leaf(xml, "vcpu", &[], &instance.vcpus.to_string())?;
         let firmware = instance.uefi.then_some(("firmware", "efi"));
         parent(xml, "os", firmware.as_slice(), |xml| {
-            leaf(xml, "type", &[("arch", "x86_64"), ("machine", "q35")], "hvm")
+            leaf(xml, "type", &[("arch", "x86_64"), ("machine", "q35")], "hvm")?;
+            if instance.uefi && has_variables {
+                leaf(xml, "nvram", &[], &directory.join(VARIABLES_FILE).to_string_lossy())?;
+            }
+            Ok(())
         })?;
         parent(xml, "features", &[], |xml| leaf(xml, "acpi", &[], ""))?;
         parent(xml, "devices", &[], |xml| {

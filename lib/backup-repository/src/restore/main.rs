@@ -4,7 +4,7 @@ mod arguments;
 mod domain;
 
 use std::io::Write as _;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -74,11 +74,14 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 _ => Err(format!("{broken} backups cannot be restored")),
             }
         }
-        Command::Restore { selector, output, format, .. } => {
+        Command::Restore { selector, output, format, uefi_variables, .. } => {
             let newest = selector.newest(&all)?;
             let (keys, format) = (selector.keys()?, (*format).into());
             let (archive, index) = open(&store, newest, &keys).await.map_err(to_message)?;
             let Some(instance) = index.head.machine.as_ref().filter(|_| selector.instance.is_some()) else {
+                if let Some(file) = uefi_variables {
+                    write_variables(&archive, &index, file).await?;
+                }
                 return write(&archive, &index, output, format).await;
             };
             // Open all backups before writing anything.
@@ -99,10 +102,15 @@ async fn run(arguments: &Arguments) -> Result<(), String> {
                 write(archive, index, &output.join(domain::disk_file(index.head.volume, format)), format)
                     .await?;
             }
+            let has_variables = index.head.has_uefi_variables;
+            if has_variables {
+                write_variables(&archive, &index, &output.join(domain::VARIABLES_FILE)).await?;
+            }
             let definition = output.join("domain.xml");
             std::fs::write(
                 &definition,
-                domain::document(instance, &std::path::absolute(output).map_err(at)?, format).map_err(at)?,
+                domain::document(instance, &std::path::absolute(output).map_err(at)?, format, has_variables)
+                    .map_err(at)?,
             )
             .map_err(at)?;
             print_line(&format!("To run it on Rempart: rempart import {}", definition.display()))
@@ -155,6 +163,19 @@ async fn write(archive: &Archive, index: &Index, output: &Path, format: Format) 
     archive.restore(index, &mut image).await.map_err(|error| error.to_string())?;
     image.finish().map_err(|error| format!("{}: {error}", output.display()))?;
     print_line(&format!("{}: volume {} as of {}", output.display(), index.head.volume, index.head.time()))
+}
+
+/// Writes the UEFI variable store of a backup to a new file.
+async fn write_variables(archive: &Archive, index: &Index, output: &Path) -> Result<(), String> {
+    let (volume, time) = (index.head.volume, index.head.time());
+    let store = archive.uefi_variables(index).await.map_err(|error| error.to_string())?;
+    let store = store.ok_or_else(|| {
+        format!("the backup of volume {volume} as of {time} has no UEFI variables; omit --uefi-variables")
+    })?;
+    let file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(output);
+    file.and_then(|mut file| file.write_all(&store).and_then(|()| file.sync_all()))
+        .map_err(|error| format!("{}: {error}", output.display()))?;
+    print_line(&format!("{}: UEFI variables as of {time}", output.display()))
 }
 
 fn print_line(line: &str) -> Result<(), String> {

@@ -11,6 +11,7 @@ mod golden;
 mod program;
 mod random;
 mod simulation;
+mod uefi_variables;
 
 use std::io;
 use std::path::Path;
@@ -87,6 +88,7 @@ fn head(bytes: usize, taken_unix_ms: i64) -> IndexHeader {
         taken_unix_ms,
         size_bytes: bytes as u64,
         machine: None,
+        has_uefi_variables: false,
         recipient: None,
         record: None,
     }

@@ -4,11 +4,11 @@ use std::process::{Command, Output as Ended};
 
 use super::*;
 
-fn run(arguments: &[&str]) -> Ended {
+pub(super) fn run(arguments: &[&str]) -> Ended {
     Command::new(env!("CARGO_BIN_EXE_rempart-restore")).args(arguments).output().unwrap()
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 

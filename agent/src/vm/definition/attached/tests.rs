@@ -1,7 +1,7 @@
 use super::*;
 use crate::vm::Firmware;
 use crate::vm::definition::tests::{facts, guest};
-use crate::vm::definition::write;
+use crate::vm::definition::{with_link_up, write, write_nic};
 
 #[test]
 fn attached_devices_round_trip() {
@@ -32,4 +32,35 @@ fn backing_chains_and_foreign_devices_are_ignored() {
     assert_eq!((attached.taps, attached.slots), (["t1".to_owned()].into(), 8));
     assert_eq!(AttachedDevices::read("<domain/>"), None);
     assert_eq!(AttachedDevices::read("<domain><devices/></domain>"), Some(AttachedDevices::default()));
+}
+
+fn devices_of(elements: &str) -> AttachedDevices {
+    AttachedDevices::read(&format!("<domain><devices>{elements}</devices></domain>")).unwrap()
+}
+
+#[test]
+fn hot_plugged_nic_has_its_link_down_and_the_address_of_its_next_start() {
+    let nic = GuestNic { tap: "nic1".into(), mac: "02:00:00:00:00:01".into(), mtu: 1450, slot: 3 };
+    let element = write_nic(&nic).unwrap();
+    let mut expected = AttachedDevices::default();
+    expected.add_nic(&nic);
+    assert_eq!(devices_of(&element), expected);
+
+    let defined = write(&Guest { nics: vec![nic], ..guest(Firmware::Bios) }, &facts()).unwrap();
+    let address = element.lines().find(|line| line.contains("<address ")).unwrap();
+    assert!(defined.contains(address.trim()), "{address}");
+    assert_eq!(AttachedDevices::read(&defined).unwrap().links_down, BTreeSet::new());
+}
+
+#[test]
+fn link_update_repeats_the_live_element_of_one_interface() {
+    let interface = |tap: &str, state: &str| {
+        format!(
+            "<interface type='ethernet'>\n<target dev='{tap}'/><mtu size='1450'/><link state='{state}'/><alias name='net1'/></interface>"
+        )
+    };
+    let live = [interface("t1", "up"), interface("t22", "down"), interface("t2", "down")].concat();
+    assert_eq!(devices_of(&live).links_down, ["t2".to_owned(), "t22".to_owned()].into());
+    assert_eq!(with_link_up(&live, "t2"), Some(interface("t2", "up")));
+    assert_eq!([with_link_up(&live, "t1"), with_link_up(&live, "t3")], [None, None]);
 }

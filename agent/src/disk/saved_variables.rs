@@ -1,0 +1,101 @@
+//! UEFI variable stores that are saved next to a boot volume's file, and so are in its storage pool if it has one.
+//!
+//! ```text
+//!   <uid>.nvram/<snapshot>   the variables at the time of a snapshot, for backups and clones
+//!   <uid>.nvram/initial      the variables of the backup or snapshot that the volume was created from
+//! ```
+//!
+//! The files are encoded as in [`super::uefi_variables`]. Most volumes have no such directory.
+//!
+//! Invariant: variables are written before the snapshot or volume that they belong to exists, and deleted before it.
+
+use super::DiskError;
+use crate::{durable, layout};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+use uuid::Uuid;
+
+/// The saved variable stores of one volume.
+#[derive(Debug)]
+pub struct SavedVariables {
+    directory: PathBuf,
+}
+
+/// The point in a volume's history that a saved store belongs to.
+#[derive(Debug, Clone, Copy)]
+pub enum SavePoint {
+    /// The volume's creation.
+    Initial,
+    /// A snapshot, by uid.
+    Snapshot(Uuid),
+}
+
+impl SavedVariables {
+    /// Locates the stores of the volume at `file`, following a link into a storage pool.
+    pub fn of(file: &Path) -> Self {
+        let file = fs::read_link(file).unwrap_or_else(|_| file.to_path_buf());
+        Self { directory: layout::saved_variables_dir(&file) }
+    }
+
+    fn path(&self, point: SavePoint) -> PathBuf {
+        match point {
+            SavePoint::Initial => self.directory.join("initial"),
+            SavePoint::Snapshot(uid) => self.directory.join(uid.hyphenated().to_string()),
+        }
+    }
+
+    /// Returns an encoded store, if one was saved.
+    pub fn read(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
+        let path = self.path(point);
+        match fs::read(&path) {
+            Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
+            Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(cause) => Err(DiskError::Io { path, cause }),
+        }
+    }
+
+    /// Saves an encoded store durably, or deletes the saved one if `encoded` is `None`.
+    pub fn write(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+        let path = self.path(point);
+        let Some(encoded) = encoded else { return durable::remove(&path).map_err(DiskError::at(&path)) };
+        layout::create_directory(&self.directory, 0o700)?;
+        durable::parent(&self.directory)
+            .and_then(durable::sync_directory)
+            .and_then(|()| durable::replace(&path, encoded.as_bytes()))
+            .map_err(DiskError::at(&path))
+    }
+
+    /// Deletes all stores of the volume.
+    pub fn delete(&self) -> Result<(), DiskError> {
+        match fs::remove_dir_all(&self.directory) {
+            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
+                Err(DiskError::at(&self.directory)(cause))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_of_a_pooled_volume_are_shared_by_hosts_and_deleted_with_it() {
+        let [pool, one, other] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let [one, other] = [&one, &other].map(|host| {
+            let link = host.path().join("a.qcow2");
+            std::os::unix::fs::symlink(pool.path().join("a.qcow2"), &link).unwrap();
+            SavedVariables::of(&link)
+        });
+        let snapshot = SavePoint::Snapshot(Uuid::from_u128(1));
+        one.write(snapshot, None).unwrap();
+        assert_eq!(fs::read_dir(pool.path()).unwrap().count(), 0);
+        one.write(snapshot, Some("saved")).unwrap();
+        assert_eq!(other.read(snapshot).unwrap().as_deref(), Some("saved"));
+        assert_eq!(other.read(SavePoint::Initial).unwrap(), None);
+        other.delete().unwrap();
+        one.delete().unwrap();
+        assert_eq!(fs::read_dir(pool.path()).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,119 @@
+//! Plans the device changes of a running guest.
+//!
+//! ```text
+//!   disk   missing ── AttachDisk ──> attached ── DetachDisk, repeated until the guest releases it ──> gone
+//!   NIC    missing ── HotPlugNic ──> link down ── AttachNic, EnableLink ──> link up
+//! ```
+//!
+//! Every state is read from the live domain, so none is recorded in the ledger. A link that is down marks a tap that may not be in
+//! its network yet. NICs are never hot-unplugged.
+//!
+//! Invariants: a link comes up only after its tap is in its network; a device is hot-plugged only at its own slot, which it keeps
+//! at the next start.
+
+use super::{Action, PlanInput};
+use crate::ledger::InstanceRecord;
+use crate::ledger::power::PowerStep;
+use crate::vm::{AttachedDevices, GuestDisk};
+use std::path::PathBuf;
+use uuid::Uuid;
+
+/// The steps that give a running guest its desired devices.
+#[derive(Default)]
+pub(super) struct HotPlug {
+    pub(super) steps: Vec<Action>,
+    /// Whether any change is outstanding, including those whose steps must wait.
+    pub(super) is_pending: bool,
+    /// Whether a device has no free port, and so appears only at the next start.
+    pub(super) awaits_restart: bool,
+    /// Changes to the I/O limits of attached disks, which do not affect progress.
+    pub(super) limits: Vec<Action>,
+}
+
+impl HotPlug {
+    /// Compares the `attached` devices with the desired ones. Volumes that are `waiting` are attached once they are ready.
+    pub(super) fn of(
+        input: PlanInput<'_>,
+        record: &InstanceRecord,
+        attached: &AttachedDevices,
+        waiting: &[Uuid],
+    ) -> Self {
+        let Some(guest) = super::guest(&input.host.data, input.ledger, record) else {
+            return Self::default();
+        };
+        let waiting: Vec<_> = waiting.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
+        // Leave manually attached disks alone, and those that a restore of the cluster lost track of.
+        let volumes = input.host.data.volumes_dir();
+        let kept: Vec<_> =
+            record.kept_volumes.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
+        let former = |path: &PathBuf| {
+            path.starts_with(&volumes)
+                && !kept.contains(path)
+                && !guest.disks.iter().any(|disk| disk.path == *path)
+        };
+        // The port exists, and is free or will be after a hot-unplug.
+        let has_port = |slot: u32| {
+            slot < attached.slots
+                && !attached.nic_slots.contains(&slot)
+                && attached.disks.iter().all(|(path, used)| *used != slot || former(path))
+        };
+        let is_free = |slot: u32| has_port(slot) && !attached.disks.values().any(|used| *used == slot);
+
+        let disks = guest.disks.iter().filter(|disk| !attached.disks.contains_key(&disk.path));
+        let nics = guest.nics.iter().filter(|nic| !attached.taps.contains(&nic.tap));
+        let mut missing_slots = disks.clone().map(|disk| disk.slot).chain(nics.map(|nic| nic.slot));
+        let awaits_restart = !missing_slots.all(has_port);
+
+        let mut steps = nic_steps(record, attached, is_free);
+        let mut is_pending = !steps.is_empty();
+        // A ledger that may be stale must not bring a network up, as it would at a start.
+        if input.world.starts_blocked {
+            steps.clear();
+        }
+        for disk in disks.filter(|disk| is_free(disk.slot) && !waiting.contains(&disk.path)) {
+            steps.extend(disk.key.map(Action::GiveKey));
+            steps.push(Action::AttachDisk(guest.uuid, disk.clone()));
+        }
+        // Hot-unplug depends on the guest and may be slow, so it runs only when nothing is left to attach.
+        if steps.is_empty() {
+            steps.extend(attached.disks.iter().filter(|(path, _)| former(path)).map(|(path, slot)| {
+                let disk = GuestDisk { path: path.clone(), slot: *slot, ..GuestDisk::default() };
+                Action::DetachDisk(guest.uuid, disk)
+            }));
+        }
+        is_pending |= !steps.is_empty();
+        // Leave a guest alone while it shuts down: it is redefined once it is off.
+        if input.ledger.power.get(&guest.uuid).is_some_and(|power| power.step == PowerStep::Stopping) {
+            steps.clear();
+        }
+
+        let differs = |disk: &&GuestDisk| {
+            attached.disks.contains_key(&disk.path)
+                && attached.limits.get(&disk.path).copied().unwrap_or_default() != disk.limits
+        };
+        let limits = guest.disks.iter().filter(differs);
+        let limits = limits.map(|disk| Action::LimitDisk(guest.uuid, disk.clone())).collect();
+        Self { steps, is_pending, awaits_restart, limits }
+    }
+}
+
+/// Returns the next steps of every NIC that is missing, or whose link is down.
+fn nic_steps(
+    record: &InstanceRecord,
+    attached: &AttachedDevices,
+    is_free: impl Fn(u32) -> bool,
+) -> Vec<Action> {
+    let instance = record.instance.uid;
+    let mut steps = Vec::new();
+    for desired in record.instance.hardware.iter().flat_map(|hardware| &hardware.nics) {
+        let Some(network) = desired.network else { continue };
+        let nic = super::guest_nic(desired);
+        if attached.links_down.contains(&nic.tap) {
+            steps.push(Action::AttachNic { network, nic: desired.uid });
+            steps.push(Action::EnableLink(instance, nic.tap));
+        } else if !attached.taps.contains(&nic.tap) && is_free(nic.slot) {
+            steps.push(Action::HotPlugNic { instance, network, nic });
+        }
+    }
+    steps
+}
