@@ -8,7 +8,7 @@ use crate::storage::BootMode;
 use crate::{Reference, Status, StringMap, Timestamp};
 
 /// Extension of a block storage that is restored from a backup: the `NAME` of a backup in the same workspace, or `NAME/VOLUME` if the
-/// backup has several volumes.
+/// backup has several volumes. From cluster version 4 on, `WORKSPACE:NAME` names a backup in another workspace of the tenant.
 pub const RESTORED_FROM: &str = "rempart.storage/backup";
 
 /// A storage location for volume backups. It must be reachable from every host.

@@ -40,7 +40,7 @@ use changes::ChangeTracker;
 use checkpoint::Checkpoint;
 use digest::{DigestCache, RecordedDigests};
 use recent::RecentChanges;
-use row::{audit_row, row_of};
+use row::{audit_rows, row_of};
 
 /// A replica's State, as of the newest published entry. Cheap to clone.
 #[derive(Clone)]
@@ -203,10 +203,10 @@ impl Applier {
         if let Some(log_index) = applied.dropped_answers_to {
             self.push(Write::DropAnswersUpTo { log_index }, 16);
         }
-        if !applied.repeated
-            && let Some(row) = audit_row(index, envelope, &applied.outcome, self.state.core().clock.unix_ms())
-        {
-            self.push(Write::Audit(row), 256);
+        if !applied.repeated {
+            for row in audit_rows(index, envelope, &applied.outcome, self.state.core().clock.unix_ms()) {
+                self.push(Write::Audit(row), 256);
+            }
         }
     }
 

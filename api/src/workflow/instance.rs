@@ -178,7 +178,8 @@ pub struct Rebuild {
 ///
 /// - An instance: its boot volume, its data volumes as chosen, and the NICs and public IPs that were created for it. If the instance
 ///   no longer exists, the parts that it left.
-/// - A network: its subnets and route tables, and the internet gateway of its name unless another network routes through it.
+/// - A network: the subnet, route table and internet gateway that were created with it. The gateway is kept if another network
+///   routes through it.
 /// - A workspace: its default network and other parts that launches left, provided that it contains nothing else.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]

@@ -2,6 +2,7 @@
 
 pub(crate) mod lineage;
 mod schedule;
+mod settings;
 pub(crate) mod targets;
 
 use rempart_api::{Kind, Urn};
@@ -12,7 +13,7 @@ use crate::state::State;
 
 pub(crate) use lineage::choose_base;
 pub(crate) use schedule::overdue_volumes;
-pub use schedule::{ScheduledAction, scheduled, volumes_without_backup};
+pub use schedule::{ScheduledAction, check_time_zone, scheduled, volumes_without_backup};
 
 /// Failure reason for a backup that cannot be stored in format 1 because its volume has grown.
 pub const VOLUME_GROWN: &str = "VolumeGrown";

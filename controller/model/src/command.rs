@@ -13,11 +13,13 @@ use crate::transition::Step;
 
 mod addresses;
 pub(crate) mod backups;
+mod batch;
 mod orphans;
 mod replicas;
 mod reports;
 
 pub use addresses::HostAddressesCommand;
+pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
 pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
 pub use reports::{
@@ -88,6 +90,8 @@ pub enum Command {
     Unlock(Box<UnlockCommand>),
     /// A host's report on a backup in its target.
     Backup(BackupCommand),
+    /// Several writes, all or none.
+    Batch(Box<BatchCommand>),
 }
 
 /// See [`Command::Found`].

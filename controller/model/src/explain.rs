@@ -144,6 +144,10 @@ fn explain_instance(
     match at_work {
         Phase::Creating => step("Preparing", "The instance and its volumes are being provisioned."),
         Phase::Deleting => step("Removing", "The instance is being powered off and removed."),
+        Phase::Updating if instance.pending.is_some() => step(
+            "StoppingForChange",
+            "The guest is shutting down to be resized or rebuilt. It will be powered off if it has not shut down within 30 seconds.",
+        ),
         Phase::Updating if instance.power.on && instance.power_state == PowerState::Off => {
             step("Starting", "The instance is starting.")
         }
@@ -277,7 +281,9 @@ fn explain_failure(host: &str, failure: &Failure, suffix: &str) -> Explanation {
 /// Returns whether the object is an instance that is running or should be.
 pub(crate) fn is_on(object: &Object) -> bool {
     match &object.detail {
-        Detail::Instance(instance) => instance.power.on || instance.power_state == PowerState::On,
+        Detail::Instance(instance) => {
+            instance.power.on || instance.power_state == PowerState::On || instance.pending.is_some()
+        }
         _ => false,
     }
 }

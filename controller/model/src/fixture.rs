@@ -1,6 +1,7 @@
 //! A small cloud to test with.
 
 mod specs;
+mod workflows;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::fleet::HostReport;
@@ -21,6 +22,7 @@ use crate::placement;
 use crate::restored::RestoreState;
 use crate::state::State;
 use crate::{ClusterVersion, Envelope, Explanation, explain};
+pub(crate) use workflows::listed;
 
 /// A `State` under test. Every entry is round-tripped through its encoding, admitted, applied, and followed by [`State::check`].
 pub(crate) struct World {

@@ -52,6 +52,8 @@ impl State {
         assert_eq!(rebuilt.assigned, self.assigned, "index of assignments");
         assert_eq!(rebuilt.permissions, self.permissions, "index of roles");
         assert_eq!(rebuilt.children, self.children, "children");
+        assert_eq!(rebuilt.parts, self.parts, "index of parts");
+        assert_eq!(rebuilt.composites, self.composites, "index of composite resources");
         assert_eq!(rebuilt.usage, self.usage, "sums of tenants and workspaces");
         assert_eq!(rebuilt.claims, self.claims, "claims of addresses");
         assert_eq!(rebuilt.subnets, self.subnets, "index of subnets by name");
@@ -151,11 +153,16 @@ impl State {
                 "{urn} is live in a parent that is being deleted"
             );
         }
+        assert!(
+            object.manager().is_none_or(|manager| self.get(manager).is_some()),
+            "{urn} has lost its manager"
+        );
         if object.is_deleting() {
             let held = object.placement().is_some()
                 || self.child_count(urn) > 0
                 || self.referrers(urn).next().is_some()
                 || !object.snapshot_volumes().is_empty()
+                || self.managed_by(urn).next().is_some()
                 || object.is_in_target();
             assert!(held, "{urn} is being deleted and nothing blocks its removal");
         }
@@ -239,11 +246,17 @@ impl State {
             object.host_generation() <= object.resource_version,
             "{urn}: host generation is ahead of the resource version"
         );
+        assert!(
+            instance.pending.is_none() || placed && !instance.power.on && !object.is_deleting(),
+            "{urn}: a pending change does not wait for a stop"
+        );
         let Some(hardware) = instance.hardware.as_ref().filter(|_| placed) else { return };
         let attached: Vec<_> = self
             .strong_targets(object)
             .iter()
-            .filter(|target| target.kind() == Kind::BlockStorage)
+            .filter(|target| {
+                target.kind() == Kind::BlockStorage && object.pending_boot_volume() != Some(target)
+            })
             .filter_map(|volume| self.objects.get(volume).map(|volume| volume.uid))
             .collect();
         // A guest keeps a detached disk until the hot-unplug completes.

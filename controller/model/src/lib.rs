@@ -13,6 +13,7 @@ mod backups;
 mod cidr_block;
 mod claims;
 mod command;
+mod composite;
 mod default_skus;
 mod desired;
 mod encryption;
@@ -27,6 +28,7 @@ mod limits;
 mod object;
 mod occupancy;
 mod orphans;
+mod ownership;
 mod permissions;
 pub mod placement;
 mod planted;
@@ -39,25 +41,27 @@ mod transition;
 mod usage;
 mod version;
 mod view;
+pub mod workflow;
 
 pub use answer::{Answer, Outcome, RecordedAnswer};
 pub use apply::{ApplyResult, ObjectChange};
 pub use backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
 pub use backups::targets::{is_forgotten, needs_scan, targets_to_probe};
 pub use backups::{
-    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_to_reverify, scheduled,
+    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_to_reverify, check_time_zone, scheduled,
     volumes_without_backup, workspace_backups,
 };
 pub use command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
 pub use command::{
-    AdoptCommand, AgreedDigest, BackupCommand, BackupEvent, CaptureCommand, Command, CompareCommand,
-    DeleteCommand, DigestCommand, EnrolCommand, ExpireCommand, ExpiredObject, FillCommand, FoundCommand,
-    HostAction, HostAddressesCommand, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport,
-    InventoryItem, InventoryKind, ObjectReport, OrphanAction, OrphanCommand, PlaceCommand, PowerAction,
-    PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand,
-    ResumeCommand, RevertCommand, SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand,
-    VolumeReport, WindDownCommand,
+    AdoptCommand, AgreedDigest, BackupCommand, BackupEvent, BatchCommand, BatchOrigin, BatchStep,
+    CaptureCommand, Command, CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion,
+    ExpireCommand, ExpiredObject, FillCommand, FoundCommand, HostAction, HostAddressesCommand, HostCommand,
+    HostName, HostSeen, InstanceCommand, InstanceReport, InventoryItem, InventoryKind, ObjectReport,
+    OrphanAction, OrphanCommand, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand,
+    ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
+    SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
+pub use composite::reconcile;
 pub use desired::{
     DesiredGroup, DesiredInstance, DesiredNetwork, DesiredNic, DesiredObject, DesiredRule, DesiredSnapshot,
     DesiredSubnet, DesiredVolume, LocalNic, Peers, RemoteNic, ResourceOrigin, trace, trace_to_public_address,
@@ -76,7 +80,10 @@ pub use object::{
     ReadError, RestoredFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap,
     VolumeBackups, VolumeDetail,
 };
-pub use object::{BackupGeneration, TargetDetail};
+pub use object::{
+    BackupGeneration, InstanceSettings, Owner, PendingBootVolume, PendingChange, PendingSize, SavedGroup,
+    SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
+};
 pub use occupancy::Allocation;
 pub use orphans::orphans;
 pub use permissions::{VerbSet, Visibility, system_roles};

@@ -20,6 +20,7 @@ mod cpu;
 mod hardware;
 mod instance;
 mod layout;
+mod settings;
 mod snapshot;
 mod volume;
 mod work;
@@ -27,8 +28,12 @@ mod work;
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, TargetDetail};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
-pub use instance::{DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause};
+pub use instance::{
+    DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
+    PendingChange, PendingSize,
+};
 pub use layout::{Layout, ReadError};
+pub use settings::{InstanceSettings, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostAssignment, ObservedState, Placement};
@@ -73,6 +78,20 @@ pub struct Object {
     /// Record of a missed step deadline. Use [`crate::overdue`] to check whether it still applies.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub overdue: Option<Box<Overdue>>,
+    /// The resource that it was created for, from cluster version 4 on. Never changes.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub owner: Option<Box<Owner>>,
+}
+
+/// The resource that another one was created for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Owner {
+    /// URN of the owner, which need not exist unless it manages the part.
+    pub urn: Urn,
+    /// The owner is a composite resource, and only its reconciler changes the part.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub manages: bool,
 }
 
 /// A client's labels, annotations or extensions. Most objects have none, so the empty map costs only a pointer.
@@ -159,6 +178,22 @@ impl Object {
             Detail::Instance(instance) => &instance.leaving,
             _ => &[],
         }
+    }
+
+    fn pending_change(&self) -> Option<&PendingChange> {
+        match &self.detail {
+            Detail::Instance(instance) => instance.pending.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the volume that replaces this instance's boot volume once the guest has stopped.
+    pub(crate) fn pending_boot_volume(&self) -> Option<&Urn> {
+        Some(&self.pending_change()?.boot_volume.as_ref()?.volume)
+    }
+
+    pub(crate) fn is_being_resized(&self) -> bool {
+        self.pending_change().is_some_and(|change| change.size.is_some())
     }
 
     /// Returns the volumes of a snapshot, or those whose snapshot a backup is being made from.

@@ -1,6 +1,6 @@
 //! Refusals of commands. They are deterministic and part of the replicated answer.
 
-use rempart_api::ProblemSource;
+use rempart_api::{ErrorCode, ProblemSource, Urn};
 use serde::{Deserialize, Serialize};
 
 /// The class of a refusal. The HTTP layer maps it to a status code.
@@ -31,17 +31,51 @@ pub struct Refusal {
     pub detail: String,
     /// Fields at fault.
     pub sources: Vec<ProblemSource>,
+    /// The cause, if callers may need to recognise it.
+    #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "known_code")]
+    pub code: Option<ErrorCode>,
+    /// The resources that `code` describes.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub resources: Vec<Urn>,
+}
+
+/// Reads a code, and drops one that a later release added: codes need no cluster version.
+fn known_code<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<ErrorCode>, D::Error> {
+    Ok(Option::<String>::deserialize(deserializer)?.as_deref().and_then(ErrorCode::from_name))
 }
 
 /// Maximum number of field errors in one refusal.
 const MAX_FAULTS: usize = 32;
 
 impl Refusal {
-    pub(crate) fn new(class: RefusalClass, detail: impl Into<String>) -> Refusal {
-        Refusal { class, detail: detail.into(), sources: Vec::new() }
+    /// Creates a refusal without a code or fields.
+    pub fn new(class: RefusalClass, detail: impl Into<String>) -> Refusal {
+        Refusal { class, detail: detail.into(), sources: Vec::new(), code: None, resources: Vec::new() }
     }
 
-    pub(crate) fn conflict(detail: impl Into<String>) -> Refusal {
+    /// Refuses a request for a resource that does not exist.
+    pub fn not_found(urn: &Urn) -> Refusal {
+        Refusal::new(RefusalClass::NotFound, format!("{urn} does not exist"))
+            .with_code(ErrorCode::NotFound, [urn.clone()])
+    }
+
+    /// Adds a code, and the resources that it describes.
+    #[must_use]
+    pub fn with_code(self, code: ErrorCode, resources: impl IntoIterator<Item = Urn>) -> Refusal {
+        Refusal { code: Some(code), resources: resources.into_iter().collect(), ..self }
+    }
+
+    /// Names the resource whose fields are at fault, for a request that writes several.
+    pub(crate) fn about(self, urn: &Urn) -> Refusal {
+        if self.sources.is_empty() {
+            self
+        } else {
+            Refusal { detail: format!("{urn}: {}", self.detail), ..self }
+        }
+    }
+
+    /// Creates a conflict with the current state.
+    pub fn conflict(detail: impl Into<String>) -> Refusal {
         Refusal::new(RefusalClass::Conflict, detail)
     }
 
@@ -71,6 +105,11 @@ impl Refusal {
         if untold > 0 {
             detail.push_str(&format!("; and {untold} more"));
         }
+        // One that is final takes precedence over one that ends by itself.
+        let codes = faults.iter().filter_map(|fault| fault.code);
+        let code = codes.min_by_key(|code| *code == ErrorCode::NotReleased);
+        let coded = faults.iter().filter(|fault| fault.code == code);
+        let resources = coded.flat_map(|fault| fault.resources.clone()).collect();
         let sources = faults
             .into_iter()
             .map(|fault| ProblemSource {
@@ -85,7 +124,7 @@ impl Refusal {
                 pointer: fault.pointer,
             })
             .collect();
-        Refusal { class, detail, sources }
+        Refusal { class, detail, sources, code, resources }
     }
 }
 
@@ -96,12 +135,18 @@ pub struct FieldError {
     pub pointer: String,
     /// The rule, and the offending value.
     pub message: String,
+    code: Option<ErrorCode>,
+    resources: Vec<Urn>,
 }
 
 impl FieldError {
     /// A fault at `pointer`.
     pub fn new(pointer: impl Into<String>, why: impl Into<String>) -> FieldError {
-        FieldError { pointer: pointer.into(), message: why.into() }
+        FieldError { pointer: pointer.into(), message: why.into(), code: None, resources: Vec::new() }
+    }
+
+    pub(crate) fn with_code(self, code: ErrorCode, resources: impl IntoIterator<Item = Urn>) -> FieldError {
+        FieldError { code: Some(code), resources: resources.into_iter().collect(), ..self }
     }
 
     /// A fault in an extension.

@@ -132,6 +132,10 @@ pub struct State {
     /// See [`State::capacity_changed`].
     pub(crate) capacity_changed: u64,
     pub(crate) children: OrdMap<Urn, ChildCounts>,
+    /// (owner, part) of every resource with a recorded owner.
+    pub(crate) parts: OrdSet<(Urn, Urn)>,
+    /// Resources of composite kinds.
+    pub(crate) composites: OrdSet<Urn>,
     /// Address ownership.
     pub(crate) claims: Claims,
     /// (subnet without its network, network) of every subnet. Resolves references that omit the network.
@@ -392,6 +396,15 @@ impl State {
         links.filter_map(|link| self.target(object, &link).ok())
     }
 
+    /// Returns the existing objects of one kind that an object references, in spec order.
+    pub(crate) fn linked<'a>(
+        &'a self,
+        object: &'a Object,
+        kind: Kind,
+    ) -> impl Iterator<Item = &'a Object> + 'a {
+        self.targets(object, kind).filter_map(|urn| self.get(&urn).map(|target| &**target))
+    }
+
     pub(crate) fn strong_targets(&self, object: &Object) -> Vec<Urn> {
         let links = object.spec.links();
         let strong = links.iter().filter(|link| link.strength == LinkStrength::Strong);
@@ -399,6 +412,7 @@ impl State {
             .filter_map(|link| self.target(object, link).ok())
             .chain(object.detaching_disks().iter().map(|disk| disk.volume.clone()))
             .chain(object.snapshot_volumes().iter().map(|member| member.volume.clone()))
+            .chain(object.pending_boot_volume().cloned())
             .collect()
     }
 

@@ -11,8 +11,9 @@
 use std::collections::BTreeMap;
 
 use rempart_api::tenancy::{Countable, Quota, Usage};
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 
+use crate::command::BatchStep;
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
 use crate::refusal::Refusal;
@@ -171,6 +172,12 @@ impl State {
         limited.map(|owner| (owner.clone(), self.sums_of(&owner))).collect()
     }
 
+    /// Like [`State::sums_of_owners`], for all steps of a batch.
+    pub(crate) fn sums_of_steps(&self, steps: &[BatchStep]) -> Vec<(Urn, UsageSums)> {
+        let sums: BTreeMap<_, _> = steps.iter().flat_map(|step| self.sums_of_owners(step.urn())).collect();
+        sums.into_iter().collect()
+    }
+
     /// Refuses a command that raised a usage above both its earlier value in `had` and its quota.
     pub(crate) fn check_quotas(&self, before: &[(Urn, UsageSums)]) -> Result<(), Refusal> {
         for (owner, before) in before {
@@ -196,7 +203,7 @@ impl State {
             return Err(Refusal::conflict(format!(
                 "quota exceeded: {subject} is limited to {}. Resources count until their deletion has finished; {next}",
                 exceeded.join(", ")
-            )));
+            )).with_code(ErrorCode::QuotaExceeded, []));
         }
         Ok(())
     }

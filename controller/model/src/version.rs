@@ -24,10 +24,9 @@
 //!
 //! Versions 1 and 2 were released in `be371ab`, and 3 in `7a0139e`. Their entries and meanings are frozen.
 
-use rempart_api::Kind;
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Command, ObjectReport};
+use crate::command::{BatchStep, Command, ObjectReport, PutCommand};
 use crate::kinds::Spec;
 
 /// A cluster version. Defaults to the first if absent from stored data.
@@ -112,6 +111,12 @@ impl ClusterVersion {
     /// The first at which a host's reboot is recorded in the history of its instances.
     pub(crate) const WITH_REBOOT_HISTORY: ClusterVersion = ClusterVersion(4);
 
+    /// The first with [`Command::Batch`], owners, deletion protection, and the settings of an instance in its backups.
+    pub const WITH_WORKFLOWS: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which backup schedules have a time of day and calendar retention.
+    pub(crate) const WITH_CALENDAR_SCHEDULES: ClusterVersion = ClusterVersion(4);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -161,22 +166,16 @@ impl Command {
     /// Returns the first cluster version at which this command may be written. Commands that predate versioning are always allowed.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
+        // Exhaustive, so that a new command does not compile without its version.
         match self {
-            Self::Put(put) if put.urn.kind() == Kind::Region => ClusterVersion(2),
+            Self::Put(put) => put.since(),
+            Self::Create(put) => put.since().max(ClusterVersion::WITH_CREATE),
+            Self::Batch(batch) => {
+                let puts = batch.steps.iter().filter_map(BatchStep::put);
+                puts.map(PutCommand::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+            }
             Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
             Self::Adopt(_) => ClusterVersion(3),
-            Self::Put(put)
-                if matches!(
-                    put.urn.kind(),
-                    Kind::Snapshot
-                        | Kind::BackupTarget
-                        | Kind::Backup
-                        | Kind::BackupSchedule
-                        | Kind::BackupBucket
-                ) =>
-            {
-                ClusterVersion::WITH_SNAPSHOTS
-            }
             Self::Backup(backup) if !backup.event.is_of_format_1() => ClusterVersion::WITH_BACKUP_GENERATIONS,
             Self::Revert(_) | Self::Backup(_) => ClusterVersion::WITH_SNAPSHOTS,
             Self::HostSeen(seen) if seen.report.disk.is_some() => ClusterVersion::WITH_DISK_USAGE,
@@ -188,18 +187,44 @@ impl Command {
             Self::HostSeen(seen) if seen.report.virtualization.guest_hardware.is_some() => {
                 ClusterVersion::WITH_GUEST_HARDWARE
             }
-            Self::Put(put) if matches!(&put.spec, Spec::Host(host) if host.cpu_model.is_some()) => {
-                ClusterVersion::WITH_GUEST_HARDWARE
-            }
             Self::Fill(fill) if fill.encrypted.is_some() => ClusterVersion::WITH_ENCRYPTED_UPLOADS,
             Self::HostAddresses(_) => ClusterVersion::WITH_HOST_ADDRESSES,
             Self::Unlock(_) => ClusterVersion::WITH_ENCRYPTION,
-            Self::Create(_) => ClusterVersion::WITH_CREATE,
             Self::Instance(_) => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::has_disk_fields) => {
                 ClusterVersion::WITH_HOT_UNPLUG
             }
-            _ => ClusterVersion::FIRST,
+            Self::Found(_)
+            | Self::Delete(_)
+            | Self::Power(_)
+            | Self::Fill(_)
+            | Self::Place(_)
+            | Self::HostSeen(_)
+            | Self::HostUnreachable(_)
+            | Self::Report(_)
+            | Self::Enrol(_)
+            | Self::Redeem(_)
+            | Self::Host(_)
+            | Self::Capture(_)
+            | Self::WindDown(_)
+            | Self::Replica(_)
+            | Self::Expire(_)
+            | Self::Orphan(_)
+            | Self::Release(_)
+            | Self::Upgrade(_) => ClusterVersion::FIRST,
+        }
+    }
+}
+
+impl PutCommand {
+    fn since(&self) -> ClusterVersion {
+        match &self.spec {
+            Spec::Region(_) => ClusterVersion(2),
+            Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
+            Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
+                ClusterVersion::WITH_CALENDAR_SCHEDULES
+            }
+            _ => ClusterVersion(self.urn.kind().since()),
         }
     }
 }

@@ -7,10 +7,11 @@ use std::borrow::Cow;
 
 use rempart_api::backup::{BackedUpVolume, BackupBucketSpec};
 use rempart_api::fleet::{HostResources, HostStatus};
-use rempart_api::{Kind, Metadata, MetadataVariant, Reference, ResourceView, Status, Urn};
+use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
+use crate::composite;
 use crate::explain::{explain, host_state};
 use crate::kinds::Spec;
 use crate::object::{Detail, HardwareDisk, Object};
@@ -63,6 +64,8 @@ pub struct ViewContext {
     /// The explanation, if any: a stable reason, and a message for this caller.
     explanation: Option<(String, String)>,
     related: RelatedStatus,
+    /// The state that a composite resource has by its parts, if that differs from the stored one.
+    phase: Option<Phase>,
 }
 
 /// Status fields derived from other objects.
@@ -77,8 +80,11 @@ enum RelatedStatus {
 pub fn view_context(state: &State, object: &Object, show: ViewOptions<'_>) -> ViewContext {
     let fresh = VerdictCache::default();
     let why = explain(state, object, show.verdicts.unwrap_or(&fresh));
+    let (phase, progress) = composite::progress(state, object).unzip();
+    let explanation = why.map(|why| (why.reason, if show.operator { why.operator } else { why.tenant }));
     ViewContext {
-        explanation: why.map(|why| (why.reason, if show.operator { why.operator } else { why.tenant })),
+        explanation: progress.map(|message| ("Parts".to_owned(), message)).or(explanation),
+        phase,
         related: related_status(state, object),
     }
 }
@@ -173,12 +179,21 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
 
 fn status(object: &Object, context: ViewContext) -> StatusView {
     let mut shared = object.status.clone();
+    if let Some(phase) = context.phase {
+        shared.enter(phase, object.modified_at);
+    }
     shared.explain(context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.clone())));
     let mut members = match context.related {
         RelatedStatus::ResourceCount(count) => Map::from_iter([("resourceCount".to_owned(), json!(count))]),
         RelatedStatus::Members(members) => members,
     };
     let mut set = |member: &str, value: Value| _ = members.insert(member.to_owned(), value);
+    for (name, value) in object.spec.derived_status() {
+        set(name, value);
+    }
+    if let Some(owner) = object.owner() {
+        set("owner", json!(owner));
+    }
     match (&object.spec, &object.detail) {
         (_, Detail::Instance(instance)) => {
             set("powerState", json!(instance.power_state));

@@ -180,6 +180,7 @@ impl ApiError {
             ApiError::Unauthenticated(_) | ApiError::Service(ServiceError::Revoked) => {
                 Some("unauthenticated")
             }
+            ApiError::Coded(_, error) => error.refusal_class(),
             ApiError::Service(ServiceError::Forbidden) => Some("forbidden"),
             ApiError::Custom(status, ..) => match status.as_u16() {
                 401 => Some("unauthenticated"),

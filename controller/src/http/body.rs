@@ -103,9 +103,13 @@ pub(super) fn parse_content(bytes: &[u8]) -> Result<BlobSpec, ApiError> {
 fn labels(json: &serde_json::Map<String, Value>) -> Result<StringMap, ApiError> {
     let labels = map(json, "labels")?;
     if labels.len() > MAX_LABELS {
-        return Err(invalid("/labels", &format!("has {} labels; the limit is {MAX_LABELS}", labels.len())));
+        return Err(too_many_labels(labels.len()));
     }
     Ok(labels)
+}
+
+pub(super) fn too_many_labels(count: usize) -> ApiError {
+    invalid("/labels", &format!("has {count} labels; the limit is {MAX_LABELS}"))
 }
 
 fn map(json: &serde_json::Map<String, Value>, name: &str) -> Result<StringMap, ApiError> {
@@ -171,7 +175,7 @@ fn invalid(pointer: &str, why: &str) -> ApiError {
     ApiError::Invalid(vec![source(pointer)], format!("{pointer}: {why}"))
 }
 
-fn malformed(SpecError { pointer, message: why, kind }: SpecError) -> ApiError {
+pub(super) fn malformed(SpecError { pointer, message: why, kind }: SpecError) -> ApiError {
     match kind {
         SpecErrorKind::Type => ApiError::Malformed(vec![source(&pointer)], format!("{pointer}: {why}")),
         SpecErrorKind::Value => invalid(&pointer, &why),

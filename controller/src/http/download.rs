@@ -19,7 +19,7 @@ use axum::response::Response;
 use axum::routing::{MethodRouter, get};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use rempart_api::{Kind, ProblemType, Urn};
+use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 
 use super::cluster::method_not_allowed;
@@ -120,12 +120,14 @@ async fn read_file(
         let file = settings.blobs.outgoing(&urn).map_err(|why| {
             let message = format!("{urn} {why}");
             match why {
-                ExportError::Unknown => ConsoleError::NotFound(message),
-                ExportError::Incomplete
-                | ExportError::OnHost
-                | ExportError::InBackup
-                | ExportError::Blank => ConsoleError::Conflict(message),
-                ExportError::Unavailable => ConsoleError::Unavailable(message),
+                ExportError::Unknown => ConsoleError::NotFound(message).into(),
+                ExportError::Incomplete | ExportError::OnHost | ExportError::InBackup => {
+                    ConsoleError::Conflict(message).into()
+                }
+                ExportError::Blank => {
+                    ApiError::Coded(ErrorCode::Blank, Box::new(ConsoleError::Conflict(message).into()))
+                }
+                ExportError::Unavailable => ConsoleError::Unavailable(message).into(),
             }
         })?;
         let range = range(request.headers());

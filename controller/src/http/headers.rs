@@ -166,15 +166,14 @@ pub(super) fn check_shared_tenant_confirmed(headers: &HeaderMap) -> Result<(), A
     if headers.get(CONFIRM).is_some_and(|value| value.as_bytes() == SHARED_TENANT.as_bytes()) {
         return Ok(());
     }
-    Err(ApiError::Service(ServiceError::Refused(Refusal {
-        class: RefusalClass::Conflict,
-        detail: format!(
+    Err(ApiError::Service(ServiceError::Refused(Refusal::new(
+        RefusalClass::Conflict,
+        format!(
             "\"seca\" is an alias of the shared tenant {SHARED_TENANT:?}, whose sizes and images are used by all tenants; \
              nothing was changed. For your own tenant, choose another name. To change the shared tenant, use the name \
              {SHARED_TENANT:?}, or send the header {CONFIRM}: {SHARED_TENANT}"
         ),
-        sources: Vec::new(),
-    })))
+    ))))
 }
 
 fn is_zero_quality(parameter: &str) -> bool {

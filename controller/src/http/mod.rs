@@ -31,6 +31,7 @@ mod sign_in;
 mod static_routes;
 mod upload;
 mod web_console;
+mod workflow;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -214,6 +215,10 @@ async fn answer(
             urn: urn.clone(),
             key: permissions_first(service, id, &caller, &call, parsed).await?,
         };
+    } else if let Call::Workflow { urn, workflow, .. } = &call {
+        let parsed = workflow::read_request(workflow.name(), &head, body).await;
+        let (workflow, mode) = permissions_first(service, id, &caller, &call, parsed).await?;
+        call = Call::Workflow { urn: urn.clone(), workflow, mode };
     } else if let Call::Adopt { .. } = call {
         let parsed = query::reference(head.uri.query().unwrap_or_default());
         let parsed = permissions_first(service, id, &caller, &call, parsed).await?;
@@ -236,10 +241,12 @@ async fn answer(
                 json(text).into_response()
             }
             Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, true).await,
+            Reply::Plan(plan) => workflow::respond(&plan, false),
             Reply::Accepted => return Err(ApiError::internal()),
         };
         return Ok(([(APPLIED_INDEX, index.to_string())], answer).into_response());
     }
+    let is_write = request.call.is_write();
     let reply = settings.service.call(request).await.map_err(ApiError::Service)?;
     let answer = match reply {
         Reply::Resource { created, view } if put && created => {
@@ -250,6 +257,7 @@ async fn answer(
             json(text).into_response()
         }
         Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, false).await,
+        Reply::Plan(plan) => workflow::respond(&plan, is_write),
         Reply::Accepted => StatusCode::ACCEPTED.into_response(),
     };
     Ok((warnings, answer).into_response())

@@ -30,6 +30,7 @@ mod events;
 mod operate;
 mod orphans;
 mod session;
+mod workflow;
 
 /// The document as it is served.
 pub(super) static TEXT: LazyLock<String> =
@@ -59,6 +60,7 @@ pub(super) fn document() -> Value {
     operate::add(&mut paths, &mut schemas);
     assistant::add(&mut paths);
     dry_run::add(&mut paths, &mut schemas);
+    workflow::add(&mut paths, &mut schemas);
     session::add(&mut paths, &mut schemas);
     let problem = schemas.subschema_for::<Problem>();
     let tags = Provider::ALL.map(|provider| json!({ "name": provider.name() }));
@@ -272,6 +274,10 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
     let mut status = json!({ "allOf": [of] });
     if matches!(kind, Kind::Tenant | Kind::WorkspaceQuota) {
         status["properties"] = json!({ "usage": { "$ref": "#/components/schemas/UsageByCountable" } });
+    }
+    if kind.info().scope >= Scope::Workspace {
+        let description = "URN of the instance, network or workspace that this resource was created for";
+        status["properties"] = json!({ "owner": { "type": "string", "description": description } });
     }
     Some(status)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use rempart_api::{Problem, ProblemSource, ProblemType};
+use rempart_api::{ErrorCode, Problem, ProblemSource, ProblemType};
 use rempart_model::RefusalClass;
 
 use crate::auth::AuthError;
@@ -51,6 +51,8 @@ pub(super) enum ApiError {
     Blob(BlobError),
     /// A response decided elsewhere, with its message for the caller.
     Custom(StatusCode, ProblemType, String),
+    /// Another failure, with a code.
+    Coded(ErrorCode, Box<ApiError>),
     Service(ServiceError),
 }
 
@@ -107,7 +109,18 @@ impl ApiError {
         let mut challenge = NO_TOKEN;
         let mut sources = Vec::new();
         let mut wait_seconds = 2;
+        let cause = match &self {
+            ApiError::Service(ServiceError::Forbidden) => Some((ErrorCode::PermissionDenied, Vec::new())),
+            ApiError::Service(ServiceError::Refused(refusal)) => {
+                refusal.code.map(|code| (code, refusal.resources.clone()))
+            }
+            _ => None,
+        };
         let (status, class, detail) = match self {
+            ApiError::Coded(code, error) => {
+                let response = error.problem_response(path, table);
+                return ProblemResponse { problem: response.problem.with_code(code, &[]), ..response };
+            }
             ApiError::TooOften(wait) => {
                 wait_seconds = wait.as_secs() + 1;
                 let detail = format!(
@@ -201,6 +214,10 @@ impl ApiError {
             detail: rempart_api::abridge::message(&detail),
             instance: truncate_path(path).to_owned(),
             sources: sources.iter().map(truncate_source).collect(),
+        };
+        let problem = match cause {
+            Some((code, resources)) => problem.with_code(code, &resources),
+            None => problem,
         };
         ProblemResponse { problem, allow, challenge, wait_seconds }
     }

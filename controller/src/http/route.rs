@@ -8,7 +8,8 @@ use axum::http::Method;
 use rempart_api::action::{self, InstanceAction, Resize};
 use rempart_api::fleet::Repair;
 use rempart_api::storage::Unlock;
-use rempart_api::{Kind, Provider, Reference, Scope, Urn, Verbs, standing};
+use rempart_api::workflow::{self, Mode, Workflow};
+use rempart_api::{ErrorCode, Kind, Provider, Reference, Scope, Urn, Verbs, standing};
 use rempart_model::{HostAction, PowerAction, SHARED_TENANT, canonical_tenant};
 
 use uuid::Uuid;
@@ -37,6 +38,8 @@ pub(super) enum RouteTarget {
     SubResource(Urn, SubPath),
     /// An instance action.
     Action(Urn, InstanceAction),
+    /// A workflow, by name.
+    Workflow(Urn, &'static str),
     /// The explanation of a resource's progress.
     Explain(Urn),
     /// The list of orphans.
@@ -54,6 +57,7 @@ pub(super) enum RouteForm {
     Collection(Kind),
     SubResource(Kind, SubPath),
     Action,
+    Workflow,
     Explain,
     Orphans,
     Repair,
@@ -120,7 +124,7 @@ const NO_ROUTE: &str =
 
 /// Returns the error for an unknown path.
 pub(super) fn no_route() -> ApiError {
-    ApiError::NoRoute(NO_ROUTE.to_owned())
+    ApiError::Coded(ErrorCode::UnknownRoute, Box::new(ApiError::NoRoute(NO_ROUTE.to_owned())))
 }
 
 impl Route {
@@ -146,6 +150,14 @@ impl Route {
                     return None;
                 }
                 let target = RouteTarget::Action(canonical(urn), instance_action(name)?);
+                return Some(Route { target, alias: None, is_shared_tenant_by_alias: false });
+            }
+            [workflow::PROVIDER, "v1", ref path @ .., name] => {
+                let (name, kinds) = Workflow::ROUTES.into_iter().find(|(known, _)| *known == name)?;
+                let of_kind = |kind: &Kind| {
+                    Urn::from_segments(kind.info().provider, path).filter(|urn| urn.kind() == *kind)
+                };
+                let target = RouteTarget::Workflow(canonical(kinds.iter().find_map(of_kind)?), name);
                 return Some(Route { target, alias: None, is_shared_tenant_by_alias: false });
             }
             ["rempart.fleet", "v1", "orphans", ref rest @ ..] => {
@@ -233,6 +245,7 @@ impl RouteTarget {
             RouteTarget::Collection(urn) => RouteForm::Collection(urn.kind()),
             RouteTarget::SubResource(urn, word) => RouteForm::SubResource(urn.kind(), *word),
             RouteTarget::Action(..) => RouteForm::Action,
+            RouteTarget::Workflow(..) => RouteForm::Workflow,
             RouteTarget::Explain(_) => RouteForm::Explain,
             RouteTarget::Orphans => RouteForm::Orphans,
             RouteTarget::Repair(..) | RouteTarget::Adopt(..) => RouteForm::Repair,
@@ -262,6 +275,14 @@ impl RouteTarget {
             RouteTarget::Action(urn, action) => {
                 allow(method, &Method::POST)?;
                 return Ok(Call::Instance { urn, if_unmodified_since: None, action });
+            }
+            RouteTarget::Workflow(urn, name) => {
+                allow(method, &Method::POST)?;
+                return Ok(Call::Workflow {
+                    urn,
+                    workflow: super::workflow::placeholder(name)?,
+                    mode: Mode::Run,
+                });
             }
             RouteTarget::Explain(urn) => {
                 allow(method, &Method::GET)?;
@@ -305,6 +326,7 @@ impl RouteForm {
         let sub_paths = SubPath::ALL.into_iter().map(|word| RouteForm::SubResource(word.kind(), word));
         kinds.chain(sub_paths).chain([
             RouteForm::Action,
+            RouteForm::Workflow,
             RouteForm::Explain,
             RouteForm::Orphans,
             RouteForm::Repair,
@@ -316,6 +338,7 @@ impl RouteForm {
         let kind = match self {
             RouteForm::Item(kind) | RouteForm::Collection(kind) | RouteForm::SubResource(kind, _) => kind,
             RouteForm::Action => return "instance-actions/-".to_owned(),
+            RouteForm::Workflow => return "workflows/-".to_owned(),
             RouteForm::Explain => return "explain/-".to_owned(),
             RouteForm::Orphans => return "orphans".to_owned(),
             RouteForm::Repair => return "orphans/-/repair".to_owned(),
@@ -330,6 +353,7 @@ impl RouteForm {
         match self {
             RouteForm::Collection(_)
             | RouteForm::Action
+            | RouteForm::Workflow
             | RouteForm::Explain
             | RouteForm::Orphans
             | RouteForm::Repair => {}

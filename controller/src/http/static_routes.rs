@@ -14,7 +14,7 @@ use rempart_api::region::{Discovery, Endpoint};
 
 use super::{
     HttpSettings, assistant, backup, cluster, console, docs, download, dry_run, events, manual, openapi,
-    operate, session, sign_in, web_console,
+    operate, session, sign_in, web_console, workflow,
 };
 
 /// The access rule of a method on a path.
@@ -157,6 +157,11 @@ pub(super) const TABLE: &[StaticRoute] = &[
         path: rempart_api::dry_run::RIGHTS,
         methods: &[("post", Access::Authenticated)],
         handler: dry_run::permissions,
+    },
+    StaticRoute {
+        path: rempart_api::workflow::BATCHES,
+        methods: &[("post", Access::Authenticated)],
+        handler: workflow::batches,
     },
     StaticRoute {
         path: cluster::REPLICAS,

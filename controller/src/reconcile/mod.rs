@@ -4,6 +4,7 @@
 //! proposes the missing changes. So the cause and number of wake-ups, and earlier events, do not matter.
 
 mod compare;
+mod composites;
 mod deadlines;
 mod founding;
 mod handover;
@@ -25,6 +26,7 @@ use rempart_model::ClusterVersion;
 use tokio::sync::watch;
 
 use crate::fleet::Fleet;
+use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Pressure, Replica};
 
@@ -58,6 +60,8 @@ pub struct Settings {
     pub compare_every: Duration,
     /// Highest cluster version to upgrade to.
     pub cluster_version_limit: ClusterVersion,
+    /// Seals the secrets of the resources that reconcilers create.
+    pub sealer: Arc<Sealer>,
 }
 
 /// Runs all reconcilers whenever this replica leads, until the task is dropped.
@@ -88,6 +92,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
+            () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.sealer)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
             () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,
             () = restored::once_resumed(&replica, deadlines::run(&node, &replica, settings.deadline_percent)) => {}

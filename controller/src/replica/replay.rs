@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 use rempart_model::{Envelope, State};
 
-use super::row::audit_row;
+use super::row::audit_rows;
 use super::{StartState, snapshot_codec};
 use crate::raft::{LoggedEntry, Payload, Position, StoppedLog};
 use crate::store::AuditRow;
@@ -75,7 +75,7 @@ impl Replay {
                 let applied = self.state.apply(index, &envelope);
                 if !applied.repeated {
                     let at_ms = self.state.core().clock.unix_ms();
-                    self.rows.extend(audit_row(index, &envelope, &applied.outcome, at_ms));
+                    self.rows.extend(audit_rows(index, &envelope, &applied.outcome, at_ms));
                 }
             }
         }

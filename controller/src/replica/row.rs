@@ -1,6 +1,6 @@
 //! Builds the Postgres rows for objects and for the audit trail.
 
-use rempart_model::{Command, Envelope, Object, Outcome, ReplicaIntent};
+use rempart_model::{BatchOrigin, Command, Envelope, Object, Outcome, ReplicaIntent};
 
 use super::to_text;
 use crate::store::{AuditRow, ResourceRow};
@@ -22,9 +22,44 @@ pub(super) fn row_of(object: &Object) -> ResourceRow {
 /// Maximum number of overdue objects named in one audit row. Each object's own row records its expiry.
 const MAX_EXPIRED_LISTED: usize = 16;
 
-/// Returns the audit row for an entry. Routine host reports have none: they are observations, not actions.
-pub(super) fn audit_row(index: u64, envelope: &Envelope, outcome: &Outcome, at_ms: i64) -> Option<AuditRow> {
-    let (action, subject) = match &envelope.command {
+/// Returns the audit rows for an entry. A batch has one for its workflow and one for each step.
+pub(super) fn audit_rows(index: u64, envelope: &Envelope, outcome: &Outcome, at_ms: i64) -> Vec<AuditRow> {
+    let actions: Vec<(&str, String)> = match &envelope.command {
+        // A refused batch changed nothing, and is planned again.
+        Command::Batch(_) if outcome.is_err() => Vec::new(),
+        Command::Batch(batch) => {
+            let workflow = match &batch.origin {
+                BatchOrigin::Workflow { name, urn } => Some((name.as_str(), urn)),
+                BatchOrigin::Client | BatchOrigin::Composite(_) => None,
+            };
+            let steps = batch
+                .steps
+                .iter()
+                .map(|step| (step.action(), step.urn()))
+                .filter(|step| Some(*step) != workflow);
+            workflow.into_iter().chain(steps).map(|(action, urn)| (action, urn.to_string())).collect()
+        }
+        command => action_of(command).into_iter().collect(),
+    };
+    let row = |((action, subject), ordinal): ((&str, String), i32)| AuditRow {
+        log_index: i64::try_from(index).unwrap_or(i64::MAX),
+        ordinal,
+        at_ms,
+        request_id: envelope.request_id,
+        actor: envelope.actor.clone(),
+        action: action.to_owned(),
+        subject,
+        outcome: match outcome {
+            Ok(_) => r#"{"accepted":true}"#.to_owned(),
+            Err(refusal) => serde_json::json!({ "accepted": false, "refusal": refusal }).to_string(),
+        },
+    };
+    actions.into_iter().zip(0..).map(row).collect()
+}
+
+/// Returns the action and subject of a single command. Routine host reports have none: they are observations, not actions.
+fn action_of(command: &Command) -> Option<(&'static str, String)> {
+    Some(match command {
         Command::Found(founding) => ("found", founding.cluster_id.to_string()),
         Command::Put(put) | Command::Create(put) => ("put", put.urn.to_string()),
         Command::Delete(delete) => ("delete", delete.urn.to_string()),
@@ -82,20 +117,7 @@ pub(super) fn audit_row(index: u64, envelope: &Envelope, outcome: &Outcome, at_m
         | Command::HostSeen(_)
         | Command::Report(_)
         | Command::Backup(_)
+        | Command::Batch(_)
         | Command::Digest(_) => return None,
-    };
-    let outcome_json = match outcome {
-        Ok(_) => r#"{"accepted":true}"#.to_owned(),
-        Err(refusal) => serde_json::json!({ "accepted": false, "refusal": refusal }).to_string(),
-    };
-    Some(AuditRow {
-        log_index: i64::try_from(index).unwrap_or(i64::MAX),
-        ordinal: 0,
-        at_ms,
-        request_id: envelope.request_id,
-        actor: envelope.actor.clone(),
-        action: action.to_owned(),
-        subject,
-        outcome: outcome_json,
     })
 }

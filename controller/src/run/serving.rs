@@ -98,7 +98,7 @@ impl RunningController {
             region: keys.cluster.region.clone(),
             zones: keys.cluster.zones.clone(),
         };
-        background.spawn("certificate renewal", pki::keep_certificate(cluster_dir, keys));
+        background.spawn("certificate renewal", pki::keep_certificate(cluster_dir, keys.clone()));
         let sole_copies =
             SoleCopies { node: node.clone(), peers, blobs: services.blobs.clone(), store: store.clone() };
         let reconciling = reconcile::run(
@@ -112,6 +112,7 @@ impl RunningController {
                 deadline_percent: settings.deadline_percent,
                 compare_every: Duration::from_secs(settings.compare_seconds),
                 cluster_version_limit: cluster_version_limit(settings),
+                sealer: keys.sealer.clone(),
             },
         );
         background.spawn("reconciling", reconciling);

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared};
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,9 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         }
         // SECA: any authenticated caller may read the regions.
         Kind::Region => {
-            operator || !call.is_write() || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. })
+            operator
+                || !call.is_write()
+                || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. } | Call::Batch { .. })
         }
         Kind::Tenant => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
         Kind::Host | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => operator,
@@ -58,20 +61,23 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         Kind::Workspace if matches!(call, Call::List { .. }) => {
             state.visible_workspaces(subject, urn.tenant()) != Visibility::Only(BTreeSet::new())
         }
+        // Its creator becomes the workspace's admin. The planner then checks the permission for the instance.
+        _ if matches!(call, Call::Workflow { workflow: Workflow::Launch(launch), .. } if launch.create_workspace) => {
+            may() || state.is_allowed(subject, &urn.sibling(Kind::Workspace, urn.workspace()), VerbSet::PUT)
+        }
         _ => may(),
     };
     if !allowed {
         return Err(ServiceError::Forbidden);
     }
-    if call.is_write() && state.is_suspended(urn.tenant()) {
-        return Err(ServiceError::Refused(Refusal {
-            class: RefusalClass::Forbidden,
-            detail: format!(
+    if (call.is_write() || call.is_planned()) && state.is_suspended(urn.tenant()) {
+        return Err(ServiceError::Refused(Refusal::new(
+            RefusalClass::Forbidden,
+            format!(
                 "tenant {} is suspended: it is read-only until the operator lifts the suspension",
                 urn.tenant()
             ),
-            sources: Vec::new(),
-        }));
+        )));
     }
     Ok(operator)
 }

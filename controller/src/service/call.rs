@@ -4,6 +4,7 @@ use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{Orphans, Repair};
 use rempart_api::storage::{BlobSpec, Unlock};
 use rempart_api::trace::Connection;
+use rempart_api::workflow::{Mode, Plan, Workflow};
 use rempart_api::workspace::WorkspaceSpec;
 use rempart_api::{StringMap, Urn};
 use rempart_model::{ClusterVersion, HostAction, PowerAction, Spec, TokenUse, VerbSet};
@@ -172,6 +173,24 @@ pub enum Call {
         #[serde(skip_serializing_if = "Option::is_none", default)]
         encrypted: Option<Box<rempart_model::EncryptedUpload>>,
     },
+    /// Runs or plans a workflow.
+    Workflow {
+        /// The resource that it is for.
+        urn: Urn,
+        /// The workflow and its request.
+        workflow: Workflow,
+        /// Whether it is carried out.
+        mode: Mode,
+    },
+    /// Applies or plans several writes, all or none.
+    Batch {
+        /// The region, as the target of the call as a whole.
+        region: Urn,
+        /// `Put`, `Create` and `Delete` calls. Each is authorised separately.
+        writes: Vec<Call>,
+        /// Whether they are carried out.
+        mode: Mode,
+    },
     /// Redeems a one-time sign-in link for the web console.
     SignIn {
         /// The web console's region.
@@ -198,7 +217,14 @@ impl Call {
                 | Call::Trace { .. }
                 | Call::Orphans { .. }
                 | Call::List { .. }
+                | Call::Workflow { mode: Mode::DryRun, .. }
+                | Call::Batch { mode: Mode::DryRun, .. }
         )
+    }
+
+    /// Returns whether the call is answered with a plan.
+    pub(super) fn is_planned(&self) -> bool {
+        matches!(self, Call::Workflow { .. } | Call::Batch { .. })
     }
 
     /// Sets the page of a list. No-op for other calls.
@@ -259,6 +285,7 @@ impl Call {
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
             Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
+            Call::Workflow { .. } | Call::Batch { .. } => ClusterVersion::WITH_WORKFLOWS,
             _ => ClusterVersion::FIRST,
         }
     }
@@ -269,7 +296,9 @@ impl Call {
             Call::List { .. } | Call::Orphans { .. } => VerbSet::LIST,
             Call::Get { .. } | Call::Explain { .. } | Call::Trace { .. } => VerbSet::GET,
             Call::Put { .. } | Call::Create { .. } | Call::Fill { .. } | Call::Unlock { .. } => VerbSet::PUT,
-            Call::Delete { .. } => VerbSet::DELETE,
+            Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. } => VerbSet::DELETE,
+            // The planner checks the permission for each further change.
+            Call::Workflow { .. } | Call::Batch { .. } => VerbSet::PUT,
             Call::Power { action: PowerAction::Start, .. } => VerbSet::START,
             Call::Power { action: PowerAction::Stop, .. } => VerbSet::STOP,
             Call::Power { action: PowerAction::Restart, .. } => VerbSet::RESTART,
@@ -309,6 +338,8 @@ impl Call {
             | Call::Host { urn, .. }
             | Call::Fill { urn, .. }
             | Call::Unlock { urn, .. }
+            | Call::Workflow { urn, .. }
+            | Call::Batch { region: urn, .. }
             | Call::SignIn { region: urn, .. }
             | Call::CarryOut { region: urn, .. } => urn,
         }
@@ -402,6 +433,8 @@ pub enum Reply {
     Document(Json),
     /// The orphans recorded in State; the responding controller adds those on controllers' disks.
     Orphans(Box<Orphans>),
+    /// The plan of a workflow or batch.
+    Plan(Box<Plan>),
     /// Accepted, nothing to show.
     Accepted,
 }

@@ -290,11 +290,10 @@ impl Service {
     async fn check_leave(&self, state: &State, replica_id: u64) -> Result<(), ServiceError> {
         let members = self.inner.node.members().borrow().clone();
         if !members.addresses.contains_key(&replica_id) && !state.core().replicas.contains_key(&replica_id) {
-            return Err(ServiceError::Refused(Refusal {
-                class: RefusalClass::NotFound,
-                detail: format!("controller {replica_id} does not exist"),
-                sources: Vec::new(),
-            }));
+            return Err(ServiceError::Refused(Refusal::new(
+                RefusalClass::NotFound,
+                format!("controller {replica_id} does not exist"),
+            )));
         }
         if !members.votes(replica_id) {
             return Ok(());
@@ -486,5 +485,5 @@ fn ago(since: Duration) -> Timestamp {
 }
 
 fn conflict(why: String) -> ServiceError {
-    ServiceError::Refused(Refusal { class: RefusalClass::Conflict, detail: why, sources: Vec::new() })
+    ServiceError::Refused(Refusal::new(RefusalClass::Conflict, why))
 }

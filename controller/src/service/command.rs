@@ -6,7 +6,7 @@ use rempart_model::{
     PutCommand, RedeemCommand, RevertCommand, State,
 };
 
-use super::call::{Body, Call, Request};
+use super::call::{Body, Call};
 use super::{Fault, Service, ServiceError, orphans};
 use crate::replica::mint;
 
@@ -15,8 +15,8 @@ impl Service {
     ///
     /// # Errors
     /// When the body references a missing resource, or carries a secret where none belongs.
-    pub(super) fn command(&self, state: &State, request: &Request) -> Result<Command, ServiceError> {
-        Ok(match &request.call {
+    pub(super) fn command(&self, state: &State, call: &Call) -> Result<Command, ServiceError> {
+        Ok(match call {
             Call::Put { urn, if_unmodified_since, body } => {
                 Command::Put(self.put_command(state, urn, *if_unmodified_since, body)?)
             }
@@ -73,8 +73,12 @@ impl Service {
             | Call::Explain { .. }
             | Call::Trace { .. }
             | Call::Orphans { .. }
+            | Call::Workflow { .. }
+            | Call::Batch { .. }
             | Call::List { .. } => {
-                return Err(ServiceError::Fault(Fault::Internal("a read was handled as a write".to_owned())));
+                return Err(ServiceError::Fault(Fault::Internal(
+                    "a call was handled as a single write".to_owned(),
+                )));
             }
         })
     }
@@ -100,6 +104,7 @@ impl Service {
         put.spec.check_clear_secrets()?;
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
+        rempart_model::check_time_zone(state, &put)?;
         self.inner.sealer.seal(&put.urn, &mut put.spec);
         Ok(Box::new(put))
     }

@@ -29,6 +29,7 @@ mod unlock;
 mod upload;
 mod view_cache;
 mod watch;
+mod workflow;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
@@ -73,6 +74,7 @@ static ADVERTISED_PROVIDERS: LazyLock<Vec<&str>> = LazyLock::new(|| {
         standing::PROVIDER,
         rempart_api::action::PROVIDER,
         rempart_api::audit::PROVIDER,
+        rempart_api::workflow::PROVIDER,
     ];
     Provider::ALL.into_iter().map(Provider::name).chain(without_resources).collect()
 });
@@ -291,6 +293,7 @@ impl Service {
             Call::Explain { urn } => {
                 progress::standing(state, urn, operator, self.inner.settings.deadline_percent)
             }
+            Call::Workflow { .. } | Call::Batch { .. } => self.preview(state, request),
             Call::Trace { urn, connection } => progress::trace(state, urn, connection),
             Call::Orphans { .. } => Ok(Reply::Orphans(Box::new(rempart_model::orphans(state)))),
             Call::List { from, page } => {
@@ -314,6 +317,9 @@ impl Service {
         }
         // Backpressure: writers wait while Postgres lags, so that the queue does not reach its hard limit.
         pressure::throttle(self.inner.pressure.clone()).await.map_err(ServiceError::Fault)?;
+        if request.call.is_planned() {
+            return self.carry_out(request).await;
+        }
         let admitted = match self.admit(&self.inner.replica.state(), request) {
             // A refusal writes no entry, so nothing would reveal that it came from a deposed leader with stale state. An accepted
             // command is validated again when it is applied.
@@ -353,15 +359,7 @@ impl Service {
     /// reply comes back through the log.
     fn admit(&self, state: &State, request: &Request) -> Result<(Envelope, bool), ServiceError> {
         let operator = self.authorise(state, request)?;
-        let mut envelope = Envelope {
-            format: rempart_model::ENVELOPE_FORMAT,
-            request_id: request.id,
-            actor: request.caller.subject.clone(),
-            // Every API request has a trace: the model uses it to record requests.
-            trace: Some(traceparent(request.trace.as_deref(), request.id)),
-            time: now(),
-            command: self.command(state, request)?,
-        };
+        let mut envelope = Self::envelope(request, self.command(state, &request.call)?);
         let answer = match state.admit(&envelope) {
             // Refuse through the log, which records the refusal: an earlier attempt may still be in flight and must be refused too.
             Err(_) if request.again_since.is_some() && envelope.command.since() <= state.core().version => {
@@ -377,6 +375,18 @@ impl Service {
         Ok((envelope, operator))
     }
 
+    fn envelope(request: &Request, command: Command) -> Envelope {
+        Envelope {
+            format: rempart_model::ENVELOPE_FORMAT,
+            request_id: request.id,
+            actor: request.caller.subject.clone(),
+            // Every API request has a trace: the model uses it to record requests.
+            trace: Some(traceparent(request.trace.as_deref(), request.id)),
+            time: now(),
+            command,
+        }
+    }
+
     fn reply(&self, outcome: &Outcome, request: &Request, operator: bool) -> Result<Reply, ServiceError> {
         match outcome {
             Ok(Answer::Put { created, object }) => {
@@ -389,6 +399,8 @@ impl Service {
                 let view = Json::of(&view)?;
                 Ok(Reply::Resource { created: *created, view })
             }
+            // An earlier attempt was carried out. Its plan is not stored.
+            Ok(_) if request.call.is_planned() => Ok(Reply::Plan(Box::default())),
             Ok(Answer::Accepted | Answer::Done) => {
                 if let Call::Unlock { urn, key } = &request.call {
                     self.forward_key(urn, key)?;
@@ -450,10 +462,6 @@ impl From<ProposeError> for ServiceError {
 
 impl ServiceError {
     fn not_found(urn: &Urn) -> ServiceError {
-        ServiceError::Refused(rempart_model::Refusal {
-            class: rempart_model::RefusalClass::NotFound,
-            detail: format!("{urn} does not exist"),
-            sources: Vec::new(),
-        })
+        rempart_model::Refusal::not_found(urn).into()
     }
 }

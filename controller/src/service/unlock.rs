@@ -68,7 +68,7 @@ impl Service {
         let detail = format!(
             "the host of {urn} is unreachable, and keys are not stored for later delivery; send the same key again later"
         );
-        Err(Refusal { class: RefusalClass::Conflict, detail, sources: Vec::new() }.into())
+        Err(Refusal::new(RefusalClass::Conflict, detail).into())
     }
 
     fn stored_key(&self, owner: &Identity, volume: Uuid) -> Result<CustomerKey, ServiceError> {

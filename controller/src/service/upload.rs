@@ -69,7 +69,7 @@ impl Service {
                 let detail = format!(
                     "an upload to {urn} cannot be stored encrypted; that requires an encrypted volume and cluster version 4"
                 );
-                return Err(Refusal { class: RefusalClass::Conflict, detail, sources: Vec::new() }.into());
+                return Err(Refusal::new(RefusalClass::Conflict, detail).into());
             }
             let encrypts = can_encrypt && encrypt.unwrap_or(!is_image_staging(urn.name()));
             return Ok(UploadTarget {

@@ -94,8 +94,9 @@ impl Store {
             return Ok(None);
         };
         let found = sqlx::query(
-            "SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
-             WHERE log_index BETWEEN $1 AND $2 ORDER BY log_index, ordinal LIMIT $3",
+            "SELECT * FROM (SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
+             WHERE log_index BETWEEN $1 AND $2 ORDER BY log_index FETCH FIRST ($3) ROWS WITH TIES) AS page \
+             ORDER BY log_index, ordinal",
         )
         .bind(first.cast_signed())
         .bind(last.cast_signed())
@@ -108,14 +109,9 @@ impl Store {
             .map(audit_row)
             .collect::<Result<Vec<_>, sqlx::Error>>()
             .map_err(endpoint.failed("read the audit trail"))?;
-        let mut complete_to = last;
-        if found.len() == rows as usize
-            && let Some(cut) = found.last().map(|row| row.log_index)
-        {
-            // The limit may have cut off rows of the last entry, so omit that entry.
-            found.retain(|row| row.log_index < cut);
-            complete_to = cut.cast_unsigned().saturating_sub(1);
-        }
+        // The limit cuts no entry, however many rows it has.
+        let cut = found.last().filter(|_| found.len() >= rows as usize);
+        let complete_to = cut.map_or(last, |row| row.log_index.cast_unsigned());
         // The trim marker is always the oldest row.
         let oldest: Option<(i64, String)> =
             sqlx::query_as("SELECT log_index, action FROM audit ORDER BY log_index, ordinal LIMIT 1")

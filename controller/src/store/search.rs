@@ -68,12 +68,13 @@ impl Store {
         .await
         .map_err(failed())?;
         let from = last.map_or(0, |(index, _)| index);
+        // The next page starts at another entry, so this one ends with all rows of its last entry.
         let rows = sqlx::query(
-            "SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
+            "SELECT * FROM (SELECT log_index, ordinal, at_ms, request_id, actor, action, subject, outcome::text FROM audit \
              WHERE log_index >= $1 AND log_index < $2 AND at_ms >= $3 AND ($4 IS NULL OR actor = $4) \
              AND ($5 IS NULL OR strpos(subject, $5) > 0) \
              AND ($6 IS NULL OR (split_part(subject, '/', 3) = 'tenants' AND split_part(subject, '/', 4) = $6)) \
-             ORDER BY log_index DESC, ordinal DESC LIMIT $7",
+             ORDER BY log_index DESC FETCH FIRST ($7) ROWS WITH TIES) AS page ORDER BY log_index DESC, ordinal DESC",
         )
         .bind(from)
         .bind(before)
@@ -86,7 +87,7 @@ impl Store {
         .await
         .map_err(failed())?;
         let rows = rows.iter().map(audit_row).collect::<Result<Vec<_>, _>>().map_err(failed())?;
-        let is_full = rows.len() == search.limit as usize;
+        let is_full = rows.len() >= search.limit as usize;
         let next = match rows.last() {
             Some(row) if is_full => Some(row.log_index.cast_unsigned()),
             _ => last.filter(|(_, at_ms)| *at_ms >= search.since_ms).map(|(index, _)| index.cast_unsigned()),

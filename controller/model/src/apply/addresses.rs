@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::network::{IpVersion, NicSpec, PublicIpSpec};
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::Tx;
 use crate::cidr_block::{CidrBlock, address_of, number_of, parse_address};
@@ -81,7 +81,8 @@ impl Tx {
             }
             match self.state.claims.holder(&space, number, number) {
                 Some(holder) if *holder != object.urn => {
-                    return Err(Refusal::conflict_at(pointer, format!("{requested} is in use by {holder}")));
+                    return Err(Refusal::conflict_at(pointer, format!("{requested} is in use by {holder}"))
+                        .with_code(ErrorCode::AddressInUse, []));
                 }
                 _ => assigned.push(*requested),
             }
@@ -156,7 +157,8 @@ impl Tx {
 
     fn check_mac_is_free(&self, mac: Mac, network: &Urn) -> Result<Mac, Refusal> {
         match self.mac_holder(mac.0.into(), network) {
-            Some(holder) => Err(Refusal::conflict_at("/extensions", format!("{mac} is in use by {holder}"))),
+            Some(holder) => Err(Refusal::conflict_at("/extensions", format!("{mac} is in use by {holder}"))
+                .with_code(ErrorCode::AddressInUse, [])),
             None => Ok(mac),
         }
     }
@@ -202,10 +204,12 @@ impl Tx {
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/address", why)]));
         }
-        let why = if self.state.public_holder(requested).is_some() {
+        if self.state.public_holder(requested).is_some() {
             // Do not name the holder: it may belong to another tenant.
-            format!("{requested} is in use")
-        } else if self.state.is_infrastructure(requested) {
+            let why = format!("{requested} is in use");
+            return Err(Refusal::conflict_at("/spec/address", why).with_code(ErrorCode::AddressInUse, []));
+        }
+        let why = if self.state.is_infrastructure(requested) {
             format!("{requested} is reserved for the provider network; choose another address, or omit it")
         } else if self.state.is_quarantined(requested, tenant) {
             format!("{requested} was released and is not available yet; try again later, or omit the address")
@@ -239,7 +243,7 @@ impl Tx {
                 "this installation has no address pool for public {} addresses; ask the operator to add one",
                 new.version
             );
-            return Err(Refusal::conflict_at("/spec/version", why));
+            return Err(Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, []));
         }
         full.truncate(5);
         let why = format!(
@@ -248,7 +252,7 @@ impl Tx {
             new.version,
             full.join(", ")
         );
-        Err(Refusal::conflict_at("/spec/version", why))
+        Err(Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, []))
     }
 
     /// Validates a route table against its network: no destination equals a block of the network, and every target address is inside

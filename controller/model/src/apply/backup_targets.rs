@@ -82,6 +82,7 @@ impl Tx {
             needs_scrub: true,
             others: detail.others,
             instance: detail.instance,
+            settings: detail.settings,
             ..BackupDetail::new(detail.first, target.urn.name().into(), bucket)
         };
         let urn = collection.with_name(urn.name());
@@ -117,6 +118,7 @@ impl Tx {
             status,
             detail: Detail::Backup(Box::new(detail)),
             overdue: None,
+            owner: None,
         });
         self.state.check_quotas(&sums)
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rempart_api::backup::{BackedUpInstance, BackupBucketSpec, BackupSpec, RESTORED_FROM};
 use rempart_api::storage::BlockStorageSpec;
-use rempart_api::{Kind, Phase, Urn};
+use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 
 use super::Tx;
 use crate::answer::{Answer, Outcome};
@@ -24,8 +24,10 @@ use crate::kinds::Spec;
 use crate::object::{
     BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, SnapshotState, SnapshotVolume,
 };
+use crate::permissions::VerbSet;
 use crate::placement;
 use crate::refusal::{FieldError, Refusal};
+use crate::version::ClusterVersion;
 
 impl Tx {
     /// Asks the volume's host for a snapshot, which it then copies.
@@ -55,10 +57,14 @@ impl Tx {
             };
             return Err(Refusal::conflict_at("/spec/target", why));
         };
+        let records_settings = self.state.core.version >= ClusterVersion::WITH_WORKFLOWS;
+        let instance = self.state.linked(object, Kind::Instance).next().filter(|_| records_settings);
+        let settings = instance.and_then(|instance| self.state.instance_settings(instance));
         object.detail = Detail::Backup(Box::new(BackupDetail {
             kept: members,
             others: disks.collect(),
             instance: self.instance_backed_up(object),
+            settings: settings.map(Arc::new),
             ..BackupDetail::new(first, target.urn.name().into(), bucket)
         }));
         object.status.enter(Phase::Creating, self.now);
@@ -277,7 +283,7 @@ impl Tx {
         }
         let (name, volume) =
             text.split_once('/').map_or((&*text, None), |(name, volume)| (name, Some(volume)));
-        let urn = object.urn.sibling(Kind::Backup, name);
+        let urn = self.source_backup(&object.urn, name)?;
         let found = self.state.get(&urn).filter(|found| !found.is_deleting()).cloned();
         let Some(found) = found else { return Err(fault(format!("{urn} does not exist"))) };
         let Detail::Backup(backup) = &found.detail else { return Ok(()) };
@@ -314,6 +320,24 @@ impl Tx {
         Ok(())
     }
 
+    /// Resolves `NAME` or `WORKSPACE:NAME` to the backup that `volume` is restored from.
+    fn source_backup(&self, volume: &Urn, text: &str) -> Result<Urn, Refusal> {
+        let qualified =
+            text.split_once(':').filter(|_| self.state.core.version >= ClusterVersion::WITH_WORKFLOWS);
+        let is_valid = |(workspace, name): &(&str, &str)| {
+            check_short_name(workspace).is_ok() && check_name(name).is_ok()
+        };
+        let Some((workspace, name)) = qualified.filter(is_valid) else {
+            return Ok(volume.sibling(Kind::Backup, text));
+        };
+        let backup = Urn::in_workspace(Kind::Backup, volume.tenant(), workspace, name);
+        // Reading a backup's resource does not entitle anyone to its data.
+        if workspace != volume.workspace() && !self.state.is_allowed(&self.actor, &backup, VerbSet::PUT) {
+            return Err(Refusal::no_permission("copy", &backup));
+        }
+        Ok(backup)
+    }
+
     /// Refuses to delete a backup while a volume still has to be restored from it.
     pub(super) fn check_not_restored(&self, backup: &Object) -> Result<(), Refusal> {
         if backup.urn.kind() != Kind::Backup {
@@ -323,7 +347,7 @@ impl Tx {
             matches!(&volume.detail, Detail::Volume(detail)
                 if detail.may_need_source() && detail.restored_from().is_some_and(|from| from.backup == backup.uid))
         };
-        let volumes = self.state.collection(&backup.urn.sibling(Kind::BlockStorage, ""));
+        let volumes = self.state.of_tenant(Kind::BlockStorage, backup.urn.tenant());
         match volumes.filter(|volume| !volume.is_deleting()).find(is_waiting) {
             Some(volume) => Err(Refusal::conflict(format!(
                 "{} will be restored from {} when an instance first uses it; delete the backup after that, or delete the volume \

@@ -3,7 +3,7 @@
 use std::cell::LazyCell;
 
 use rempart_api::network::{Cidr, IpVersion, NetworkSpec, Route, SubnetSpec};
-use rempart_api::{Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::Tx;
 use crate::cidr_block::{CidrBlock, address_of};
@@ -223,7 +223,8 @@ impl Tx {
                     return Err(invalid(why));
                 }
                 if let Some(other) = self.state.claims.holder(&space, requested.first, requested.last()) {
-                    return Err(Refusal::conflict_at(pointer, format!("{requested} overlaps with {other}")));
+                    return Err(Refusal::conflict_at(pointer, format!("{requested} overlaps with {other}"))
+                        .with_code(ErrorCode::AddressInUse, []));
                 }
                 requested
             };
@@ -261,7 +262,8 @@ impl Tx {
             let mut others = self.state.claims.within(&space, block.first, block.last());
             if let Some((_, _, other)) = others.find(|(_, _, owner)| **owner != object.urn) {
                 let why = format!("{block} overlaps with {other}");
-                return Err(Refusal::conflict_at(format!("/spec/blocks/{position}"), why));
+                return Err(Refusal::conflict_at(format!("/spec/blocks/{position}"), why)
+                    .with_code(ErrorCode::AddressInUse, []));
             }
         }
         let old = old.map(blocks_of_pool).unwrap_or_default();

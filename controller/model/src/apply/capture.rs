@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::Phase;
+use rempart_api::{ErrorCode, Phase};
 use uuid::Uuid;
 
 use super::Tx;
@@ -36,7 +36,7 @@ impl Tx {
                 "{} has no data of its own yet: it is provisioned when an instance first uses it; try again when that instance \
                  is active",
                 source.urn
-            )));
+            )).with_code(ErrorCode::NotProvisioned, []));
         }
         // Only the host can read data that came from a snapshot or a backup.
         let is_brought = volume_detail.copied_from.is_some() || volume_detail.restored_from().is_some();
@@ -60,7 +60,8 @@ impl Tx {
             return Err(Refusal::conflict(format!(
                 "{} is being copied to {other}; try again when that image is active",
                 source.urn
-            )));
+            ))
+            .with_code(ErrorCode::BeingCopied, []));
         }
         if let Some(user) = self.state.referrers(&source.urn).find(|user| is_on(user)) {
             return Err(Refusal::conflict(format!(

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::compute::PowerState;
+use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
-use rempart_api::{Beside, Kind, Reference, ReferenceError, StringMap, Urn};
+use rempart_api::{Beside, ErrorCode, Kind, Reference, ReferenceError, StringMap, Urn};
 
 use super::Tx;
 use crate::command::PutCommand;
@@ -38,7 +39,8 @@ impl Tx {
             None => Err(Refusal::new(
                 RefusalClass::ParentNotFound,
                 format!("{parent} does not exist; create it before what is in it"),
-            )),
+            )
+            .with_code(ErrorCode::ParentNotFound, [parent.clone()])),
             Some(parent) if parent.is_deleting() => Err(Refusal::conflict(format!(
                 "{} is being deleted; no resources can be created in it",
                 parent.urn
@@ -64,18 +66,7 @@ impl Tx {
                 format!("is not a valid {} spec", urn.kind()),
             )]));
         }
-        let carried = matches!(
-            urn.kind(),
-            Kind::Tenant
-                | Kind::WorkspaceQuota
-                | Kind::Workspace
-                | Kind::Network
-                | Kind::Role
-                | Kind::Host
-                | Kind::ServiceAccount
-                | Kind::Region
-        );
-        let name = if carried {
+        let name = if urn.kind().has_short_name() {
             rempart_api::check_short_name(urn.name())
         } else {
             rempart_api::check_name(urn.name())
@@ -106,8 +97,12 @@ impl Tx {
         let starts = [COPIED_FROM, RESTORED_FROM];
         let identity = self.identity_extensions(urn.kind());
         let is_known = |key: &&String| {
-            operators || copies && starts.contains(&key.as_str()) || identity.contains(&key.as_str())
+            operators
+                || copies && starts.contains(&key.as_str())
+                || identity.contains(&key.as_str())
+                || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };
+        self.check_protection_value(put, &mut faults);
         self.check_guest_identity(put, old, &mut faults);
         for start in starts {
             let is_new = |old: &&Object| {
@@ -119,10 +114,13 @@ impl Tx {
         }
         for key in put.extensions.keys().filter(|key| !is_known(key)) {
             let truncated: String = key.chars().take(63).collect();
-            faults.push(FieldError::new(
-                "/extensions",
-                format!("extension {truncated:?} is not known here; remove it"),
-            ));
+            faults.push(
+                FieldError::new(
+                    "/extensions",
+                    format!("extension {truncated:?} is not known here; remove it"),
+                )
+                .with_code(ErrorCode::UnknownExtension, []),
+            );
         }
         if urn.kind() == Kind::StorageSku && self.state.core.version >= ClusterVersion::WITH_VOLUME_LIMITS {
             limits::check(put, &mut faults);
@@ -277,15 +275,16 @@ impl Tx {
                     .referrers(&target)
                     .filter(|user| user.urn != put.urn && user.snapshot_volumes().is_empty());
                 if let Some(user) = users.next().filter(|_| link.exclusive) {
-                    let why = if user.is_letting_go(&target) {
-                        format!(
+                    let conflict = |why| FieldError::new(link.pointer.clone(), why);
+                    conflicts.push(if user.is_letting_go(&target) {
+                        conflict(format!(
                             "the guest of {} has not released {target} yet; try again when that instance is active",
                             user.urn
-                        )
+                        )).with_code(ErrorCode::NotReleased, [])
                     } else {
-                        format!("{target} is attached to {}; detach it first", user.urn)
-                    };
-                    conflicts.push(FieldError::new(link.pointer.clone(), why));
+                        conflict(format!("{target} is attached to {}; detach it first", user.urn))
+                            .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
+                    });
                 }
                 if !strong.insert(target.clone()) {
                     faults.push(FieldError::new(link.pointer, format!("{target} is listed more than once")));

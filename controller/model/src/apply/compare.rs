@@ -41,6 +41,7 @@ impl Tx {
             Command::Put(_)
             | Command::Create(_)
             | Command::Delete(_)
+            | Command::Batch(_)
             | Command::Power(_)
             | Command::Instance(_)
             | Command::Revert(_)
@@ -195,7 +196,8 @@ impl Tx {
             Detail::Instance(instance) => {
                 instance.power.restart = false;
                 if item.running {
-                    instance.power.on = true;
+                    // A pending resize or rebuild still needs its stop.
+                    instance.power.on = instance.pending.is_none();
                     instance.off_cause = None;
                 } else if item.off_cause.is_some() || item.going {
                     if instance.power.on {

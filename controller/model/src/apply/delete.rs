@@ -1,6 +1,6 @@
 //! DELETE, and the final removal of deleted objects.
 
-use rempart_api::{Kind, Phase, Urn};
+use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
 use super::permissions::check_no_system_role;
 use super::{Tx, check_version};
@@ -12,10 +12,10 @@ use crate::refusal::Refusal;
 use crate::version::ClusterVersion;
 
 /// Maximum number of blocking resources named in a refusal.
-const MAX_LISTED: usize = 5;
+pub(crate) const MAX_LISTED: usize = 5;
 
 /// Formats the first few names as a list.
-pub(super) fn list_names(mut all: impl Iterator<Item = String>) -> String {
+pub(crate) fn list_names(mut all: impl Iterator<Item = String>) -> String {
     let some = all.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     if all.next().is_some() { format!("{some} and others") } else { some }
 }
@@ -43,17 +43,18 @@ impl Tx {
             return Err(Refusal::conflict(format!(
                 "{} was detached, but the guest of {} has not released it yet; try again when that instance is active",
                 delete.urn, user.urn
-            )));
+            )).with_code(ErrorCode::NotReleased, []));
         }
-        let mut users = self.state.referrers(&delete.urn).filter(|user| !user.is_deleting()).peekable();
-        if users.peek().is_some() {
+        let users = self.state.referrers(&delete.urn).filter(|user| !user.is_deleting());
+        let users: Vec<Urn> = users.take(MAX_LISTED + 1).map(|user| user.urn.clone()).collect();
+        if !users.is_empty() {
             return Err(Refusal::conflict(format!(
                 "{} is used by {}; delete or update the dependent resources first",
                 delete.urn,
-                list_names(users.map(|user| user.urn.to_string()))
-            )));
+                list_names(users.iter().map(Urn::to_string))
+            ))
+            .with_code(ErrorCode::UsedBy, users));
         }
-        drop(users);
         if delete.urn.kind() == Kind::Region {
             return Err(Refusal::conflict(format!(
                 "{} cannot be deleted: a region exists as long as its cluster",
@@ -78,6 +79,7 @@ impl Tx {
             Detail::Instance(instance) => {
                 instance.work.change(object.resource_version);
                 instance.power.on = false;
+                instance.pending = None;
             }
             Detail::Volume(volume) => volume.work.change(object.resource_version),
             Detail::Backup(backup) => self.admit_backup_deletion(backup),
@@ -90,6 +92,10 @@ impl Tx {
         }
         object.status.enter(Phase::Deleting, self.now);
         self.write_and_notify_host(object);
+        if let Some(urn) = old.pending_boot_volume().cloned() {
+            // The rebuild is abandoned, and no guest has used its new volume.
+            let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
+        }
         self.update_last_backup_times(&old);
         self.rebase_dependants(&old);
         // Removing a snapshot from this volume needs the tenant's key, which may be lost.
@@ -159,7 +165,7 @@ impl Tx {
         let has_data = object.is_in_target()
             || object.snapshot_volumes().iter().any(|member| member.state != SnapshotState::Gone);
         let used = has_data || self.state.child_count(urn) > 0 || self.state.referrers(urn).next().is_some();
-        if !object.is_deleting() || used {
+        if !object.is_deleting() || used || self.state.managed_by(urn).next().is_some() {
             return;
         }
         if object.placement().is_none() || planted("gone-before-the-host-says-so") {

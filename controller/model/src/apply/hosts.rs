@@ -88,6 +88,7 @@ impl Tx {
             spec,
             status,
             overdue: None,
+            owner: None,
         }
     }
 

@@ -5,36 +5,39 @@ use std::sync::Arc;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
-use rempart_api::{Kind, Phase, Reference};
+use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::InstanceCommand;
+use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
-use crate::placement;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 
 impl Tx {
     pub(super) fn instance_action(&mut self, command: &InstanceCommand) -> Outcome {
-        let object = (*self.expect(&command.urn)?).clone();
-        check_version(&object, command.if_unmodified_since)?;
-        let name = &command.urn;
-        let Detail::Instance(instance) = &object.detail else {
-            return Err(Refusal::conflict(format!("{name} is not an instance")));
-        };
-        if object.is_deleting() {
-            return Err(Refusal::conflict(format!("{name} is being deleted")));
-        }
+        check_version(&*self.expect(&command.urn)?, command.if_unmodified_since)?;
+        let object = self.live_instance(&command.urn)?;
+        let Detail::Instance(instance) = &object.detail else { return Ok(Answer::Accepted) };
         // Repeating an action on a failed instance retries it.
         let failed = object.status.state == Phase::Error;
         let (on, runs) = (instance.power.on, instance.power_state == PowerState::On);
         match &command.action {
             InstanceAction::Start if on && !failed => {}
-            InstanceAction::Stop if !on && !runs && !failed => {}
+            InstanceAction::Stop if !is_on(&object) && !failed => {}
             InstanceAction::Start => self.set_power(object, true, false)?,
             InstanceAction::Stop => self.set_power(object, false, false)?,
             InstanceAction::Restart => self.set_power(object, true, runs)?,
+            // Unlike the workflow, this action never stops a guest.
+            InstanceAction::Resize(resize) if is_on(&object) => {
+                self.size_of_sku(&object.urn, &resize.sku_ref)?;
+                let why = format!(
+                    "{} is running and can be resized only while it is stopped; stop it first",
+                    object.urn
+                );
+                return Err(Refusal::conflict_at("/skuRef", why));
+            }
             InstanceAction::Resize(resize) => self.resize(object, &resize.sku_ref)?,
             InstanceAction::Reinitialize => self.reinitialize(object)?,
             InstanceAction::UpgradeHardware => self.upgrade_hardware(object)?,
@@ -42,43 +45,17 @@ impl Tx {
         Ok(Answer::Accepted)
     }
 
-    /// Changes an instance's SKU. Its volumes do not move, so their host must have the capacity.
-    fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
-        let at_fault = |why: String| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
-        let sku = self.state.resolve(sku_ref, Kind::InstanceSku, &object.urn);
-        let sku = sku.map_err(|error| at_fault(error.to_string()))?;
-        let size = match self.state.get(&sku).filter(|found| !found.is_deleting()).map(|found| &found.spec) {
-            Some(Spec::InstanceSku(size)) => size.clone(),
-            _ => return Err(at_fault(format!("{sku} does not exist"))),
-        };
-        let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
-        else {
-            return Ok(());
-        };
-        if instance.power.on || instance.power_state == PowerState::On {
-            let why = format!(
-                "{} is running and can be resized only while it is stopped; stop it first",
-                object.urn
-            );
-            return Err(Refusal::conflict_at("/skuRef", why));
+    /// Returns a copy of an instance that is not being deleted.
+    pub(super) fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
+        let object = self.expect(urn)?;
+        if urn.kind() != Kind::Instance {
+            return Err(Refusal::conflict(format!("{urn} is not an instance")));
         }
-        if let (Some(placement), Some(hardware)) = (instance.work.placement(), &mut instance.hardware) {
-            let memory_mib = u64::from(size.ram) << 10;
-            let more =
-                (size.vcpu.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
-            if !placement::has_capacity(&self.state, &placement.host, more) {
-                let why = format!(
-                    "not enough capacity for {} vCPUs and {} GB of memory on the host that stores the volumes of {}; choose a \
-                     smaller size, or try again later",
-                    size.vcpu, size.ram, object.urn
-                );
-                return Err(Refusal::conflict_at("/skuRef", why));
-            }
-            (hardware.vcpus, hardware.memory_mib) = (size.vcpu, memory_mib);
+        if object.is_deleting() {
+            return Err(Refusal::conflict(format!("{urn} is being deleted"))
+                .with_code(ErrorCode::BeingDeleted, [urn.clone()]));
         }
-        Arc::make_mut(spec).sku_ref = sku_ref.clone();
-        self.advance_generation(object);
-        Ok(())
+        Ok((*object).clone())
     }
 
     /// Changes the instance-id, which makes cloud-init repeat its first-boot setup. A running guest sees it at its next start.
@@ -101,7 +78,7 @@ impl Tx {
     }
 
     /// Counts a request and starts a new host generation for the instance.
-    pub(super) fn advance_generation(&mut self, mut object: Object) {
+    pub(super) fn advance_generation(&mut self, mut object: Object) -> Arc<Object> {
         object.count_request(self.now);
         let version = object.resource_version;
         if let Detail::Instance(instance) = &mut object.detail {
@@ -110,6 +87,6 @@ impl Tx {
         if matches!(object.status.state, Phase::Active | Phase::Error) {
             object.status.enter(resume_phase(&object.status), self.now);
         }
-        self.write(object);
+        self.write(object)
     }
 }

@@ -9,6 +9,7 @@ mod addresses;
 mod adopt;
 mod backup_targets;
 mod backups;
+mod batch;
 mod blocks;
 mod capture;
 mod check;
@@ -17,10 +18,12 @@ mod delete;
 mod devices;
 mod expire;
 mod generations;
+mod guards;
 mod host_addresses;
 mod hosts;
 mod identity;
 mod instance;
+mod offline;
 mod orphans;
 mod permissions;
 mod place;
@@ -40,6 +43,7 @@ mod wind_down;
 
 pub(crate) use blocks::effective_cidrs;
 pub(crate) use check::identity;
+pub(crate) use delete::{MAX_LISTED, list_names};
 use permissions::creators_assignment;
 pub(crate) use place::is_converged;
 pub(crate) use region::zone_of;
@@ -112,7 +116,9 @@ impl State {
             *self = State { capacity_changed, core, ..tx.rolled_back() };
         }
         self.core.clock = now;
-        let recorded = RecordedAnswer::of(&outcome);
+        // A refused batch was planned on a state that has changed since. The leader plans it again under the same request id.
+        let is_replanned = outcome.is_err() && matches!(envelope.command, Command::Batch(_));
+        let recorded = RecordedAnswer::of(&outcome).filter(|_| !is_replanned);
         let mut dropped_answers_to = None;
         if let Some(recorded) = &recorded {
             self.answers.insert(envelope.request_id, (index, recorded.clone()));
@@ -140,15 +146,8 @@ impl State {
 
     /// Returns whether the report would change the state. If not, it needs no log entry.
     pub fn report_changes_anything(&self, report: &ReportCommand) -> bool {
-        let mut tx = Tx {
-            state: self.clone(),
-            index: self.applied_index,
-            now: self.core.clock,
-            written: BTreeMap::new(),
-            request_id: None,
-            actor: String::new(),
-            dry_run: true,
-        };
+        let mut tx =
+            Tx { dry_run: true, ..Tx::new(self.clone(), self.applied_index, self.core.clock, String::new()) };
         tx.apply_report(report).is_err() || !tx.written.is_empty()
     }
 
@@ -192,6 +191,8 @@ pub(crate) struct Tx {
     request_id: Option<Uuid>,
     /// The requesting subject.
     pub(crate) actor: String,
+    /// The composite resource whose parts are being reconciled.
+    manager: Option<Urn>,
     /// Dry run: the state will be discarded, so writes update only the usage sums that quotas need.
     dry_run: bool,
 }
@@ -217,6 +218,19 @@ impl Command {
 }
 
 impl Tx {
+    fn new(state: State, index: u64, now: Timestamp, actor: String) -> Tx {
+        Tx {
+            state,
+            index,
+            now,
+            written: BTreeMap::new(),
+            request_id: None,
+            actor,
+            manager: None,
+            dry_run: false,
+        }
+    }
+
     /// Runs the entry at `index` on `state`. The returned state may be partially updated if the command is refused or `only_asked`
     /// is set.
     fn decide(state: State, index: u64, envelope: &Envelope, dry_run: bool) -> (Tx, Outcome) {
@@ -225,18 +239,15 @@ impl Tx {
         let usage_before = match &envelope.command {
             Command::Put(put) | Command::Create(put) => state.sums_of_owners(&put.urn),
             Command::Instance(command) => state.sums_of_owners(&command.urn),
+            Command::Batch(batch) => state.sums_of_steps(&batch.steps),
             _ => Vec::new(),
         };
         let mut tx = Tx {
-            state: State { applied_index: index, ..state },
-            index,
-            now,
-            written: BTreeMap::new(),
             // The control plane's own entries have no trace, nor do entries that predate this field. Replaying an old log therefore
             // still yields the same state.
             request_id: envelope.trace.as_ref().map(|_| envelope.request_id),
-            actor: envelope.actor.clone(),
             dry_run,
+            ..Tx::new(State { applied_index: index, ..state }, index, now, envelope.actor.clone())
         };
         let mut outcome = tx.run(&envelope.command);
         if outcome.is_ok()
@@ -262,11 +273,13 @@ impl Tx {
     fn run(&mut self, command: &Command) -> Outcome {
         self.check_switched_on(command)?;
         self.check_open(command)?;
+        self.check_target_not_managed(command)?;
         match command {
             Command::Found(founding) => self.found_cluster(founding),
             Command::Put(put) => self.put(put),
-            Command::Create(put) => self.create(put),
-            Command::Delete(delete) => self.delete(delete),
+            Command::Create(put) => self.create(put, None),
+            Command::Delete(delete) => self.delete_unless_protected(delete),
+            Command::Batch(batch) => self.batch(batch),
             Command::Power(power) => self.power(power),
             Command::Revert(revert) => self.revert(revert),
             Command::Backup(command) => self.backup(command),
@@ -345,7 +358,7 @@ impl Tx {
         if urn.kind() == Kind::Workspace {
             self.remove(&creators_assignment(&old));
         }
-        for next in targets.into_iter().chain(old.urn.parent()) {
+        for next in targets.into_iter().chain(old.urn.parent()).chain(old.manager().cloned()) {
             self.finish_deletion(&next);
             self.release(&next);
         }
@@ -373,10 +386,7 @@ impl Tx {
 
     /// Returns the object that a request names, or refuses with `NotFound`.
     pub(crate) fn expect(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
-        self.state
-            .get(urn)
-            .cloned()
-            .ok_or_else(|| Refusal::new(RefusalClass::NotFound, format!("{urn} does not exist")))
+        self.state.get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))
     }
 
     /// Refuses a uid that is already in use.

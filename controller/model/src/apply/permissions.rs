@@ -62,6 +62,10 @@ impl Tx {
         references: &[ResolvedReference<'_>],
     ) -> Result<(), Refusal> {
         check_no_system_role(&put.urn)?;
+        // The references of a composite resource were authorised when it was written.
+        if self.manager.is_some() {
+            return Ok(());
+        }
         // Only operators write global resources, and their permissions are not a tenant's.
         if put.urn.tenant().is_empty() {
             return Ok(());

@@ -35,6 +35,12 @@ impl Tx {
         new: &InstanceSpec,
         old: &InstanceSpec,
     ) -> Result<Arc<Object>, Refusal> {
+        if let Some(pending) = object.pending_boot_volume() {
+            let mut volumes = self.state.targets(&object, Kind::BlockStorage);
+            if new.boot_volume != old.boot_volume || volumes.any(|volume| volume == *pending) {
+                object.check_not_rebuilding()?;
+            }
+        }
         let joins = matches!(object.status.state, Phase::Pending | Phase::Creating);
         // Retry a failure under a new generation, so that there is a report to wait for.
         let failed = matches!(&object.detail, Detail::Instance(instance) if instance.work.observed().failure.is_some());

@@ -48,8 +48,10 @@ impl Tx {
             self.bind_nics(&mut object)?;
         }
         let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
-        instance.power.on = on;
-        instance.power.restart = restart;
+        // A pending change needs the guest to stop first.
+        let is_deferred = instance.pending.as_mut().map(|change| change.start = on).is_some();
+        instance.power.on = on && !is_deferred;
+        instance.power.restart = restart && !is_deferred;
         instance.power.generation += 1;
         if planted("epoch-runs-back")
             && let Some(Placement { host, epoch }) = instance.work.placement().cloned()

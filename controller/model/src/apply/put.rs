@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rempart_api::storage::BlockStorageSpec;
-use rempart_api::{Kind, Phase, Status};
+use rempart_api::{ErrorCode, Kind, Phase, Status};
 
 use super::backups::keep_secret;
 use super::compare::check_data_exists;
@@ -12,15 +12,15 @@ use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::{FillCommand, PutCommand};
 use crate::kinds::{Spec, check_digest};
-use crate::object::{Detail, Layout, Object, SparseMap};
+use crate::object::{Detail, Layout, Object, Owner, SparseMap};
 use crate::placement::SpaceRequest;
 use crate::refusal::{FieldError, Refusal, RefusalClass};
 use crate::transition::{Step, current_step};
 
 impl Tx {
     /// Handles a create-only PUT. Conflicts with anything that a GET would find, since a SKU has several names.
-    pub(super) fn create(&mut self, put: &PutCommand) -> Outcome {
-        let Some(existing) = self.state.get_visible(&put.urn) else { return self.put(put) };
+    pub(super) fn create(&mut self, put: &PutCommand, owner: Option<Owner>) -> Outcome {
+        let Some(existing) = self.state.get_visible(&put.urn) else { return self.put_as_part(put, owner) };
         let (urn, found_urn) = (&put.urn, &existing.urn);
         let detail = if existing.is_deleting() {
             format!("{urn} is being deleted; its name can be reused once a GET returns 404")
@@ -32,10 +32,16 @@ impl Tx {
         } else {
             format!("{urn} is an alias of {found_urn}, which already exists and was not changed")
         };
-        Err(Refusal::new(RefusalClass::PreconditionFailed, detail))
+        let code = if existing.is_deleting() { ErrorCode::BeingDeleted } else { ErrorCode::AlreadyExists };
+        Err(Refusal::new(RefusalClass::PreconditionFailed, detail).with_code(code, [found_urn.clone()]))
     }
 
     pub(super) fn put(&mut self, put: &PutCommand) -> Outcome {
+        self.put_as_part(put, None)
+    }
+
+    /// Creates or replaces a resource. `owner` applies only if it is created.
+    fn put_as_part(&mut self, put: &PutCommand, owner: Option<Owner>) -> Outcome {
         self.check_parent(&put.urn)?;
         let old = self.state.get(&put.urn).cloned();
         if let Some(old) = &old {
@@ -43,7 +49,8 @@ impl Tx {
                 return Err(Refusal::conflict(format!(
                     "{} is being deleted; its name can be reused once a GET returns 404",
                     put.urn
-                )));
+                ))
+                .with_code(ErrorCode::BeingDeleted, [put.urn.clone()]));
             }
             check_version(old, put.if_unmodified_since)?;
         } else if put.if_unmodified_since.is_some() {
@@ -80,6 +87,7 @@ impl Tx {
                     status: Status::default(),
                     detail: put.spec.new_detail(),
                     overdue: None,
+                    owner: owner.map(Box::new),
                 }
             }
         };

@@ -155,6 +155,20 @@ impl Tx {
         if !deleting {
             observe_disks(instance, report);
         }
+        // A host that cannot define the guest does not execute the stop either.
+        let is_executed = report.power_generation == instance.power.generation;
+        if let Some(start) = instance.pending.as_ref().map(|change| change.start) {
+            // Neither call is refused: the request has checked and reserved all that they need.
+            if !report.running && (is_executed || report.failure.is_some()) {
+                let _ = self.finish_change(object);
+                return;
+            }
+            // The guest runs again, for example in a restored cluster. The change must not wait for some later shutdown.
+            if is_converged(instance) {
+                let _ = self.set_power(object, start, false);
+                return;
+            }
+        }
         if !deleting {
             self.transition(&mut object);
         }

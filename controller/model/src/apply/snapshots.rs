@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rempart_api::snapshot::{COPIED_FROM, SnapshotSpec};
 use rempart_api::storage::BlockStorageSpec;
-use rempart_api::{Kind, Phase, Timestamp, Urn};
+use rempart_api::{ErrorCode, Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::compare::check_data_exists;
@@ -104,7 +104,7 @@ impl Tx {
             return Err(Refusal::conflict(format!(
                 "{urn} has no data of its own yet: it is provisioned when an instance first uses it; try again when that \
                  instance is active"
-            )));
+            )).with_code(ErrorCode::NotProvisioned, []));
         }
         if detail.customer_key.as_ref().is_some_and(|key| key.secret.is_empty()) {
             return Err(Refusal::conflict(format!(
@@ -115,8 +115,11 @@ impl Tx {
             return Err(Refusal::conflict(format!(
                 "the guest of {} has not released {urn} yet; try again when that instance is active",
                 user.urn
-            )));
+            ))
+            .with_code(ErrorCode::NotReleased, []));
         }
+        // A copy would keep the boot volume that a rebuild is about to delete.
+        self.state.referrers(urn).try_for_each(|user| user.check_not_rebuilding())?;
         let mut snapshots = self.state.snapshots_of(urn);
         if let Some((snapshot, _)) = snapshots.find(|(_, member)| member.state == SnapshotState::Restoring) {
             return Err(Refusal::conflict(format!(
@@ -168,7 +171,8 @@ impl Tx {
                 return Err(Refusal::conflict(format!(
                     "volume {} is being copied to an image; try again when that image is active",
                     member.volume.name()
-                )));
+                ))
+                .with_code(ErrorCode::BeingCopied, []));
             }
         }
         self.check_attachments(&object, detail)?;
@@ -340,7 +344,8 @@ impl Tx {
             Some(volume) => Err(Refusal::conflict(format!(
                 "{} is being copied to {}; wait for the copy to finish, or delete that volume first",
                 snapshot.urn, volume.urn
-            ))),
+            ))
+            .with_code(ErrorCode::BeingCopied, [])),
             None => Ok(()),
         }
     }

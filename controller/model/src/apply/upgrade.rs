@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use rempart_api::ErrorCode;
+
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{Command, UpgradeCommand};
@@ -56,6 +58,6 @@ impl State {
         Err(Refusal::conflict(format!(
             "this operation needs cluster version {since}, but the cluster is at version {now}; the version is raised \
              automatically once every controller runs a release that supports it"
-        )))
+        )).with_code(ErrorCode::ClusterVersion, []))
     }
 }

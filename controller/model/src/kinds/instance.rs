@@ -100,6 +100,7 @@ impl SpecRules for InstanceSpec {
             seed_unread: false,
             silent: false,
             imported: None,
+            pending: None,
         }))
     }
 }

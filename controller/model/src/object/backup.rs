@@ -1,12 +1,14 @@
 //! Internal state of backups.
 
+use std::sync::Arc;
+
 use rempart_api::backup::BackedUpInstance;
 use rempart_api::storage::{BlockStorageSpec, BootMode};
 use rempart_api::{Kind, Reference, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{CustomerKey, Failure, Object, SnapshotVolume, VolumeDetail};
+use super::{CustomerKey, Failure, InstanceSettings, Object, SnapshotVolume, VolumeDetail};
 use crate::state::Name;
 
 /// Internal state of a backup.
@@ -60,6 +62,9 @@ pub struct BackupDetail {
     /// The next verification must read every chunk.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub needs_scrub: bool,
+    /// The further settings of `instance`. None before cluster version 4.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub settings: Option<Arc<InstanceSettings>>,
 }
 
 /// One attempt to store a backup in format 2. It names the attempt's files, and is never used again.
@@ -155,6 +160,7 @@ impl BackupDetail {
             abandoned: Vec::new(),
             oldest_read_at: None,
             needs_scrub: false,
+            settings: None,
         }
     }
 

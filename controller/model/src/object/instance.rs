@@ -44,9 +44,16 @@ pub struct InstanceDetail {
     pub silent: bool,
     /// The identity that it took over from another instance when it was created.
     pub imported: Option<Box<ImportedIdentity>>,
+    /// A resize or rebuild that waits for the guest to stop.
+    pub pending: Option<Box<PendingChange>>,
 }
 
 impl InstanceDetail {
+    /// Returns whether the guest should run, once any pending change is made.
+    pub(crate) fn is_meant_to_run(&self) -> bool {
+        self.pending.as_ref().map_or(self.power.on, |change| change.start)
+    }
+
     /// Returns the instance-id that cloud-init sees in the instance with this uid.
     pub fn instance_id(&self, uid: Uuid) -> String {
         match (self.reinitialized, self.imported.as_ref().and_then(|imported| imported.instance_id.as_ref()))
@@ -61,6 +68,40 @@ impl InstanceDetail {
     pub fn initial_uefi_variables(&self) -> Option<&str> {
         self.imported.as_ref()?.uefi_variables.as_deref()
     }
+}
+
+/// A change that is made as soon as the guest has stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingChange {
+    /// Whether to start the guest afterwards.
+    pub start: bool,
+    /// The new size.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub size: Option<PendingSize>,
+    /// The new boot volume.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub boot_volume: Option<PendingBootVolume>,
+}
+
+/// The size that an instance is to get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingSize {
+    /// Virtual CPUs.
+    pub vcpus: u32,
+    /// Memory in MiB.
+    pub memory_mib: u64,
+}
+
+/// The boot volume that an instance is to get.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingBootVolume {
+    /// URN of the volume, which is on the instance's host.
+    pub volume: Urn,
+    /// Whether to delete the volume that it replaces.
+    pub delete_old: bool,
 }
 
 /// Guest-visible identity that was given to a new instance.
@@ -147,6 +188,8 @@ struct StoredInstance {
     silent: bool,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     imported: Option<Box<ImportedIdentity>>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pending: Option<Box<PendingChange>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -168,6 +211,7 @@ impl From<StoredInstance> for InstanceDetail {
             seed_unread: stored.seed_unread,
             silent: stored.silent,
             imported: stored.imported,
+            pending: stored.pending,
         }
     }
 }
@@ -194,6 +238,7 @@ impl From<InstanceDetail> for StoredInstance {
             seed_unread: detail.seed_unread,
             silent: detail.silent,
             imported: detail.imported,
+            pending: detail.pending,
         }
     }
 }

@@ -87,6 +87,7 @@ fn system_role(name: &str, spec: RoleSpec) -> SystemRole {
         status,
         detail: Detail::None,
         overdue: None,
+        owner: None,
     };
     SystemRole { object: Arc::new(object), permissions }
 }

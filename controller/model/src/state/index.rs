@@ -17,11 +17,12 @@ impl State {
     pub(super) fn index(&mut self, old: Option<&Object>, new: Option<&Arc<Object>>) {
         let Some(urn) = new.map(|new| &new.urn).or(old.map(|old| &old.urn)) else { return };
         self.index_entries(urn, &IndexEntries::of(old), &IndexEntries::of(new.map(|new| &**new)));
-        // An unchanged spec means unchanged references, with three exceptions: disks that await hot-unplug, a backup's volume
-        // (referenced until the backup is stored), and a NIC's subnet (stored outside the spec).
+        // An unchanged spec means unchanged references, except for: disks that await hot-unplug, a pending boot volume, a backup's
+        // volume (referenced until the backup is stored), and a NIC's subnet (stored outside the spec).
         let is_same = |(old, new): (&Object, &Arc<Object>)| {
             old.spec == new.spec
                 && old.detaching_disks() == new.detaching_disks()
+                && old.pending_boot_volume() == new.pending_boot_volume()
                 && old.snapshot_volumes().len() == new.snapshot_volumes().len()
         };
         let same_links = urn.kind() != Kind::Nic && old.zip(new).is_some_and(is_same);
@@ -36,6 +37,7 @@ impl State {
             }
         }
         self.index_by_kind(old, new);
+        self.index_ownership(old, new.map(|new| &**new));
         if urn.kind() == Kind::Host {
             self.index_capacity(old, new.map(|new| &**new));
         }

@@ -21,6 +21,7 @@ impl State {
         }
         dependents.extend(self.volumes_affected_by_sku(change).map(|volume| volume.urn.clone()));
         dependents.extend(self.groups_affected_by(change));
+        dependents.extend(before.or(after).and_then(Object::manager).cloned());
         // A host's report changes no reference.
         if let (Some(before), Some(after)) = (before, after)
             && before.spec == after.spec

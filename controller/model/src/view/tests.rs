@@ -42,7 +42,11 @@ fn populated() -> (World, Vec<Urn>) {
     world.created(&image, json!({"blockStorageRef": source, "cpuArchitecture": "amd64"}));
     let mut urns =
         vec![workspace("w1"), instance("vm"), volume("boot"), network, gateway, table, subnet, image];
+    world.upgrade(4);
+    let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";
+    world.created(&Urn::in_tenant(Kind::SshKey, "t1", "k"), json!({"publicKey": key}));
     urns.extend([
+        Urn::in_tenant(Kind::SshKey, "t1", "k"),
         Urn::global(Kind::Region, "eu-1"),
         Urn::global(Kind::Tenant, "t1"),
         Urn::global(Kind::Host, "h1"),
@@ -147,7 +151,7 @@ fn only_kinds_with_status_have_state_and_history() {
                 "{urn}"
             );
         } else {
-            assert!(view.get("status").is_none(), "{urn}");
+            assert!(view["status"].get("state").is_none(), "{urn}");
         }
     }
 }
@@ -172,6 +176,7 @@ fn every_status_matches_its_api_type() {
             Kind::Nic => status_round_trip::<NicStatus>(&view),
             Kind::PublicIp => status_round_trip::<PublicIpStatus>(&view),
             Kind::SecurityGroup => status_round_trip::<EffectiveGroupStatus>(&view),
+            Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::Backup => status_round_trip::<BackupStatus>(&view),
             Kind::Tenant | Kind::WorkspaceQuota => status_round_trip::<UsageStatus>(&view),

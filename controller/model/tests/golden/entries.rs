@@ -40,6 +40,7 @@ use crate::{labels, map, reference, time, uuid};
 
 labels!(command_label, COMMANDS, Command {
     Found => "found",
+    Batch => "batch",
     Put => "put",
     Delete => "delete",
     Power => "power",
@@ -100,6 +101,7 @@ labels!(spec_label, SPECS, Spec {
     Backup => "backup",
     BackupSchedule => "backup-schedule",
     BackupBucket => "backup-bucket",
+    SshKey => "ssh-key",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -368,7 +370,15 @@ fn samples() -> Vec<Envelope> {
         .into_iter()
         .chain(events_of_format_2())
         .map(|event| Command::Backup(BackupCommand { host: "h1".into(), backup: uuid(9), event }));
-    commands.into_iter().chain(puts).chain(later).chain(of_disks).chain(backups).map(envelope).collect()
+    commands
+        .into_iter()
+        .chain(puts)
+        .chain(later)
+        .chain(of_disks)
+        .chain(backups)
+        .chain(crate::workflows::batches())
+        .map(envelope)
+        .collect()
 }
 
 fn events_of_format_2() -> [BackupEvent; 4] {
@@ -821,6 +831,10 @@ pub(crate) fn specs() -> Vec<Spec> {
             quiesce: false,
             bucket_ref: None,
         }),
+        Spec::parse(Kind::SshKey, &json!({"publicKey": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"})).unwrap(),
+        Spec::parse(Kind::BackupSchedule, &json!({
+            "at": "02:30", "timeZone": "Europe/Paris", "keepDaily": 7, "keepWeekly": 4, "keepMonthly": 6, "allInstances": true,
+        })).unwrap(),
         Spec::from(BackupBucketSpec {
             place: "s3://mine/a".into(),
             endpoint: "https://s3.example.eu".into(),

@@ -9,6 +9,7 @@
 mod entries;
 mod history;
 mod rows;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

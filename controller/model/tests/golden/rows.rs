@@ -151,6 +151,8 @@ fn answers() -> Vec<RecordedAnswer> {
     let refused = |class| {
         RecordedAnswer::Refused(Refusal {
             class,
+            code: None,
+            resources: Vec::new(),
             detail: "/spec/sizeGB: a volume only grows".into(),
             sources: vec![ProblemSource { pointer: "/spec/sizeGB".into(), parameter: "sizeGB".into() }],
         })
@@ -168,6 +170,7 @@ fn answers() -> Vec<RecordedAnswer> {
     let mut answers =
         vec![RecordedAnswer::Put { created: true, urn, uid: uuid(2) }, RecordedAnswer::Accepted];
     answers.extend(classes.map(refused));
+    answers.push(RecordedAnswer::Refused(Refusal::not_found(&a_volume())));
     answers
 }
 
@@ -240,6 +243,7 @@ fn objects() -> Vec<Object> {
                 status: status(),
                 detail,
                 overdue: None,
+                owner: None,
             }
         })
         .collect();
@@ -387,6 +391,7 @@ fn objects() -> Vec<Object> {
     objects.extend(later);
     objects.extend(imported(&objects));
     objects.extend(of_format_2);
+    objects.extend(crate::workflows::rows(&objects));
     objects
 }
 
@@ -447,6 +452,7 @@ fn backup() -> BackupDetail {
         abandoned: Vec::new(),
         oldest_read_at: None,
         needs_scrub: false,
+        settings: None,
     }
 }
 
@@ -508,6 +514,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         seed_unread: false,
         silent: false,
         imported: None,
+        pending: None,
         changed_while_on: true,
         leaving: Default::default(),
     }

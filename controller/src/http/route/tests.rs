@@ -19,6 +19,8 @@ fn check(method: Method, path: &str) -> String {
             Call::Repair { host, uid, repair } => format!("{} {uid} {host}", repair.name()),
             Call::Adopt { host, uid, .. } => format!("adopt {uid} {host}"),
             Call::SignIn { region, .. } => format!("sign in {region}"),
+            Call::Workflow { urn, workflow, .. } => format!("{} {urn}", workflow.name()),
+            Call::Batch { region, .. } => format!("batch {region}"),
             Call::CarryOut { region, .. } => format!("carry out {region}"),
         },
         Err(ApiError::MethodNotAllowed(allowed)) => format!("405 {allowed}"),

@@ -89,7 +89,7 @@ impl State {
     }
 
     /// Returns a group's inline and referenced rules, each with the URN against which its references resolve.
-    fn rules_of<'a>(
+    pub(crate) fn rules_of<'a>(
         &'a self,
         group: &'a Object,
     ) -> impl Iterator<Item = (Urn, &'a SecurityGroupRuleSpec)> + 'a {

@@ -1,0 +1,146 @@
+//! Changes that need a stopped guest: resize, and the replacement of the boot volume.
+//!
+//! ```text
+//!   request ── checks, reserves capacity ──> pending, power off ── host: off ──> changed ──> power on, if it was on
+//! ```
+//!
+//! Invariants: the request checks and reserves everything that the change needs, so the guest is never stopped for a change that then
+//! fails; until it has stopped, the instance counts with the larger of its two sizes; a start or stop in the meantime only decides
+//! whether it runs afterwards; the old boot volume is deleted only after it has been replaced.
+
+use std::sync::Arc;
+
+use rempart_api::compute::PowerState;
+use rempart_api::{ErrorCode, Kind, Reference, Urn};
+
+use super::Tx;
+use crate::command::DeleteCommand;
+use crate::explain::is_on;
+use crate::kinds::Spec;
+use crate::object::{Detail, Object, PendingBootVolume, PendingChange, PendingSize};
+use crate::placement::{self, SpaceRequest};
+use crate::refusal::{FieldError, Refusal};
+
+impl Tx {
+    /// Returns the size of the SKU that an instance is to get.
+    pub(super) fn size_of_sku(&self, instance: &Urn, sku_ref: &Reference) -> Result<(u32, u32), Refusal> {
+        let at_fault = |why: String| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
+        let sku = self.state.resolve(sku_ref, Kind::InstanceSku, instance);
+        let sku = sku.map_err(|error| at_fault(error.to_string()))?;
+        match self.state.get(&sku).filter(|found| !found.is_deleting()).map(|found| &found.spec) {
+            Some(Spec::InstanceSku(size)) => Ok((size.vcpu, size.ram)),
+            _ => Err(at_fault(format!("{sku} does not exist"))),
+        }
+    }
+
+    /// Changes an instance's SKU. Its volumes do not move, so their host must have the capacity.
+    pub(super) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
+        let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
+        let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
+        else {
+            return Ok(());
+        };
+        let memory_mib = u64::from(ram_gb) << 10;
+        if let (Some(placement), Some(hardware)) = (instance.work.placement(), &mut instance.hardware) {
+            let more = (vcpus.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
+            if !placement::has_capacity(&self.state, &placement.host, more) {
+                let why = format!(
+                    "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \
+                     choose a smaller size, or try again later",
+                    object.urn
+                );
+                return Err(Refusal::conflict_at("/skuRef", why).with_code(ErrorCode::NoCapacity, []));
+            }
+            (hardware.vcpus, hardware.memory_mib) = (hardware.vcpus + more.0, hardware.memory_mib + more.1);
+        }
+        Arc::make_mut(spec).sku_ref = sku_ref.clone();
+        self.change_offline(object, |change| change.size = Some(PendingSize { vcpus, memory_mib }))
+    }
+
+    pub(super) fn replace_boot_volume(
+        &mut self,
+        object: Object,
+        volume: &Urn,
+        delete_old: bool,
+    ) -> Result<(), Refusal> {
+        object.check_not_protected()?;
+        object.check_not_rebuilding()?;
+        let mut new = (*self.expect(volume)?).clone();
+        let is_unused =
+            !new.is_deleting() && new.placement().is_none() && self.state.referrers(volume).next().is_none();
+        let (Spec::BlockStorage(spec), true) = (&new.spec, is_unused) else {
+            return Err(Refusal::conflict(format!("{volume} is not a new, unused volume")));
+        };
+        if let Some(host) = object.placement().map(|placement| placement.host.clone()) {
+            if !self.has_space(&SpaceRequest::of(new.pool(), spec.size_gb), &host)? {
+                return Err(Refusal::conflict(format!(
+                    "not enough free space for a new boot volume of {} GB on the host of {}; delete other volumes or snapshots, \
+                     or try again later",
+                    spec.size_gb, object.urn
+                )));
+            }
+            self.assign_volume(&mut new, &host);
+            self.write(new);
+        }
+        let boot_volume = PendingBootVolume { volume: volume.clone(), delete_old };
+        self.change_offline(object, |change| change.boot_volume = Some(boot_volume))
+    }
+
+    /// Records a change, and makes it at once if the guest is off. Otherwise the guest is stopped first.
+    fn change_offline(
+        &mut self,
+        mut object: Object,
+        record: impl FnOnce(&mut PendingChange),
+    ) -> Result<(), Refusal> {
+        let must_stop = is_on(&object) && object.placement().is_some();
+        let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
+        let start = must_stop && instance.power.on;
+        let change =
+            instance.pending.get_or_insert_with(|| Box::new(PendingChange { start, ..Default::default() }));
+        record(change);
+        let start = change.start;
+        if must_stop { self.set_power(object, start, false) } else { self.finish_change(object) }
+    }
+
+    /// Makes the pending change of an instance whose guest is off, and starts it again if it is to run.
+    pub(super) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
+        let old_boot = self.state.targets(&object, Kind::BlockStorage).next();
+        let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
+        else {
+            return Ok(());
+        };
+        let Some(change) = instance.pending.take() else { return Ok(()) };
+        debug_assert_eq!(instance.power_state, PowerState::Off);
+        if let (Some(size), Some(hardware)) = (change.size, &mut instance.hardware) {
+            (hardware.vcpus, hardware.memory_mib) = (size.vcpus, size.memory_mib);
+        }
+        if let Some(new) = &change.boot_volume {
+            Arc::make_mut(spec).boot_volume.device_ref = Reference::new(new.volume.resource());
+            instance.seed_unread = false;
+            if let Some(host) = instance.work.placement().map(|placement| placement.host.clone()) {
+                self.bind_devices(&mut object, &host)?;
+            }
+        }
+        let object = self.advance_generation(object);
+        if change.start && !self.state.is_suspended(object.urn.tenant()) {
+            self.set_power((*object).clone(), true, false)?;
+        }
+        if let Some(urn) = old_boot.filter(|_| change.boot_volume.is_some_and(|new| new.delete_old)) {
+            // A volume that was protected in the meantime stays.
+            let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
+        }
+        Ok(())
+    }
+}
+
+impl Object {
+    /// Refuses a request that conflicts with the pending replacement of this instance's boot volume.
+    pub(crate) fn check_not_rebuilding(&self) -> Result<(), Refusal> {
+        match self.pending_boot_volume() {
+            None => Ok(()),
+            Some(_) => {
+                Err(Refusal::conflict(format!("{} is being rebuilt; try again when it is active", self.urn)))
+            }
+        }
+    }
+}

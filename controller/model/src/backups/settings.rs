@@ -1,0 +1,116 @@
+//! Records an instance's settings for its backup.
+//!
+//! `apply` stores the result, so it can change only with the cluster version.
+
+use std::collections::BTreeSet;
+
+use rempart_api::network::SecurityGroupRuleSpec;
+use rempart_api::{Kind, Reference, StringMap, Urn};
+use serde::Serialize;
+
+use crate::apply::effective_cidrs;
+use crate::kinds::{PEERS, ReferenceTarget, Spec, target_of};
+use crate::object::{Detail, InstanceSettings, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
+use crate::state::State;
+
+/// Limit of the rules and metadata in one backup, in bytes of JSON. Every controller keeps them in memory.
+const BUDGET_BYTES: usize = 96 << 10;
+
+/// The bytes that are left of [`BUDGET_BYTES`].
+struct Budget(usize);
+
+impl Budget {
+    /// Returns `value` if it still fits.
+    fn spend<T: Serialize>(&mut self, value: T) -> Option<T> {
+        self.0 = self.0.checked_sub(serde_json::to_vec(&value).ok()?.len())?;
+        Some(value)
+    }
+
+    fn metadata(&mut self, object: &Object) -> SavedMetadata {
+        let mut save = |map: &StringMap| self.spend(map.clone()).unwrap_or_default();
+        let (labels, annotations) = (save(&object.labels), save(&object.annotations));
+        SavedMetadata { labels, annotations, protected: object.is_protected() }
+    }
+}
+
+impl State {
+    pub(crate) fn instance_settings(&self, instance: &Object) -> Option<InstanceSettings> {
+        let (Spec::Instance(spec), Detail::Instance(detail)) = (&instance.spec, &instance.detail) else {
+            return None;
+        };
+        let mut budget = Budget(BUDGET_BYTES);
+        let labels = budget.spend((*instance.labels).clone()).unwrap_or_default();
+        let nics = || self.linked(instance, Kind::Nic);
+        let mut seen = BTreeSet::new();
+        let groups = nics().chain([instance]).flat_map(|user| self.linked(user, Kind::SecurityGroup));
+        let groups = groups.filter(|group| seen.insert(group.uid)).map(|group| SavedGroup {
+            urn: group.urn.clone(),
+            uid: group.uid,
+            rules: budget.spend(self.flattened_rules(group)),
+        });
+        Some(InstanceSettings {
+            groups: groups.collect(),
+            metadata: SavedMetadata {
+                labels,
+                annotations: StringMap::new(),
+                protected: instance.is_protected(),
+            },
+            zone: spec.zone.to_string(),
+            instance_id: detail.instance_id(instance.uid),
+            anti_affinity_group: spec.anti_affinity_group.clone(),
+            security_group: self.targets(instance, Kind::SecurityGroup).next(),
+            volumes: self
+                .linked(instance, Kind::BlockStorage)
+                .map(|volume| budget.metadata(volume))
+                .collect(),
+            nics: nics().filter_map(|nic| self.saved_nic(nic, &mut budget)).collect(),
+        })
+    }
+
+    fn saved_nic(&self, nic: &Object, budget: &mut Budget) -> Option<SavedNic> {
+        let (Spec::Nic(spec), Detail::Nic(detail)) = (&nic.spec, &nic.detail) else { return None };
+        let (subnet, network) = (self.get(&detail.subnet)?, self.get(&detail.subnet.parent()?)?);
+        let mut routes = self.linked(subnet, Kind::RouteTable).flat_map(|table| match &table.spec {
+            Spec::RouteTable(table) => &table.routes[..],
+            _ => &[],
+        });
+        let to_gateway = Ok(ReferenceTarget::Resource(Kind::InternetGateway));
+        let public_ips = self.linked(nic, Kind::PublicIp).filter_map(|public| match &public.detail {
+            Detail::PublicIp(detail) => {
+                Some(SavedPublicIp { name: public.urn.name().to_owned(), address: detail.address })
+            }
+            _ => None,
+        });
+        Some(SavedNic {
+            urn: nic.urn.clone(),
+            metadata: budget.metadata(nic),
+            subnet: detail.subnet.clone(),
+            network_cidr: effective_cidrs(&network.spec, &network.detail).cidr,
+            subnet_cidr: effective_cidrs(&subnet.spec, &subnet.detail).cidr,
+            internet: routes
+                .any(|route| route.destination_cidr_block.ends_with("/0") && target_of(route) == to_gateway),
+            addresses: detail.addresses.clone(),
+            mac: detail.mac,
+            sku_ref: spec.sku_ref.clone(),
+            groups: self.targets(nic, Kind::SecurityGroup).collect(),
+            public_ips: public_ips.collect(),
+        })
+    }
+
+    /// Returns a group's inline and shared rules, with every peer that is a resource as a full URN.
+    pub(crate) fn flattened_rules(&self, group: &Object) -> Vec<SecurityGroupRuleSpec> {
+        let absolute = |peer: &Reference, from: &Urn| {
+            let kind = ReferenceTarget::classify(peer, &PEERS).ok().and_then(ReferenceTarget::kind);
+            let target = kind.and_then(|kind| self.resolve(peer, kind, from).ok());
+            target.map_or_else(|| peer.clone(), |urn| Reference::to_urn(&urn))
+        };
+        let flatten = |(from, rule): (Urn, &SecurityGroupRuleSpec)| SecurityGroupRuleSpec {
+            source_ref: rule
+                .source_ref
+                .as_ref()
+                .map(|peers| peers.iter().map(|peer| absolute(peer, &from)).collect()),
+            ..rule.clone()
+        };
+        self.rules_of(group).map(flatten).collect()
+    }
+}

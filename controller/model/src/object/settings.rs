@@ -1,0 +1,104 @@
+//! The settings of an instance and its parts at the time of a backup, from which a restore recreates the same instance.
+
+use std::net::IpAddr;
+
+use rempart_api::network::{Cidr, SecurityGroupRuleSpec};
+use rempart_api::{Reference, StringMap, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Mac;
+
+/// The settings that `BackedUpInstance` lacks. Recorded from cluster version 4 on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InstanceSettings {
+    /// Labels and protection. The annotations are in `BackedUpInstance`.
+    pub metadata: SavedMetadata,
+    /// The instance's zone.
+    pub zone: String,
+    /// The instance-id that cloud-init saw.
+    pub instance_id: String,
+    /// The anti-affinity group.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub anti_affinity_group: Option<Box<str>>,
+    /// The instance's own security group.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub security_group: Option<Urn>,
+    /// One item per disk of the backup.
+    pub volumes: Vec<SavedMetadata>,
+    /// The NICs, the primary one first.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub nics: Vec<SavedNic>,
+    /// The security groups of the instance and its NICs, as far as they fit the size limit.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub groups: Vec<SavedGroup>,
+}
+
+/// A resource's labels, annotations and deletion protection.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SavedMetadata {
+    /// Labels.
+    #[serde(skip_serializing_if = "StringMap::is_empty")]
+    pub labels: StringMap,
+    /// Annotations.
+    #[serde(skip_serializing_if = "StringMap::is_empty")]
+    pub annotations: StringMap,
+    /// Whether deletion protection was on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
+}
+
+/// A NIC and its place in its network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedNic {
+    /// URN of the NIC.
+    pub urn: Urn,
+    /// Labels and annotations.
+    pub metadata: SavedMetadata,
+    /// Its subnet.
+    pub subnet: Urn,
+    /// The main blocks of its network.
+    pub network_cidr: Cidr,
+    /// The blocks of its subnet.
+    pub subnet_cidr: Cidr,
+    /// Whether its subnet had a default route to an internet gateway.
+    pub internet: bool,
+    /// Its private addresses.
+    pub addresses: Vec<IpAddr>,
+    /// Its MAC address.
+    pub mac: Mac,
+    /// Its own network SKU.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub sku_ref: Option<Reference>,
+    /// Its security groups.
+    pub groups: Vec<Urn>,
+    /// Its public addresses.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub public_ips: Vec<SavedPublicIp>,
+}
+
+/// A public IP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedPublicIp {
+    /// Name of the resource.
+    pub name: String,
+    /// The address.
+    pub address: IpAddr,
+}
+
+/// A security group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SavedGroup {
+    /// URN of the group.
+    pub urn: Urn,
+    /// Uid of the group.
+    pub uid: Uuid,
+    /// Its inline and shared rules, with full URNs as peers; `None` if they exceeded the size limit.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub rules: Option<Vec<SecurityGroupRuleSpec>>,
+}

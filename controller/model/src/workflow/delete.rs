@@ -1,0 +1,166 @@
+//! The `delete` workflow: an instance, network or workspace with its parts.
+//!
+//! Invariants: a part that is protected, or that another resource uses, is kept; a volume is deleted only if it is attached to the
+//! instance, or is the boot volume that a deleted instance left.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rempart_api::workflow::{ChangeAction, DataVolumes, Delete, KeepReason};
+use rempart_api::{ErrorCode, Kind, Provider, Scope, Urn};
+
+use super::Planner;
+use super::lookup::workspace_of;
+use super::networks::inside;
+use crate::apply::{MAX_LISTED, list_names};
+use crate::object::Object;
+use crate::permissions::VerbSet;
+use crate::refusal::Refusal;
+
+/// Maximum number of leftover parts that are deleted with a workspace.
+const MAX_LEFTOVERS: usize = 1000;
+
+impl Planner<'_> {
+    pub(super) fn delete_instance(&mut self, urn: &Urn, request: &Delete) -> Result<(), Refusal> {
+        let state = self.state().clone();
+        let instance = state.get(urn);
+        let own = |kind, suffix: &str| {
+            state.get(&urn.sibling(kind, &format!("{}{suffix}", urn.name()))).map(|part| &**part)
+        };
+        let attached =
+            |kind| instance.into_iter().flat_map(|instance| state.linked(instance, kind)).collect::<Vec<_>>();
+        let is_owned = |part: &Object| part.owner().as_ref() == Some(urn);
+        let detached = |kind| {
+            let recorded =
+                state.parts_of(urn).map(|part| &**part).filter(move |part| part.urn.kind() == kind);
+            recorded.chain(own(kind, "")).filter(|part| is_owned(part))
+        };
+        let volumes = match instance {
+            Some(_) => attached(Kind::BlockStorage),
+            None => own(Kind::BlockStorage, "-boot").into_iter().collect(),
+        };
+        let nics: Vec<_> = attached(Kind::Nic).into_iter().chain(detached(Kind::Nic)).collect();
+        let addresses =
+            nics.iter().flat_map(|nic| state.linked(nic, Kind::PublicIp)).chain(detached(Kind::PublicIp));
+        let parts: Vec<&Object> = volumes.iter().chain(&nics).copied().chain(addresses).collect();
+        if instance.is_none() && parts.is_empty() {
+            self.existing(&workspace_of(urn))?;
+            return Err(Refusal::not_found(urn));
+        }
+
+        let keep: BTreeSet<&Urn> = request.keep.iter().collect();
+        let mut doomed = BTreeSet::from([urn]);
+        let mut seen = BTreeSet::new();
+        if let Some(instance) = instance {
+            self.delete_unless_deleting(instance)?;
+            // The new boot volume of an unfinished rebuild goes with the instance.
+            let unused = instance.pending_boot_volume().filter(|volume| self.live(volume).is_none());
+            unused.into_iter().for_each(|volume| self.note(ChangeAction::Delete, volume));
+        }
+        for (position, part) in parts.into_iter().enumerate().filter(|(_, part)| seen.insert(&part.urn)) {
+            let is_volume = part.urn.kind() == Kind::BlockStorage;
+            let is_data_volume = is_volume && position > 0;
+            let is_chosen = is_volume && (position == 0 || request.data_volumes == DataVolumes::All);
+            let mut users = state.referrers(&part.urn).filter(|user| user.snapshot_volumes().is_empty());
+            let reason = match () {
+                () if part.is_deleting() => None,
+                () if keep.contains(&part.urn) => Some(KeepReason::Requested),
+                () if is_data_volume && request.data_volumes == DataVolumes::None => {
+                    Some(KeepReason::Requested)
+                }
+                () if !is_chosen && !is_owned(part) => Some(KeepReason::NotOwned),
+                () if part.is_protected() => Some(KeepReason::Protected),
+                () if users.any(|user| !doomed.contains(&user.urn) && !user.is_deleting()) => {
+                    Some(KeepReason::InUse)
+                }
+                () => None,
+            };
+            if let Some(reason) = reason {
+                self.keep(&part.urn, reason);
+                continue;
+            }
+            self.check_no_snapshots(&part.urn)?;
+            self.delete_unless_deleting(part)?;
+            doomed.insert(&part.urn);
+        }
+        Ok(())
+    }
+
+    /// Deletes a resource. One that is being deleted already is only listed, so that the caller waits for it.
+    fn delete_unless_deleting(&mut self, object: &Object) -> Result<(), Refusal> {
+        if !object.is_deleting() {
+            return self.delete(&object.urn);
+        }
+        self.note(ChangeAction::Delete, &object.urn);
+        Ok(())
+    }
+
+    fn check_no_snapshots(&self, volume: &Urn) -> Result<(), Refusal> {
+        self.authorise(volume, VerbSet::DELETE, "delete")?;
+        let copies = self.state().snapshots_of(volume).map(|(copy, _)| copy);
+        let live = copies.filter(|copy| copy.urn.kind() == Kind::Snapshot && !copy.is_deleting());
+        let snapshots: Vec<Urn> = live.take(MAX_LISTED + 1).map(|snapshot| snapshot.urn.clone()).collect();
+        if snapshots.is_empty() {
+            return Ok(());
+        }
+        let names = list_names(snapshots.iter().map(|snapshot| snapshot.name().to_owned()));
+        let why = format!(
+            "nothing was deleted: {volume} has snapshots ({names}); delete those first, or keep the volume"
+        );
+        Err(Refusal::conflict(why).with_code(ErrorCode::HasSnapshots, snapshots))
+    }
+
+    pub(super) fn delete_network(&mut self, urn: &Urn) -> Result<(), Refusal> {
+        let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        let state = self.state().clone();
+        for kind in [Kind::Subnet, Kind::RouteTable] {
+            // Released clients recorded no owner, but gave the parts the network's name.
+            let is_part = |part: &&Arc<Object>| part.urn.name() == urn.name() || part.owner().is_some();
+            let mut parts = state.collection(&inside(urn, kind, "")).filter(is_part);
+            parts.try_for_each(|part| self.delete_unless_deleting(part))?;
+        }
+        let is_ours = |table: &Object| table.urn.parent().as_ref() == Some(urn);
+        self.delete_unless_deleting(&network)?;
+        let Some(gateway) = self.live(&urn.sibling(Kind::InternetGateway, urn.name())) else { return Ok(()) };
+        let networks = state.collection(&urn.with_name(""));
+        let tables = networks.flat_map(|other| state.collection(&inside(&other.urn, Kind::RouteTable, "")));
+        let users = tables
+            .filter(|table| state.targets(table, Kind::InternetGateway).any(|target| target == gateway.urn));
+        let (ours, others): (Vec<_>, Vec<_>) =
+            users.filter(|table| !table.is_deleting()).partition(|table| is_ours(table));
+        match (others.is_empty(), !ours.is_empty() || gateway.owner().is_some()) {
+            (false, _) => self.keep(&gateway.urn, KeepReason::InUse),
+            (true, false) => self.keep(&gateway.urn, KeepReason::NotOwned),
+            (true, true) => self.delete(&gateway.urn)?,
+        }
+        Ok(())
+    }
+
+    pub(super) fn delete_workspace(&mut self, urn: &Urn) -> Result<(), Refusal> {
+        let workspace = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        let state = self.state().clone();
+        let first = |kind| Urn::in_workspace(kind, urn.tenant(), urn.name(), "");
+        let kinds = |scope| Kind::table().iter().filter(move |row| row.scope == scope).map(|row| row.kind);
+        let direct = kinds(Scope::Workspace).flat_map(|kind| state.collection(&first(kind)));
+        let nested = state.collection(&first(Kind::Network)).flat_map(|network| {
+            kinds(Scope::Network).flat_map(|kind| state.collection(&inside(&network.urn, kind, "")))
+        });
+        let mut contents: Vec<_> =
+            direct.chain(nested).filter(|object| !object.is_deleting()).take(MAX_LEFTOVERS).collect();
+        // Volumes hold data, so they are never deleted along with their workspace.
+        let is_leftover = |object: &&Arc<Object>| {
+            let is_owned = object.owner().is_some_and(|owner| owner.kind() != Kind::Network)
+                && object.manager().is_none();
+            is_owned && object.urn.kind().info().provider == Provider::Network && !object.is_protected()
+        };
+        if contents.iter().all(is_leftover) {
+            // Users before the resources that they use.
+            let order = [Kind::Nic, Kind::Subnet, Kind::RouteTable];
+            contents.sort_by_key(|part| {
+                order.iter().position(|kind| *kind == part.urn.kind()).unwrap_or(order.len())
+            });
+            contents.into_iter().try_for_each(|part| self.delete(&part.urn))?;
+        }
+        self.delete_unless_deleting(&workspace)
+    }
+}

@@ -1,0 +1,327 @@
+//! The `launch` workflow: an instance with its volumes, NIC and public IP.
+
+use std::collections::BTreeSet;
+
+use rempart_api::backup::RESTORED_FROM;
+use rempart_api::portability::SERIAL;
+use rempart_api::protection::{DELETION_PROTECTION, ON};
+use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::workflow::{Launch, NetworkOptions};
+use rempart_api::{ErrorCode, Kind, Reference, Urn, login};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::Planner;
+use super::lookup::{absolute, image_size_gb, invalid, named, relative, workspace_of};
+use crate::command::PutCommand;
+use crate::kinds::Spec;
+use crate::object::{BackupDetail, Detail, HardwareDisk, Object};
+use crate::permissions::VerbSet;
+use crate::refusal::Refusal;
+
+/// A volume in a snapshot or backup.
+pub(super) struct SourceVolume {
+    name: String,
+    uid: Uuid,
+    size_gb: u32,
+    sku: Reference,
+}
+
+/// A snapshot or backup that new volumes start from.
+pub(super) struct CopySource {
+    /// The extension that names the source of a volume, and the start of its value.
+    extension: (&'static str, String),
+    /// Name of the instance that the volumes belonged to.
+    instance: String,
+    volumes: Vec<SourceVolume>,
+}
+
+impl CopySource {
+    /// Describes a backup for new volumes beside `instance`.
+    pub(super) fn of_backup(backup: &Urn, detail: &BackupDetail, instance: &Urn) -> CopySource {
+        let name = match backup.workspace() {
+            own if own == instance.workspace() => backup.name().to_owned(),
+            other => format!("{other}:{}", backup.name()),
+        };
+        let volumes = detail.disks().map(|disk| SourceVolume {
+            name: disk.volume.name().to_owned(),
+            uid: disk.volume_uid,
+            size_gb: disk.size_gb,
+            sku: disk.sku.clone(),
+        });
+        CopySource {
+            extension: (RESTORED_FROM, name),
+            instance: detail.instance.as_ref().map(|original| original.name.clone()).unwrap_or_default(),
+            volumes: volumes.collect(),
+        }
+    }
+
+    /// Returns the commands that create the copies, named after `instance`: `db-1-data` of `db-1` becomes `db-2-data` of `db-2`. They
+    /// keep their disk serials, by which the guest may mount them.
+    pub(super) fn copies(
+        &self,
+        planner: &Planner<'_>,
+        instance: &Urn,
+        sku: Option<&Urn>,
+    ) -> Result<Vec<PutCommand>, Refusal> {
+        let mut names = BTreeSet::new();
+        let mut copy = |(position, volume): (usize, &SourceVolume)| {
+            let short = volume.name.strip_prefix(&format!("{}-", self.instance));
+            let short = short.filter(|short| self.volumes.iter().all(|other| other.name != *short));
+            let mut part = if position == 0 { "boot" } else { short.unwrap_or(&volume.name) }.to_owned();
+            while !names.insert(part.clone()) {
+                part = format!("{part}-{position}");
+            }
+            let urn = instance.sibling(Kind::BlockStorage, &format!("{}-{part}", instance.name()));
+            let sku = sku.map_or_else(|| json!(volume.sku), relative);
+            let mut put = planner.put(&urn, &json!({ "sizeGB": volume.size_gb, "skuRef": sku }))?;
+            let (extension, source) = &self.extension;
+            put.extensions.insert((*extension).to_owned(), format!("{source}/{}", volume.name));
+            put.extensions.insert(SERIAL.to_owned(), HardwareDisk { volume: volume.uid, slot: 0 }.serial());
+            Ok(put)
+        };
+        self.volumes.iter().enumerate().map(&mut copy).collect()
+    }
+}
+
+/// Returns the part of an instance's spec that attaches `volumes`, the first as its boot volume.
+pub(super) fn spec_with_volumes(volumes: &[Urn]) -> Value {
+    let devices: Vec<Value> = volumes.iter().map(|volume| json!({ "deviceRef": relative(volume) })).collect();
+    let data = devices.get(1..).filter(|data| !data.is_empty());
+    json!({ "bootVolume": devices.first(), "dataVolumes": data })
+}
+
+pub(super) fn protect(put: &mut PutCommand) {
+    put.extensions.insert(DELETION_PROTECTION.to_owned(), ON.to_owned());
+}
+
+/// Refuses options that contradict each other, and returns whether they ask for a NIC.
+pub(super) fn asks_for_nic(options: &NetworkOptions) -> Result<bool, Refusal> {
+    let asks = options.name.is_some() || !options.security_groups.is_empty() || options.public_ip;
+    if asks && options.none {
+        return Err(invalid(
+            "/network/none",
+            "cannot be combined with a network, security groups or a public IP",
+        ));
+    }
+    Ok(asks)
+}
+
+/// The volumes that a new instance gets from its source.
+struct BootSource {
+    /// The boot volume first.
+    volumes: Vec<Urn>,
+    login_name: Option<String>,
+}
+
+impl Planner<'_> {
+    pub(super) fn launch(&mut self, instance: &Urn, request: &Launch) -> Result<(), Refusal> {
+        let asks_for_nic = asks_for_nic(&request.network)?;
+        if request.data_volumes.len() > 64 {
+            return Err(invalid(
+                "/dataVolumes",
+                format!("must have at most 64 volumes; got {}", request.data_volumes.len()),
+            ));
+        }
+        let workspace = workspace_of(instance);
+        if request.create_workspace && self.live(&workspace).is_none() {
+            self.create(self.put(&workspace, &json!({}))?, None)?;
+        }
+        self.authorise(instance, VerbSet::PUT, "create")?;
+        self.existing(&workspace)?;
+        let exists = request.reuse && self.live(instance).is_some();
+        if !exists {
+            self.check_free(instance)?;
+        }
+        let sku = self.sku(instance, Kind::InstanceSku, "/sku", request.sku.as_deref())?;
+        let keys = self.ssh_keys(instance, &request.ssh_keys, &request.ssh_key_names)?;
+        let BootSource { mut volumes, login_name } = self.boot_source(instance, request)?;
+        self.add_data_volumes(instance, request, &mut volumes)?;
+        let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&volumes));
+        let mut spec = spec_with_volumes(&volumes);
+        (spec["skuRef"], spec["zone"]) = (relative(&sku), json!(zone));
+        spec["sshKeys"] = json!(Some(keys).filter(|keys| !keys.is_empty()));
+        (spec["userData"], spec["antiAffinityGroup"]) =
+            (json!(request.user_data), json!(request.anti_affinity_group));
+
+        let create = |planner: &mut Self, connect: bool| {
+            let mut spec = spec.clone();
+            if connect {
+                spec["primaryNicRef"] = absolute(&planner.add_primary_nic(instance, request, &zone)?);
+            }
+            let mut put = planner.put(instance, &spec)?;
+            put.annotations.extend(login_name.clone().map(|name| (login::ANNOTATION.to_owned(), name)));
+            put.annotations.extend(request.annotations.clone());
+            put.labels.clone_from(&request.labels);
+            planner.add(put, None, request)?;
+            planner.check_quotas()
+        };
+        let nic = self.state().get(&instance.sibling(Kind::Nic, instance.name()));
+        let has_nic = nic.is_some_and(|nic| nic.owner().as_ref() == Some(instance));
+        if request.network.none || exists && !asks_for_nic {
+            create(self, false)?;
+        } else if asks_for_nic || has_nic {
+            create(self, true)?;
+        } else if let Err(refusal) = self.attempt(|planner| create(planner, true)) {
+            // Callers from before networks existed may lack the permission or quota for one.
+            create(self, false)?;
+            self.warn(format!("{instance} is created without a network: {}", refusal.detail));
+        }
+        if request.stopped { Ok(()) } else { self.start(instance) }
+    }
+
+    /// Creates the instance or one of its parts, or reuses it if the request allows that.
+    fn add(&mut self, mut put: PutCommand, owner: Option<&Urn>, request: &Launch) -> Result<(), Refusal> {
+        if request.deletion_protection && rempart_api::protection::KINDS.contains(&put.urn.kind()) {
+            protect(&mut put);
+        }
+        if request.reuse { self.create_or_reuse(put, owner) } else { self.create(put, owner) }
+    }
+
+    fn boot_source(&mut self, instance: &Urn, request: &Launch) -> Result<BootSource, Refusal> {
+        let sku = request.volume_sku.as_deref();
+        let sku =
+            sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
+        let (mut puts, login_name) = match (
+            &request.image,
+            &request.boot_volume,
+            &request.snapshot,
+            &request.backup,
+        ) {
+            (Some(name), None, None, None) => {
+                let image = self.image(instance, name)?;
+                let sku =
+                    self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
+                let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
+                let source = Reference::new(image.urn.path());
+                let spec = json!({ "sizeGB": image_size_gb(&image), "skuRef": relative(&sku), "sourceImageRef": source });
+                (vec![self.put(&boot, &spec)?], Some(login_name_of(&image)))
+            }
+            (None, Some(name), None, None) => {
+                if request.size_gb.is_some() {
+                    return Err(invalid(
+                        "/sizeGB",
+                        "does not apply to an existing boot volume; grow that volume instead",
+                    ));
+                }
+                let volume = self.read(&named(instance, Kind::BlockStorage, "/bootVolume", name)?)?;
+                self.reuse(&volume);
+                return Ok(BootSource {
+                    volumes: vec![volume.urn.clone()],
+                    login_name: self.login_name_in(&volume),
+                });
+            }
+            (None, None, Some(name), None) => {
+                let snapshot = self.read(&named(instance, Kind::Snapshot, "/snapshot", name)?)?;
+                let boot =
+                    snapshot.snapshot_volumes().first().and_then(|member| self.state().by_uid(member.uid));
+                let login_name = boot.and_then(|boot| self.login_name_in(boot));
+                (self.snapshot_source(&snapshot).copies(self, instance, sku.as_ref())?, login_name)
+            }
+            (None, None, None, Some(name)) => {
+                let backup = self.read(&named(instance, Kind::Backup, "/backup", name)?)?;
+                let Detail::Backup(detail) = &backup.detail else {
+                    return Err(Refusal::not_found(&backup.urn));
+                };
+                let login_name =
+                    detail.instance.as_ref().and_then(|original| login::annotated(&original.annotations));
+                let source = CopySource::of_backup(&backup.urn, detail, instance);
+                (source.copies(self, instance, sku.as_ref())?, login_name.map(str::to_owned))
+            }
+            _ => {
+                return Err(invalid(
+                    "/image",
+                    "exactly one of image, bootVolume, snapshot and backup is required",
+                ));
+            }
+        };
+        if let (Some(size_gb), Some(Spec::BlockStorage(boot))) =
+            (request.size_gb, puts.first_mut().map(|put| &mut put.spec))
+        {
+            if size_gb < boot.size_gb {
+                let why =
+                    format!("must be at least {} GB, the size of the source; got {size_gb} GB", boot.size_gb);
+                return Err(invalid("/sizeGB", why));
+            }
+            std::sync::Arc::make_mut(boot).size_gb = size_gb;
+        }
+        let volumes = puts.iter().map(|put| put.urn.clone()).collect();
+        puts.into_iter().try_for_each(|put| self.add(put, Some(instance), request))?;
+        Ok(BootSource { volumes, login_name })
+    }
+
+    fn snapshot_source(&self, snapshot: &Object) -> CopySource {
+        let volumes = snapshot.snapshot_volumes().iter().filter_map(|member| {
+            let Spec::BlockStorage(spec) = &self.state().by_uid(member.uid)?.spec else { return None };
+            let name = member.volume.name().to_owned();
+            Some(SourceVolume { name, uid: member.uid, size_gb: member.size_gb, sku: spec.sku_ref.clone() })
+        });
+        let instance = self.state().targets(snapshot, Kind::Instance).next();
+        CopySource {
+            extension: (COPIED_FROM, snapshot.urn.name().to_owned()),
+            instance: instance.map(|instance| instance.name().to_owned()).unwrap_or_default(),
+            volumes: volumes.collect(),
+        }
+    }
+
+    /// Returns the login name of the system on a volume: that of its instance, or else of its image.
+    fn login_name_in(&self, volume: &Object) -> Option<String> {
+        let mut users = self.state().referrers(&volume.urn).filter(|user| user.urn.kind() == Kind::Instance);
+        let of_instance = users.find_map(|user| login::annotated(&user.annotations).map(str::to_owned));
+        of_instance.or_else(|| self.state().linked(volume, Kind::Image).next().map(login_name_of))
+    }
+
+    fn add_data_volumes(
+        &mut self,
+        instance: &Urn,
+        request: &Launch,
+        volumes: &mut Vec<Urn>,
+    ) -> Result<(), Refusal> {
+        for (position, data) in request.data_volumes.iter().enumerate() {
+            let pointer = format!("/dataVolumes/{position}/name");
+            let urn = named(instance, Kind::BlockStorage, &pointer, &data.name)?;
+            if volumes.contains(&urn) {
+                return Err(invalid(&pointer, format!("{urn} is listed more than once")));
+            }
+            if let Some(size_gb) = data.size_gb {
+                let sku =
+                    self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
+                self.add(
+                    self.put(&urn, &json!({ "sizeGB": size_gb, "skuRef": relative(&sku) }))?,
+                    Some(instance),
+                    request,
+                )?;
+            } else {
+                self.reuse(&*self.read(&urn)?);
+            }
+            volumes.push(urn);
+        }
+        Ok(())
+    }
+
+    fn add_primary_nic(&mut self, instance: &Urn, request: &Launch, zone: &str) -> Result<Urn, Refusal> {
+        let (options, nic) = (&request.network, instance.sibling(Kind::Nic, instance.name()));
+        let subnet = self.subnet_for(instance, options.name.as_deref(), zone)?;
+        let groups: Vec<Value> =
+            self.security_groups(instance, &options.security_groups)?.iter().map(absolute).collect();
+        let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups });
+        if options.public_ip {
+            let address = instance.sibling(Kind::PublicIp, instance.name());
+            self.add(self.put(&address, &json!({ "version": "IPv4" }))?, Some(instance), request)?;
+            spec["publicIpRefs"] = json!([absolute(&address)]);
+        }
+        self.add(self.put(&nic, &spec)?, Some(instance), request)?;
+        if !options.public_ip && self.state().targets(&*self.existing(&nic)?, Kind::PublicIp).next().is_some()
+        {
+            let why = format!(
+                "{nic} already exists and has a public address; request a public IP to reuse it, or delete the NIC"
+            );
+            return Err(Refusal::conflict(why).with_code(ErrorCode::AlreadyExists, [nic]));
+        }
+        Ok(nic)
+    }
+}
+
+pub(super) fn login_name_of(image: &Object) -> String {
+    login::of_image(image.urn.name(), &image.annotations).to_owned()
+}

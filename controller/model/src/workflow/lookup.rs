@@ -1,0 +1,163 @@
+//! Resolves the names in a workflow's request, and supplies its defaults.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use rempart_api::{ErrorCode, Kind, Reference, Urn};
+use serde_json::{Value, json};
+
+use super::Planner;
+use crate::apply::zone_of;
+use crate::kinds::Spec;
+use crate::object::{Detail, Object};
+use crate::permissions::VerbSet;
+use crate::refusal::{FieldError, Refusal, RefusalClass};
+use crate::state::{SHARED_TENANT, canonical_tenant};
+
+/// Maximum number of alternatives that a refusal suggests.
+const MAX_SUGGESTIONS: usize = 12;
+
+/// Refuses the field at `pointer` of the request.
+pub(super) fn invalid(pointer: &str, why: impl Into<String>) -> Refusal {
+    Refusal::invalid(vec![FieldError::new(pointer, why)])
+}
+
+/// Returns the URN of the resource called `name` beside `from`. `pointer` is the field of the request that holds the name.
+pub(super) fn named(from: &Urn, kind: Kind, pointer: &str, name: &str) -> Result<Urn, Refusal> {
+    let is_sku = kind.info().catalogue;
+    let checked =
+        if is_sku { rempart_api::check_name(&name.to_lowercase()) } else { rempart_api::check_name(name) };
+    checked.map_err(|error| invalid(pointer, error.to_string()))?;
+    Ok(from.sibling(kind, name))
+}
+
+/// Returns a reference to a resource of the same workspace, or to a SKU.
+pub(super) fn relative(urn: &Urn) -> Value {
+    json!(Reference::new(format!("{}/{}", urn.kind().info().collection, urn.name())))
+}
+
+pub(super) fn absolute(urn: &Urn) -> Value {
+    json!(Reference::to_urn(urn))
+}
+
+pub(super) fn workspace_of(urn: &Urn) -> Urn {
+    Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace())
+}
+
+/// Returns the size of an image's disk in whole GB (GiB).
+pub(super) fn image_size_gb(image: &Object) -> u32 {
+    let Detail::Image(detail) = &image.detail else { return 1 };
+    let of_content = detail.content.as_ref().map(|content| content.virtual_size_bytes.div_ceil(1 << 30));
+    of_content.map_or(detail.size_gb, |size_gb| u32::try_from(size_gb).unwrap_or(u32::MAX)).max(1)
+}
+
+impl Planner<'_> {
+    /// Returns a resource that the workflow needs.
+    pub(super) fn existing(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+        match self.state().get(urn) {
+            None => Err(Refusal::not_found(urn)),
+            Some(object) if object.is_deleting() => Err(Refusal::conflict(format!("{urn} is being deleted"))
+                .with_code(ErrorCode::BeingDeleted, [urn.clone()])),
+            Some(object) => Ok(object.clone()),
+        }
+    }
+
+    /// Like [`Planner::existing`], for a resource whose content the workflow uses.
+    pub(super) fn read(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+        self.authorise(urn, VerbSet::GET, "read")?;
+        self.existing(urn)
+    }
+
+    /// Returns `NAME`, or `NAME-2`, `NAME-3` and so on if it is taken.
+    pub(super) fn free_name(&self, urn: &Urn) -> Urn {
+        let numbered = (2_u32..).map(|number| urn.with_name(&format!("{}-{number}", urn.name())));
+        let mut candidates = std::iter::once(urn.clone()).chain(numbered);
+        candidates.find(|candidate| self.state().get(candidate).is_none()).unwrap_or_else(|| urn.clone())
+    }
+
+    /// Finds an image: the tenant's own, or else a shared one.
+    pub(super) fn image(&self, from: &Urn, text: &str) -> Result<Arc<Object>, Refusal> {
+        let (tenant, name) = text.split_once('/').map_or((None, text), |(tenant, name)| (Some(tenant), name));
+        let own = named(from, Kind::Image, "/image", name)?;
+        let shared = own.with_tenant(SHARED_TENANT);
+        let candidates = match tenant.map(canonical_tenant) {
+            None => vec![own.clone(), shared],
+            Some(SHARED_TENANT) => vec![shared],
+            Some(tenant) if tenant == own.tenant() => vec![own.clone()],
+            Some(_) => return Err(invalid("/image", "must be NAME, or public/NAME for a shared image")),
+        };
+        let mut readable = candidates.iter().filter(|urn| self.may(urn, VerbSet::GET));
+        readable.find_map(|urn| self.live(urn)).ok_or_else(|| self.not_offered(&own))
+    }
+
+    /// Returns the named SKU, or the tenant's default one.
+    pub(super) fn sku(
+        &self,
+        from: &Urn,
+        kind: Kind,
+        pointer: &str,
+        name: Option<&str>,
+    ) -> Result<Urn, Refusal> {
+        let Some(name) = name else {
+            let default = self.state().default_sku(kind, from.tenant()).map(|sku| sku.urn.clone());
+            return default.ok_or_else(|| {
+                Refusal::conflict(format!(
+                    "this installation offers no {kind}; ask the operator to define one"
+                ))
+            });
+        };
+        let urn = named(from, kind, pointer, name)?;
+        self.state().get_visible(&urn).map(|_| urn.clone()).ok_or_else(|| self.not_offered(&urn))
+    }
+
+    /// Refuses an unknown image, SKU or SSH key, and names the available ones.
+    fn not_offered(&self, urn: &Urn) -> Refusal {
+        let kind = urn.kind();
+        let may_list = kind.info().catalogue || self.may(&urn.with_name(""), VerbSet::LIST);
+        let tenants = may_list
+            .then_some(urn.tenant())
+            .into_iter()
+            .chain(crate::is_shared(kind).then_some(SHARED_TENANT));
+        let offered = tenants.flat_map(|tenant| self.state().of_tenant(kind, tenant).take(MAX_SUGGESTIONS));
+        let names: BTreeSet<&str> = offered.map(|object| object.urn.name()).collect();
+        let names = if names.is_empty() { "none".to_owned() } else { Vec::from_iter(names).join(", ") };
+        Refusal::new(RefusalClass::NotFound, format!("{urn} does not exist; available: {names}"))
+            .with_code(ErrorCode::NotFound, [urn.clone()])
+    }
+
+    /// Returns the given keys and the named stored ones, without duplicates.
+    pub(super) fn ssh_keys(
+        &self,
+        from: &Urn,
+        keys: &[String],
+        names: &[String],
+    ) -> Result<Vec<String>, Refusal> {
+        if keys.len() + names.len() > 32 {
+            return Err(invalid(
+                "/sshKeys",
+                format!("must have at most 32 keys; got {}", keys.len() + names.len()),
+            ));
+        }
+        let mut all = keys.to_vec();
+        for (position, name) in names.iter().enumerate() {
+            let urn = named(from, Kind::SshKey, &format!("/sshKeyNames/{position}"), name)?;
+            self.authorise(&urn, VerbSet::GET, "read")?;
+            let stored = self.live(&urn).ok_or_else(|| self.not_offered(&urn))?;
+            if let Spec::SshKey(key) = &stored.spec {
+                let key = key.line().to_owned();
+                all.extend(Some(key).filter(|key| !keys.contains(key) && !names[..position].contains(name)));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the zone of the first of these volumes that is on a host, or else the region's first zone.
+    pub(super) fn default_zone(&self, volumes: &[Urn]) -> String {
+        let state = self.state();
+        let of_volume = |volume| {
+            let host = state.get(&Urn::global(Kind::Host, &state.get(volume)?.placement()?.host))?;
+            zone_of(&host.spec).map(str::to_owned)
+        };
+        volumes.iter().find_map(of_volume).or_else(|| state.zones().first().cloned()).unwrap_or_default()
+    }
+}

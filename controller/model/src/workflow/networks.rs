@@ -1,0 +1,158 @@
+//! Creates networks with their parts, and the default network and security group of a workspace.
+
+use rempart_api::network::Cidr;
+use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK};
+use rempart_api::{ErrorCode, Kind, Urn};
+use serde_json::json;
+
+use super::Planner;
+use super::lookup::{invalid, named, relative, workspace_of};
+use crate::apply::zone_of;
+use crate::refusal::{Refusal, RefusalClass};
+
+/// The layout of a new network, which has one subnet for all zones.
+pub(super) struct NetworkLayout {
+    pub(super) cidr: Cidr,
+    pub(super) subnet: String,
+    pub(super) subnet_cidr: Cidr,
+    /// Whether it gets default routes to its internet gateway.
+    pub(super) internet: bool,
+    pub(super) sku: Option<String>,
+}
+
+impl NetworkLayout {
+    /// Returns a layout whose blocks the server chooses, and whose subnet has the network's name.
+    pub(super) fn automatic(network: &Urn) -> NetworkLayout {
+        let cidr = |ipv4: &str, ipv6: &str| Cidr { ipv4: Some(ipv4.to_owned()), ipv6: Some(ipv6.to_owned()) };
+        NetworkLayout {
+            cidr: cidr("0.0.0.0/16", "::/56"),
+            subnet: network.name().to_owned(),
+            subnet_cidr: cidr("0.0.0.0/20", "::/64"),
+            internet: true,
+            sku: None,
+        }
+    }
+}
+
+/// Returns the URN of a subnet or route table of `network`.
+pub(super) fn inside(network: &Urn, kind: Kind, name: &str) -> Urn {
+    Urn::in_network(kind, network.tenant(), network.workspace(), network.name(), name)
+}
+
+impl Planner<'_> {
+    pub(super) fn create_network(&mut self, network: &Urn, request: &CreateNetwork) -> Result<(), Refusal> {
+        let mut layout = NetworkLayout { sku: request.sku.clone(), ..NetworkLayout::automatic(network) };
+        if let Some(cidr) = &request.cidr {
+            let prefix = cidr.split_once('/').and_then(|(_, prefix)| prefix.parse::<u8>().ok());
+            let prefix = prefix.filter(|prefix| *prefix <= 28);
+            let prefix = prefix.ok_or_else(|| {
+                invalid("/cidr", "must be an IPv4 block of /28 or larger, such as 10.20.0.0/16")
+            })?;
+            layout.cidr.ipv4 = Some(cidr.clone());
+            layout.subnet_cidr.ipv4 = Some(format!("0.0.0.0/{}", (prefix + 4).min(29)));
+        }
+        self.check_free(network)?;
+        // Deleting the network would delete a gateway of its name.
+        self.check_free(&network.sibling(Kind::InternetGateway, network.name()))?;
+        self.complete_network(network, &layout, None).map(drop)
+    }
+
+    /// Creates the missing parts of a network, and returns its subnet. With a `workspace`, all of them belong to it.
+    pub(super) fn complete_network(
+        &mut self,
+        network: &Urn,
+        layout: &NetworkLayout,
+        workspace: Option<&Urn>,
+    ) -> Result<Urn, Refusal> {
+        let sku = self.sku(network, Kind::NetworkSku, "/sku", layout.sku.as_deref())?;
+        let gateway = network.sibling(Kind::InternetGateway, network.name());
+        let table = inside(network, Kind::RouteTable, network.name());
+        let subnet = inside(network, Kind::Subnet, &layout.subnet);
+        let route = |block| json!({ "destinationCidrBlock": block, "targetRef": relative(&gateway) });
+        let routes = match layout.internet {
+            true => json!({ "routes": [route("0.0.0.0/0"), route("::/0")] }),
+            // A route table needs a route. This block is reserved for documentation.
+            false => json!({ "routes": [route("192.0.2.0/32")] }),
+        };
+        let parts = [
+            (network, json!({ "cidr": layout.cidr, "skuRef": relative(&sku) })),
+            (&gateway, json!({})),
+            (&table, routes),
+            (&subnet, json!({ "cidr": layout.subnet_cidr, "routeTableRef": relative(&table), "zone": "" })),
+        ];
+        for (urn, spec) in parts {
+            if self.live(urn).is_none() {
+                let owner = workspace.or((urn != network).then_some(network));
+                self.create(self.put(urn, &spec)?, owner)?;
+            }
+        }
+        Ok(subnet)
+    }
+
+    /// Returns the first subnet of `network` that serves `zone`.
+    pub(super) fn subnet_in(&self, network: &Urn, zone: &str) -> Option<Urn> {
+        let mut subnets = self.state().collection(&inside(network, Kind::Subnet, ""));
+        let found = subnets
+            .find(|subnet| !subnet.is_deleting() && zone_of(&subnet.spec).is_none_or(|own| own == zone));
+        found.map(|subnet| subnet.urn.clone())
+    }
+
+    /// Returns a subnet for an instance in the named network, or in the default one, which is created if necessary.
+    pub(super) fn subnet_for(
+        &mut self,
+        instance: &Urn,
+        name: Option<&str>,
+        zone: &str,
+    ) -> Result<Urn, Refusal> {
+        let network = named(instance, Kind::Network, "/network/name", name.unwrap_or(DEFAULT_NETWORK))?;
+        if let Some(subnet) = self.subnet_in(&network, zone) {
+            return Ok(subnet);
+        }
+        let workspace = workspace_of(instance);
+        // A network that a user created gets no subnet from here.
+        let is_ours =
+            self.live(&network).is_none_or(|existing| existing.owner().as_ref() == Some(&workspace));
+        if network.name() == DEFAULT_NETWORK && is_ours {
+            return self.complete_network(&network, &NetworkLayout::automatic(&network), Some(&workspace));
+        }
+        self.existing(&network)?;
+        let why = format!("{network} has no subnet for zone {zone}; add one, or choose another network");
+        let subnets = inside(&network, Kind::Subnet, network.name());
+        Err(Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [subnets]))
+    }
+
+    /// Returns the named security groups, or `default` if there are none. That one is created if necessary.
+    pub(super) fn security_groups(&mut self, instance: &Urn, names: &[String]) -> Result<Vec<Urn>, Refusal> {
+        if names.len() > 16 {
+            return Err(invalid(
+                "/network/securityGroups",
+                format!("must have at most 16 items; got {}", names.len()),
+            ));
+        }
+        let default = [DEFAULT_NETWORK.to_owned()];
+        let mut groups = Vec::new();
+        for (position, name) in if names.is_empty() { &default } else { names }.iter().enumerate() {
+            let group =
+                named(instance, Kind::SecurityGroup, &format!("/network/securityGroups/{position}"), name)?;
+            if name == DEFAULT_NETWORK && self.live(&group).is_none() {
+                self.create_default_group(&group)?;
+            }
+            self.existing(&group)?;
+            if !groups.contains(&group) {
+                groups.push(group);
+            }
+        }
+        Ok(groups)
+    }
+
+    /// Creates the group that allows inbound SSH, ping and traffic from its members, and all outbound traffic.
+    pub(super) fn create_default_group(&mut self, group: &Urn) -> Result<(), Refusal> {
+        let spec = json!({ "rules": [
+            { "direction": "ingress", "protocol": "tcp", "ports": { "from": 22 } },
+            { "direction": "ingress", "protocol": "icmp" },
+            { "direction": "ingress", "sourceRef": [relative(group)] },
+            { "direction": "egress" },
+        ] });
+        self.create(self.put(group, &spec)?, Some(&workspace_of(group)))
+    }
+}

@@ -1,0 +1,185 @@
+//! The `resize` and `rebuild` workflows. Both restart a running guest; `apply/offline.rs` carries that out.
+
+use std::sync::Arc;
+
+use rempart_api::workflow::{ChangeAction, KeepReason, Rebuild, Resize};
+use rempart_api::{Kind, Reference, Urn, login};
+
+use super::Planner;
+use super::launch::login_name_of;
+use super::lookup::{image_size_gb, invalid};
+use crate::command::{BatchStep, PutCommand};
+use crate::explain::is_on;
+use crate::kinds::Spec;
+use crate::object::{Detail, Object};
+use crate::permissions::VerbSet;
+use crate::placement;
+use crate::refusal::Refusal;
+
+impl Planner<'_> {
+    pub(super) fn resize(&mut self, urn: &Urn, request: &Resize) -> Result<(), Refusal> {
+        let instance = self.existing(urn)?;
+        let sku = self.sku(urn, Kind::InstanceSku, "/sku", Some(&request.sku))?;
+        let state = self.state();
+        if let Some(new) = state.get_visible(&sku)
+            && let Spec::InstanceSku(size) = &new.spec
+            && state.targets(&instance, Kind::InstanceSku).next().as_ref() == Some(&new.urn)
+        {
+            // The operator may have changed the SKU's size since.
+            let current =
+                placement::size(state, &instance).map(|current| (current.vcpus, current.memory_mib));
+            if current == Some((size.vcpu, u64::from(size.ram) << 10)) || instance.is_being_resized() {
+                return Ok(());
+            }
+        }
+        let sku_ref = Reference::new(format!("skus/{}", sku.name()));
+        self.change_offline(&instance, BatchStep::Resize { urn: urn.clone(), sku_ref })
+    }
+
+    pub(super) fn rebuild(&mut self, urn: &Urn, request: &Rebuild) -> Result<(), Refusal> {
+        let instance = self.existing(urn)?;
+        instance.check_not_protected()?;
+        instance.check_not_rebuilding()?;
+        let old = self.state().targets(&instance, Kind::BlockStorage).next();
+        let old = self.existing(&old.ok_or_else(|| Refusal::not_found(urn))?)?;
+        old.check_not_protected()?;
+        self.authorise(&old.urn, VerbSet::DELETE, "delete")?;
+        self.depend_on(&old);
+        let image = match (&request.image, self.state().targets(&old, Kind::Image).next()) {
+            (Some(name), _) => self.image(urn, name)?,
+            (None, Some(image)) => self.read(&image)?,
+            (None, None) => {
+                return Err(invalid(
+                    "/image",
+                    format!("is required, because {} was not created from an image", old.urn),
+                ));
+            }
+        };
+        let volume = self.create_boot_volume(&instance, &old, &image)?;
+        self.update_first_boot_data(
+            &instance,
+            request,
+            request.image.as_ref().map(|_| login_name_of(&image)),
+        )?;
+        let delete_old = self.state().snapshots_of(&old.urn).all(|(copy, _)| copy.is_deleting());
+        self.change_offline(
+            &instance,
+            BatchStep::ReplaceBootVolume { urn: urn.clone(), volume: volume.clone(), delete_old },
+        )?;
+        self.move_schedules(&old.urn, &volume);
+        match delete_old {
+            true => self.note(ChangeAction::Delete, &old.urn),
+            false => self.keep(&old.urn, KeepReason::HasSnapshots),
+        }
+        Ok(())
+    }
+
+    /// Adds a step that needs the guest to be off.
+    fn change_offline(&mut self, instance: &Object, step: BatchStep) -> Result<(), Refusal> {
+        let Detail::Instance(detail) = &instance.detail else { return Ok(()) };
+        let restarts = is_on(instance) && instance.placement().is_some() && detail.is_meant_to_run();
+        if restarts {
+            self.authorise(&instance.urn, VerbSet::STOP, "stop")?;
+            self.authorise(&instance.urn, VerbSet::START, "start")?;
+        }
+        self.change(step, VerbSet::PUT, "change")?;
+        if restarts {
+            self.note(ChangeAction::Restart, &instance.urn);
+        }
+        Ok(())
+    }
+
+    /// Creates a volume like `old` from `image`, and checks that the instance can boot it.
+    fn create_boot_volume(
+        &mut self,
+        instance: &Object,
+        old: &Object,
+        image: &Object,
+    ) -> Result<Urn, Refusal> {
+        let name = format!("{}-boot", instance.urn.name());
+        let urn = self.free_name(&instance.urn.sibling(Kind::BlockStorage, &name));
+        let mut put = PutCommand {
+            labels: (*old.labels).clone(),
+            annotations: (*old.annotations).clone(),
+            ..self.put_spec(&urn, old.spec.clone())
+        };
+        if let Spec::BlockStorage(spec) = &mut put.spec {
+            let spec = Arc::make_mut(spec);
+            spec.size_gb = spec.size_gb.max(image_size_gb(image));
+            spec.source_image_ref = Some(Box::new(Reference::new(image.urn.path())));
+        }
+        self.create(put, Some(&instance.urn))?;
+
+        if let (Spec::Image(spec), Detail::Instance(detail)) = (&image.spec, &instance.detail)
+            && detail
+                .hardware
+                .as_ref()
+                .is_some_and(|hardware| hardware.firmware != spec.boot.unwrap_or_default())
+        {
+            let why = format!(
+                "{} needs other firmware than the instance has; choose another image, or launch a new instance",
+                image.urn
+            );
+            return Err(invalid("/image", why));
+        }
+        let mut rebuilt = self.put_spec(&instance.urn, instance.spec.clone());
+        if let Spec::Instance(spec) = &mut rebuilt.spec {
+            Arc::make_mut(spec).boot_volume.device_ref = Reference::to_urn(&urn);
+        }
+        placement::check_architecture(self.state(), &rebuilt)?;
+        Ok(urn)
+    }
+
+    fn update_first_boot_data(
+        &mut self,
+        instance: &Object,
+        request: &Rebuild,
+        login_name: Option<String>,
+    ) -> Result<(), Refusal> {
+        let Spec::Instance(old) = &instance.spec else { return Ok(()) };
+        let mut new = (**old).clone();
+        let keys = self.ssh_keys(&instance.urn, &request.ssh_keys, &request.ssh_key_names)?;
+        if !keys.is_empty() {
+            new.ssh_keys = Some(keys.into());
+        }
+        if let Some(text) = &request.user_data {
+            new.user_data = Some(text.0.as_str().into());
+        }
+        let mut spec = Spec::from(new);
+        if request.user_data.is_some() {
+            self.seal(&instance.urn, &mut spec)?;
+        }
+        if spec == instance.spec && login_name.is_none() {
+            return Ok(());
+        }
+        self.update(&instance.urn, |put| {
+            put.spec = spec;
+            put.annotations.extend(login_name.map(|name| (login::ANNOTATION.to_owned(), name)));
+        })
+    }
+
+    /// Makes the backup schedules that list the old boot volume list the new one.
+    fn move_schedules(&mut self, old: &Urn, new: &Urn) {
+        let state = self.state().clone();
+        let schedules =
+            state.collection(&old.sibling(Kind::BackupSchedule, "")).filter(|one| !one.is_deleting());
+        for schedule in
+            schedules.filter(|one| state.targets(one, Kind::BlockStorage).any(|volume| volume == *old))
+        {
+            let moved = self.update(&schedule.urn, |put| {
+                let Spec::BackupSchedule(spec) = &mut put.spec else { return };
+                for reference in &mut Arc::make_mut(spec).block_storage_refs {
+                    if state.resolve(reference, Kind::BlockStorage, &schedule.urn).as_ref() == Ok(old) {
+                        *reference = Reference::new(new.resource());
+                    }
+                }
+            });
+            if let Err(refusal) = moved {
+                self.warn(format!(
+                    "a backup schedule still lists {old} instead of {new}: {}",
+                    refusal.detail
+                ));
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The `restore` workflow: recreates an instance from its backup, as the same instance.
+//!
+//! It gets its labels, anti-affinity group, security groups and disk serials back, and its addresses where they are free. Its host
+//! restores the UEFI variables with the boot volume. User data is secret, and is not in the backup.
+
+mod groups;
+mod nics;
+
+use rempart_api::portability::INSTANCE_ID;
+use rempart_api::workflow::Restore;
+use rempart_api::{Kind, Urn};
+use serde_json::json;
+
+use super::Planner;
+use super::launch::{CopySource, asks_for_nic, protect, spec_with_volumes};
+use super::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::command::PutCommand;
+use crate::object::{Detail, SavedMetadata};
+use crate::permissions::VerbSet;
+use crate::refusal::Refusal;
+
+use groups::RestoredGroups;
+
+fn apply_metadata(put: &mut PutCommand, saved: &SavedMetadata) {
+    put.labels.clone_from(&saved.labels);
+    put.annotations.extend(saved.annotations.clone());
+    if saved.protected {
+        protect(put);
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn restore(&mut self, instance: &Urn, request: &Restore) -> Result<(), Refusal> {
+        let asks_for_nic = asks_for_nic(&request.network)?;
+        self.existing(&workspace_of(instance))?;
+        let backup = self.read(&self.backup_urn(instance, request)?)?;
+        let Detail::Backup(detail) = &backup.detail else { return Err(Refusal::not_found(&backup.urn)) };
+        let Some(original) = &detail.instance else {
+            let why = format!(
+                "{} holds a single volume; restore that volume, or launch an instance from the backup",
+                backup.urn
+            );
+            return Err(invalid("/backup", why));
+        };
+        self.check_free(instance)?;
+        let settings = detail.settings.as_deref();
+
+        let sku = request.volume_sku.as_deref();
+        let sku =
+            sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
+        let mut volumes = Vec::new();
+        let copies =
+            CopySource::of_backup(&backup.urn, detail, instance).copies(self, instance, sku.as_ref())?;
+        for (position, mut put) in copies.into_iter().enumerate() {
+            // The volumes of the original may still exist.
+            put.urn = self.free_name(&put.urn);
+            settings
+                .and_then(|settings| settings.volumes.get(position))
+                .inspect(|saved| apply_metadata(&mut put, saved));
+            volumes.push(put.urn.clone());
+            self.create(put, Some(instance))?;
+        }
+
+        let original_zone =
+            settings.map(|settings| settings.zone.clone()).filter(|zone| self.state().zones().contains(zone));
+        let zone = request.zone.clone().or(original_zone).unwrap_or_else(|| self.default_zone(&[]));
+        let mut spec = spec_with_volumes(&volumes);
+        spec["skuRef"] = match &request.sku {
+            Some(name) => relative(&self.sku(instance, Kind::InstanceSku, "/sku", Some(name))?),
+            None => json!(original.sku_ref),
+        };
+        spec["zone"] = json!(zone);
+        spec["sshKeys"] = json!(Some(&original.ssh_keys).filter(|keys| !keys.is_empty()));
+        spec["antiAffinityGroup"] =
+            json!(settings.and_then(|settings| settings.anti_affinity_group.as_ref()));
+
+        let mut groups =
+            RestoredGroups::new(instance, &backup.urn, settings.map_or(&[], |settings| &settings.groups));
+        if let Some(group) = settings.and_then(|settings| settings.security_group.as_ref()) {
+            spec["securityGroupRef"] = absolute(&groups.restore(self, group)?);
+        }
+        let saved_nics = settings.map_or(&[][..], |settings| &settings.nics);
+        let target =
+            nics::Target { instance, original: &original.name, zone: &zone, options: &request.network };
+        let nics = match saved_nics {
+            _ if request.network.none => Vec::new(),
+            [] if original.connected || asks_for_nic => {
+                vec![self.create_unrecorded_nic(&target, &mut groups)?]
+            }
+            saved => self.restore_nics(&target, saved, &mut groups)?,
+        };
+        spec["primaryNicRef"] = json!(nics.first().map(absolute));
+        spec["additionalNicRefs"] =
+            json!(Some(Vec::from_iter(nics.iter().skip(1).map(absolute))).filter(|more| !more.is_empty()));
+
+        let mut put = self.put(instance, &spec)?;
+        put.annotations.clone_from(&original.annotations);
+        if let Some(settings) = settings {
+            apply_metadata(&mut put, &settings.metadata);
+            // cloud-init binds its network configuration to MAC addresses, and renews it only for a new instance-id.
+            let macs = nics.iter().filter_map(|nic| match &self.state().get(nic)?.detail {
+                Detail::Nic(nic) => Some(nic.mac),
+                _ => None,
+            });
+            if macs.eq(saved_nics.iter().map(|nic| nic.mac)) {
+                put.extensions.insert(INSTANCE_ID.to_owned(), settings.instance_id.clone());
+            }
+        }
+        self.create(put, None)?;
+        if request.start { self.start(instance) } else { Ok(()) }
+    }
+
+    fn backup_urn(&self, instance: &Urn, request: &Restore) -> Result<Urn, Refusal> {
+        let own = named(instance, Kind::Backup, "/backup", &request.backup)?;
+        let Some(workspace) =
+            request.backup_workspace.as_deref().filter(|name| *name != instance.workspace())
+        else {
+            return Ok(own);
+        };
+        rempart_api::check_short_name(workspace)
+            .map_err(|error| invalid("/backupWorkspace", error.to_string()))?;
+        let backup = Urn::in_workspace(Kind::Backup, instance.tenant(), workspace, own.name());
+        self.authorise(&backup, VerbSet::PUT, "copy")?;
+        Ok(backup)
+    }
+}

@@ -1,0 +1,70 @@
+//! Samples of batches, and of the stored data that workflows added.
+
+use rempart_api::{Kind, Urn};
+use rempart_model::{
+    BatchCommand, BatchOrigin, BatchStep, Command, DeleteCommand, Detail, ExpectedVersion, Object, Owner,
+    PendingBootVolume, PendingChange, PendingSize,
+};
+use serde_json::json;
+
+use crate::entries::{put, specs};
+use crate::{reference, uuid};
+
+fn urn(kind: Kind) -> Urn {
+    Urn::in_network(kind, "t1", "w1", "n1", "x").sibling(kind, "x")
+}
+
+pub(crate) fn batches() -> [Command; 3] {
+    let (instance, volume) = (urn(Kind::Instance), urn(Kind::BlockStorage));
+    let spec = specs().into_iter().find(|spec| spec.kind() == Kind::BlockStorage).unwrap();
+    let put = Box::new(put(volume.clone(), spec));
+    let steps = vec![
+        BatchStep::Create { put: put.clone(), owner: Some(instance.clone()) },
+        BatchStep::Put(put),
+        BatchStep::Start(instance.clone()),
+        BatchStep::Resize { urn: instance.clone(), sku_ref: reference("skus/large") },
+        BatchStep::ReplaceBootVolume { urn: instance.clone(), volume: volume.clone(), delete_old: true },
+    ];
+    let delete = || vec![BatchStep::Delete(DeleteCommand { urn: volume.clone(), if_unmodified_since: None })];
+    [
+        (BatchOrigin::Workflow { name: "rebuild".into(), urn: instance.clone() }, steps),
+        (BatchOrigin::Client, delete()),
+        (BatchOrigin::Composite(instance), delete()),
+    ]
+    .map(|(origin, steps)| {
+        let expected = vec![ExpectedVersion { uid: uuid(2), resource_version: 7 }];
+        Command::Batch(Box::new(BatchCommand { origin, expected, steps }))
+    })
+}
+
+/// Returns a managed instance with a pending change, and a backup with settings.
+pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
+    let group = urn(Kind::SecurityGroup);
+    let metadata = json!({"labels": {"env": "prod"}, "annotations": {"note": "text"}, "protected": true});
+    let settings = json!({
+        "metadata": metadata, "zone": "a", "instanceId": "i-1", "antiAffinityGroup": "db", "securityGroup": group, "volumes": [metadata],
+        "nics": [{
+            "urn": urn(Kind::Nic), "metadata": {}, "subnet": urn(Kind::Subnet), "networkCidr": {"ipv4": "10.0.0.0/16"},
+            "subnetCidr": {"ipv4": "10.0.0.0/20"}, "internet": true, "addresses": ["10.0.0.2"], "mac": "02:00:5e:00:53:01",
+            "skuRef": "skus/n1k", "groups": [group], "publicIps": [{"name": "x", "address": "203.0.113.8"}],
+        }],
+        "groups": [{"urn": group, "uid": uuid(4), "rules": [{"direction": "egress"}]}],
+    });
+    [Kind::Instance, Kind::Backup].map(|kind| {
+        let mut object = objects.iter().find(|object| object.spec.kind() == kind).unwrap().clone();
+        match &mut object.detail {
+            Detail::Instance(instance) => {
+                let boot_volume =
+                    Some(PendingBootVolume { volume: urn(Kind::BlockStorage), delete_old: true });
+                let size = Some(PendingSize { vcpus: 2, memory_mib: 2048 });
+                instance.pending = Some(Box::new(PendingChange { start: true, size, boot_volume }));
+                object.owner = Some(Box::new(Owner { urn: urn(Kind::InternetGateway), manages: true }));
+            }
+            Detail::Backup(backup) => {
+                backup.settings = Some(serde_json::from_value(settings.clone()).unwrap())
+            }
+            _ => unreachable!(),
+        }
+        object
+    })
+}

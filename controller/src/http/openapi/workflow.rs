@@ -1,0 +1,79 @@
+//! OpenAPI paths of workflows and batches.
+
+use rempart_api::Scope;
+use rempart_api::workflow::{
+    AttachNic, BATCHES, Batch, CreateNetwork, Delete, DetachNic, Launch, MoveAddress, PROVIDER, Plan,
+    Rebuild, Resize, Restore, Workflow,
+};
+use schemars::{Schema, SchemaGenerator};
+use serde_json::{Map, Value, json};
+
+use super::{capitalise, path_parameter, responses};
+
+pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    // Register the schema, which is referenced by name.
+    let _ = schemas.subschema_for::<Plan>();
+    for (name, kinds) in Workflow::ROUTES {
+        let (summary, body) = describe(name, schemas);
+        for kind in kinds.iter().map(|kind| kind.info()) {
+            let mut parameters = vec![path_parameter("tenant", 64)];
+            let mut path = format!("/providers/{PROVIDER}/v1/tenants/{{tenant}}");
+            if kind.scope == Scope::Workspace {
+                parameters.push(path_parameter("workspace", 64));
+                path.push_str("/workspaces/{workspace}");
+            }
+            parameters.push(path_parameter("name", 128));
+            let id = format!("workflow{}{}", capitalise(kind.name), capitalise(name));
+            let item = json!({ "parameters": parameters, "post": operation(&id, summary, &body) });
+            paths.insert(format!("{path}/{}/{{name}}/{name}", kind.collection), item);
+        }
+    }
+    let batch =
+        operation("applyBatch", "Apply several writes, all or none", &schemas.subschema_for::<Batch>());
+    paths.insert(BATCHES.to_owned(), json!({ "post": batch }));
+}
+
+fn describe(name: &str, schemas: &mut SchemaGenerator) -> (&'static str, Schema) {
+    match name {
+        "launch" => (
+            "Create an instance with its volumes and network, and start it",
+            schemas.subschema_for::<Launch>(),
+        ),
+        "restore" => ("Recreate an instance from a backup", schemas.subschema_for::<Restore>()),
+        "resize" => {
+            ("Change an instance's SKU, restarting a running guest", schemas.subschema_for::<Resize>())
+        }
+        "rebuild" => (
+            "Replace an instance's boot volume, restarting a running guest",
+            schemas.subschema_for::<Rebuild>(),
+        ),
+        "delete" => ("Delete a resource with its parts", schemas.subschema_for::<Delete>()),
+        "create-network" => (
+            "Create a network with a subnet and an internet gateway",
+            schemas.subschema_for::<CreateNetwork>(),
+        ),
+        "attach-nic" => ("Attach a new or existing NIC to an instance", schemas.subschema_for::<AttachNic>()),
+        "detach-nic" => ("Detach a NIC from a stopped instance", schemas.subschema_for::<DetachNic>()),
+        "move" => ("Move a public IP to another NIC, or detach it", schemas.subschema_for::<MoveAddress>()),
+        other => unreachable!("the workflow {other} has no description"),
+    }
+}
+
+fn operation(id: &str, summary: &str, body: &Schema) -> Value {
+    let query = |name, kind, description| json!({ "name": name, "in": "query", "description": description, "schema": { "type": kind } });
+    let plan = || Some("Plan".to_owned());
+    json!({
+        "operationId": id,
+        "tags": [PROVIDER],
+        "summary": summary,
+        "parameters": [
+            query("dryRun", "boolean", "Return the plan and change nothing"),
+            query("plan", "string", "Carry the request out only if its plan still has this id"),
+        ],
+        "requestBody": { "required": true, "content": { "application/json": { "schema": body } } },
+        "responses": responses(&[
+            ("200", "The plan of a dry run", plan()),
+            ("202", "All changes were accepted; the server completes them", plan()),
+        ]),
+    })
+}
