@@ -19,6 +19,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/w/w/addresses",
     "/t/acme/w/w/resources",
     "/t/acme/images",
+    "/t/acme/ssh-keys",
     "/t/acme/members",
     "/t/acme/activity",
 ];

@@ -1,11 +1,10 @@
 //! Tests that a form and its YAML view edit the same document.
 
-use rempart_api::{Kind, Urn};
 use rempart_tests::{instance, volume};
 use serde_json::json;
 
 use super::Fixture;
-use super::forms::CLOSED;
+use super::forms::{CLOSED, REFUSED};
 
 impl Fixture {
     /// Replaces the first `old` in the YAML that is shown.
@@ -13,7 +12,12 @@ impl Fixture {
         let text = "document.querySelector('.editor textarea')?.value";
         self.browser.wait_until(old, &format!("return {text}?.includes({}) || {text}", json!(old))).await;
         let text = self.browser.run(&format!("return {text}"), json!([])).await.expect("YAML");
-        self.browser.fill("Manifest", &text.as_str().expect("text").replacen(old, new, 1)).await;
+        let label =
+            self.browser.run("return document.querySelector('.editor span').textContent", json!([])).await;
+        let label = label.expect("a label");
+        self.browser
+            .fill(label.as_str().expect("text"), &text.as_str().expect("text").replacen(old, new, 1))
+            .await;
     }
 }
 
@@ -51,32 +55,16 @@ pub(super) async fn form_and_yaml_stay_in_sync(fixture: &Fixture) {
     assert_eq!((&view["labels"], &view["spec"]["sizeGB"]), (&json!({ "tier": "web" }), &json!(3)));
 }
 
-/// Renaming only the network would orphan its child resources.
-pub(super) async fn network_is_not_partially_renamed(fixture: &Fixture) {
-    let browser = &fixture.browser;
-    fixture.go("/t/acme/w/w/networks").await;
-    browser.click("Create network").await;
-    browser.click("YAML").await;
-    fixture.edit("name: back", "name: front").await;
-    browser.sees("must refer to the network defined above").await;
-}
-
 pub(super) async fn instance_is_created_from_yaml(fixture: &Fixture) {
     let browser = &fixture.browser;
     fixture.go("/t/acme/w/w/new-instance").await;
-    // The security group that other instances use is not rewritten.
-    let group = Urn::in_workspace(Kind::SecurityGroup, "acme", "w", "default");
-    fixture.lab.alice.put(&group, &json!({ "spec": {} })).await.expect("a group");
     browser.fill("Name", "first").await;
-    browser.click("CLI, API and Terraform").await;
-    browser.click("Terraform").await;
-    browser.sees("rempart_instance\" \"first").await;
-    browser
-        .wait_until("no group", "return !document.body.innerText.includes('rempart_security_group')")
-        .await;
     browser.fill("Network", "No network").await;
     browser.click("YAML").await;
-    fixture.edit("  zone: a", "  zone: a\n  antiAffinityGroup: apart").await;
+    fixture.edit("network:", "stopped: true\nantiAffinity: apart\nnetwork:").await;
+    browser.click("Create").await;
+    browser.wait_until("the unknown field to be refused", REFUSED).await;
+    fixture.edit("antiAffinity:", "antiAffinityGroup:").await;
     browser.click("Form").await;
     browser.fill("Name", "written").await;
     browser.click("Create").await;

@@ -8,9 +8,9 @@ use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, instance, volume};
 use serde_json::{Value, json};
 
-use super::Fixture;
 use super::chromium::{Browser, run_web_script};
 use super::forms::CLOSED;
+use super::{Fixture, workflows};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn web_console_shows_enforced_settings() {
@@ -23,16 +23,23 @@ async fn web_console_shows_enforced_settings() {
     fixture.browser.go(&fixture.sign_in_link("alice").await).await;
     fixture.browser.sees("Workspaces").await;
     groups_show_their_effective_rules(&fixture).await;
+    workflows::ssh_key_is_stored(&fixture).await;
     new_instance_gets_defaults_and_password_hash(&fixture).await;
+    workflows::protection_is_shown_and_switched(&fixture).await;
+    workflows::deleting_an_ssh_key_leaves_instances_alone(&fixture).await;
     open_ports_include_the_group_of_the_instance(&fixture).await;
-    deletion_keeps_separate_volumes_and_reports_failures(&fixture).await;
+    workflows::deletion_follows_the_confirmed_plan(&fixture).await;
+    workflows::instance_is_launched_from_a_kept_volume(&fixture).await;
+    workflows::nic_and_public_ip_are_rewired(&fixture).await;
+    workflows::instance_is_resized_rebuilt_and_deleted(&fixture).await;
+    workflows::network_deletion_keeps_a_shared_gateway(&fixture).await;
 }
 
-async fn spec(fixture: &Fixture, urn: &Urn) -> Value {
+pub(super) async fn spec(fixture: &Fixture, urn: &Urn) -> Value {
     fixture.lab.alice.get(urn).await.unwrap_or_else(|error| panic!("{urn}: {error}")).spec
 }
 
-fn in_workspace(kind: Kind, name: &str) -> Urn {
+pub(super) fn in_workspace(kind: Kind, name: &str) -> Urn {
     Urn::in_workspace(kind, "acme", "w", name)
 }
 
@@ -82,6 +89,8 @@ async fn new_instance_gets_defaults_and_password_hash(fixture: &Fixture) {
     let browser = &fixture.browser;
     fixture.go("/t/acme/w/w/new-instance").await;
     browser.fill("Name", "db").await;
+    browser.fill("laptop", "").await;
+    browser.fill("Deletion protection", "").await;
     browser.fill("Generate a console password", "").await;
     browser.click("Advanced options").await;
     browser
@@ -91,11 +100,7 @@ async fn new_instance_gets_defaults_and_password_hash(fixture: &Fixture) {
     browser.sees("shared rule open").await;
     let password = browser.run("return document.querySelector('.check code').textContent", json!([])).await;
     let password = password.expect("a password").as_str().expect("text").to_owned();
-    // The instance has to stay off.
-    browser.block_requests(&["*/start"]).await;
-    browser.click("Create").await;
-    browser.sees("Cannot reach the server.").await;
-    browser.block_requests(&[]).await;
+    fixture.launch_stopped("db", "").await;
 
     let created = spec(fixture, &instance("db")).await;
     let user_data = created["userData"].as_str().expect("user data");
@@ -132,39 +137,4 @@ async fn open_ports_include_the_group_of_the_instance(fixture: &Fixture) {
     fixture.browser.sees("Serial number").await;
     fixture.go("/t/acme/w/w/instances/db").await;
     fixture.browser.sees("tcp 22\nfrom 192.0.2.7/32").await;
-}
-
-async fn deletion_keeps_separate_volumes_and_reports_failures(fixture: &Fixture) {
-    let browser = &fixture.browser;
-    browser.click("Delete").await;
-    browser.fill("network interface db", "").await;
-    browser.fill("volume logs", "").await;
-    browser.sees("Kept with the network interface.").await;
-    browser.fill("This cannot be undone", "db").await;
-    browser.block_requests(&["*/block-storages/db-boot"]).await;
-    browser.click("Delete").await;
-    for urn in [instance("db"), volume("logs")] {
-        fixture.wait_until_deleted(&urn).await;
-    }
-    browser.sees("Instance db does not exist").await;
-    browser.sees("these resources remain: volume db-boot (Cannot reach the server.").await;
-    browser.block_requests(&[]).await;
-    for urn in [volume("data"), in_workspace(Kind::Nic, "db"), in_workspace(Kind::PublicIp, "db")] {
-        assert!(
-            fixture.lab.alice.get(&urn).await.expect("it is kept").metadata.deleted_at.is_none(),
-            "{urn}"
-        );
-    }
-
-    let volumes = json!({ "dataVolumes": [{ "deviceRef": "data" }] });
-    fixture.create(Kind::Instance, "w", "db", fixture.lab.instance_body("db-boot", volumes)).await;
-    fixture.go("/t/acme/w/w/instances").await;
-    browser.sees("d2xs").await;
-    browser.wait_until("all to be chosen", "document.querySelector('th input').click(); return true").await;
-    browser.click("Delete").await;
-    browser.sees("deletes db-boot · keeps data").await;
-    browser.fill("This cannot be undone", "delete").await;
-    browser.click("Delete").await;
-    fixture.wait_until_deleted(&volume("db-boot")).await;
-    assert!(fixture.lab.alice.get(&volume("data")).await.expect("it is kept").metadata.deleted_at.is_none());
 }

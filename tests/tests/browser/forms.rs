@@ -60,9 +60,9 @@ pub(super) async fn refused_instance_leaves_no_resources(fixture: &Fixture) {
     browser.fill("User data", "echo ${HOME}").await;
     browser.click("CLI, API and Terraform").await;
     browser.sees("--volume-sku=seca.le5k --no-network --user-data").await;
-    browser.click("Terraform").await;
-    browser.sees("echo $${HOME}").await;
-    browser.sees("depends_on = [rempart_block_storage.refused-boot]").await;
+    browser.click("curl").await;
+    browser.sees("/instances/refused/launch").await;
+    browser.sees(r#""userData":"echo ${HOME}""#).await;
 
     browser.fill("SSH keys", &"secret".repeat(1000)).await;
     browser.click("Create").await;
@@ -101,7 +101,7 @@ pub(super) async fn bulk_delete_honours_filter_and_confirmation(fixture: &Fixtur
     browser.fill("Also delete their other volumes", "").await;
     browser.click("CLI, API and Terraform").await;
     for (form, expected) in
-        [("curl", "/block-storages/other"), ("Terraform", "-target=rempart_instance.other")]
+        [("curl", "/instances/other/delete"), ("Terraform", "-target=rempart_block_storage.other")]
     {
         browser.click(form).await;
         browser.sees(expected).await;

@@ -11,7 +11,7 @@ use rempart_tests::{Lab, WAIT_TIMEOUT, instance, until_some, volume};
 use serde_json::{Value, json};
 
 mod accessibility;
-mod api_types;
+mod backups;
 pub(crate) mod chromium;
 mod connection;
 mod documents;
@@ -20,6 +20,7 @@ mod forms;
 mod long_list;
 mod permissions;
 mod side_effects;
+mod workflows;
 
 use chromium::{Browser, run_web_script};
 
@@ -88,6 +89,7 @@ async fn the_web_console_works_end_to_end() {
     let operators: Vec<Client> =
         (1..=3).map(|id| lab.cluster.client(id, "operator").expect("a client")).collect();
     let leader = lab.cluster.leader(&operators).await;
+    lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     let replica = (1..=3).find(|id| *id != leader).expect("there are three");
     let mut fixture = Fixture { lab, browser: Browser::open("fr").await, replica };
     log_step("open");
@@ -111,6 +113,9 @@ async fn the_web_console_works_end_to_end() {
     markup_in_names_is_escaped(&fixture).await;
     expired_session_keeps_form_input(&fixture).await;
     log_step("signed in again");
+    backups::instance_is_restored_into_another_workspace(&fixture).await;
+    backups::schedule_has_local_time_and_retention(&fixture).await;
+    log_step("restored");
     concurrent_changes_are_shown(&fixture).await;
     log_step("two people");
     fixture.browser.go(&fixture.sign_in_link("operator").await).await;
@@ -134,7 +139,6 @@ async fn the_web_console_works_end_to_end() {
     log_step("forms");
     documents::form_and_yaml_stay_in_sync(&fixture).await;
     documents::instance_is_created_from_yaml(&fixture).await;
-    documents::network_is_not_partially_renamed(&fixture).await;
     log_step("documents");
     side_effects::selected_workspace_is_remembered(&fixture).await;
     side_effects::user_data_cannot_replace_the_password(&fixture).await;
@@ -329,12 +333,13 @@ async fn instance_is_deleted_with_its_resources(fixture: &Fixture) {
     connection::snapshot_copy_shows_its_blocker(fixture, &snapshot).await;
     fixture.go("/t/acme/w/w/instances/web-1").await;
     browser.click("Delete").await;
-    browser.fill("volume data", "").await;
-    browser.fill("This cannot be undone", "web-1").await;
-    browser.click("Delete").await;
-    browser.sees("Nothing was deleted, because the instance’s volumes have snapshots.").await;
+    browser.sees("has snapshots").await;
+    browser.click("Cancel").await;
     alice.delete(&snapshot).await.expect("it is deleted");
     fixture.wait_until_deleted(&snapshot).await;
+    browser.click("Delete").await;
+    browser.fill("volume data", "").await;
+    browser.fill("This cannot be undone", "web-1").await;
     browser.click("Delete").await;
     browser.sees("No instances yet.").await;
     for urn in [instance("web-1"), volume("web-1-boot"), volume("data")] {

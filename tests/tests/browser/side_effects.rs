@@ -68,8 +68,6 @@ pub(super) async fn workspace_deletion_is_all_or_nothing(fixture: &Fixture) {
     let schedule = fixture.create(Kind::BackupSchedule, "old", "daily", daily).await;
     fixture.go("/t/acme").await;
     fixture.click_in_row("old", "Delete").await;
-    browser.fill("This cannot be undone", "old").await;
-    browser.click("Delete").await;
     browser.wait_until("a refusal", REFUSED).await;
     assert!(alice.get(&group).await.expect("it is still there").metadata.deleted_at.is_none());
 

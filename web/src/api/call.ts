@@ -1,7 +1,8 @@
 // API requests, authenticated by the session cookie. If the session has expired, the user is asked to sign in again and the request is
 // then retried, so form input is not lost.
 
-import type { Body, Page, Resource } from "./resource";
+import type { Body, Page, Problem as ProblemBody, Resource } from "./resource";
+import { t } from "../locales";
 import { localiseProblem, type FieldError } from "../messages";
 import { apiPath } from "./path";
 
@@ -11,6 +12,8 @@ export class Problem extends Error {
     readonly status: number,
     message: string,
     readonly fieldErrors: readonly FieldError[] = [],
+    /** The stable identifier of the cause, if the error has one. Never test the message. */
+    readonly code?: string,
   ) {
     super(message);
   }
@@ -18,18 +21,19 @@ export class Problem extends Error {
 
 /** Converts an error response to a `Problem`. */
 export async function problemOf({ status, statusText }: Pick<Response, "status" | "statusText">, text: string): Promise<Problem> {
-  let body: { detail?: string; sources?: { pointer: string }[] } = {};
+  let body: Partial<ProblemBody> = {};
   try {
     body = JSON.parse(text);
   } catch {
     // Not JSON, so probably a proxy's error page.
   }
   if (!body.detail) return new Problem(status, `${status} ${statusText}`);
+  if (body.code === "cluster-version") return new Problem(status, t.errors.upgradeInProgress, [], body.code);
   const { message, fieldErrors } = await localiseProblem(
     body.detail,
     (body.sources ?? []).map((source) => source.pointer),
   );
-  return new Problem(status, message, fieldErrors);
+  return new Problem(status, message, fieldErrors, body.code);
 }
 
 type SignIn = () => Promise<void>;
@@ -135,12 +139,6 @@ export async function create(ref: string, body: Body): Promise<void> {
 
 export const remove = (ref: string, version?: number) =>
   call<void>({ method: "DELETE", path: apiPath(ref), headers: versionHeader(version) });
-
-/** Deletes a resource and waits a few seconds for its name to become available again. */
-export async function removeAndWait(ref: string): Promise<void> {
-  await remove(ref);
-  for (let attempt = 0; attempt < RETRIES && (await find(ref)); attempt++) await pause(200 * 2 ** attempt);
-}
 
 export const post = (path: string, body?: unknown) => call<void>({ method: "POST", path, body });
 

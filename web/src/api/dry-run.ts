@@ -17,6 +17,9 @@ export type RequiredPermission = Pick<Request, "method" | "path">;
 /** Returns the permission to create a resource of any name in a collection. */
 export const createPermission = (collection: string): RequiredPermission => ({ method: "PUT", path: apiPath(collection) });
 
+export const writePermission = (ref: string): RequiredPermission => ({ method: "PUT", path: apiPath(ref) });
+export const deletePermission = (ref: string): RequiredPermission => ({ method: "DELETE", path: apiPath(ref) });
+
 /** The API's limit on requests per dry run. */
 const MAX_BATCH = 1000;
 /** The batching window, within which the buttons of a page share one request. */

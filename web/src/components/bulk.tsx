@@ -9,20 +9,25 @@ import type { Snippets } from "./commands";
 import { Checkbox } from "./field";
 import { Badge } from "./state";
 
+/** An action on one row, ready to be confirmed. */
+export interface PreparedAction {
+  snippets: Snippets;
+  /** A description of the side effects. */
+  sideEffects?: string;
+  task: () => Promise<unknown>;
+}
+
 export interface BulkAction<R> {
   label: string;
   description: string;
   /** Whether the action is irreversible. The user must then type its label to confirm. */
   danger?: boolean;
-  /** The label of an optional checkbox, initially unchecked. The functions below receive its state. */
+  /** The label of an optional checkbox, initially unchecked. `prepare` receives its state. */
   option?: string;
-  /** Describes the side effects for a row. */
-  sideEffects?: (row: R, option: boolean) => string;
   /** Returns the reason why the action does not apply to a row. */
   disabledReason: (row: R) => string | undefined;
   requires: (row: R) => RequiredPermission;
-  snippets: (row: R, option: boolean) => Snippets | Promise<Snippets>;
-  task: (row: R, option: boolean) => Promise<unknown>;
+  prepare: (row: R, option: boolean) => Promise<PreparedAction>;
 }
 
 interface Props<R> {
@@ -43,35 +48,32 @@ const mergeSnippets = (all: Snippets[]): Snippets => ({
 export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
   const [chosen, choose] = useState<{ action: BulkAction<R>; rows: readonly R[] }>();
   const [results, setResults] = useState<ReadonlyMap<string, string | true>>(new Map());
-  const [snippets, setForms] = useState<Snippets>();
+  /** The prepared action of each row, or the reason why there is none. */
+  const [prepared, setPrepared] = useState<ReadonlyMap<R, PreparedAction | string>>();
   const [option, setOption] = useState(false);
   useEffect(() => {
     let stale = false;
-    setForms(undefined);
-    if (chosen)
-      void Promise.all(chosen.rows.map((row) => chosen.action.snippets(row, option))).then(
-        (all) => stale || setForms(mergeSnippets(all)),
-        () => {},
-      );
+    setPrepared(undefined);
+    if (!chosen) return;
+    const { disabledReason, prepare } = chosen.action;
+    const entry = async (row: R) => [row, disabledReason(row) ?? (await prepare(row, option).catch(errorMessage))] as const;
+    void Promise.all(chosen.rows.map(entry)).then((all) => stale || setPrepared(new Map(all)));
     return () => void (stale = true);
   }, [chosen, option]);
   const begin = (action: BulkAction<R>) => {
     setResults(new Map());
+    setPrepared(undefined);
     setOption(false);
     choose({ action, rows });
   };
   const run = async () => {
-    if (!chosen || results.size) return;
-    const waiting = [...chosen.rows];
+    if (!prepared || results.size) return;
+    const waiting = [...prepared];
     const note = (row: R, result: string | true) => setResults((known) => new Map(known).set(nameOf(row), result));
     const work = async () => {
-      for (let row = waiting.shift(); row; row = waiting.shift()) {
-        const item = row;
-        const disabledReason = chosen.action.disabledReason(item);
-        await (disabledReason ? Promise.reject(new Error(disabledReason)) : chosen.action.task(item, option)).then(
-          () => note(item, true),
-          (error: unknown) => note(item, errorMessage(error)),
-        );
+      for (let next = waiting.shift(); next; next = waiting.shift()) {
+        const [row, action] = next;
+        note(row, typeof action === "string" ? action : await action.task().then(() => true as const, errorMessage));
       }
     };
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
@@ -99,21 +101,29 @@ export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
           danger={Boolean(chosen.action.danger) && !results.size}
           typed={chosen.action.danger && !results.size ? chosen.action.label.toLowerCase() : undefined}
           staysOpen={!results.size}
-          snippets={snippets}
+          disabledReason={prepared ? undefined : t.loading}
+          snippets={
+            prepared && mergeSnippets([...prepared.values()].flatMap((item) => (typeof item === "string" ? [] : item.snippets)))
+          }
           task={run}
           onClose={() => choose(undefined)}
         >
           <p>{chosen.action.description}</p>
           {chosen.action.option && !results.size && (
-            <Checkbox label={chosen.action.option} checked={option} onValue={setOption} />
+            <Checkbox
+              label={chosen.action.option}
+              checked={option}
+              onValue={(checked) => (setPrepared(undefined), setOption(checked))}
+            />
           )}
           <ul class="plain results" aria-live="polite">
             {chosen.rows.map((row) => {
               const result = results.get(nameOf(row));
+              const action = prepared?.get(row);
               return (
                 <li key={nameOf(row)} class="row">
                   <b>{nameOf(row)}</b>
-                  {chosen.action.sideEffects && <small>{chosen.action.sideEffects(row, option)}</small>}
+                  <small>{typeof action === "string" ? !result && action : action?.sideEffects}</small>
                   {result === true ? (
                     <Badge tone="good">{t.accepted}</Badge>
                   ) : (

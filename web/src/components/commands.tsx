@@ -3,8 +3,9 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { createRequest, type Request } from "../api/call";
+import { deletePermission } from "../api/dry-run";
 import { apiPath, metadataOf, nameOf } from "../api/path";
-import type { Body, Metadata, ResourceWrite } from "../api/resource";
+import type { Body, ResourceWrite } from "../api/resource";
 import { t } from "../locales";
 
 export interface Snippets {
@@ -23,6 +24,9 @@ export const command = (...args: (string | false | undefined)[]) =>
     .filter((item) => item !== false && item !== undefined)
     .map((item) => shellQuote(String(item)))
     .join(" ");
+
+export const scopeFlags = ({ tenant, workspace }: { tenant?: string; workspace?: string | undefined }) =>
+  ["-t", tenant, "-w", workspace] as const;
 
 /** Returns a `rempart apply` command, for kinds that have no dedicated command. */
 export function applyCommand(kind: string, ref: string, body: Body): string {
@@ -73,15 +77,16 @@ export const terraformDestroy = (...all: { kind: string; name: string }[]) =>
   command("terraform", "destroy", ...all.map(({ kind, name }) => `-target=rempart_${typeOf(kind)}.${label(name)}`));
 
 /** Returns the snippets that delete these resources in order. */
-export const deleteSnippets = (...all: Metadata[]): Snippets => ({
-  rempart: all
+export const deleteSnippets = (...refs: string[]): Required<Snippets> => ({
+  rempart: refs
+    .map(metadataOf)
     .map(({ kind, name, tenant, workspace, network }) => {
       const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace], network && ["--network", network]];
       return command("rempart", "delete", kind, name, ...scope.flatMap((item) => item || []));
     })
     .join("\n"),
-  requests: all.map(({ ref }) => ({ method: "DELETE", path: apiPath(ref) })),
-  terraform: terraformDestroy(...all),
+  requests: refs.map(deletePermission),
+  terraform: terraformDestroy(...refs.map(metadataOf)),
 });
 
 /** Returns Terraform blocks chained by `depends_on`. References are plain paths, from which Terraform cannot infer an order. */

@@ -2,6 +2,8 @@
 
 import type { ComponentProps } from "preact";
 import { create } from "../api/call";
+import { checkFields } from "../api/dry-run";
+import { metadataOf, siblings } from "../api/path";
 import type { Manifest, ResourceWrite } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton } from "./dialog";
@@ -26,12 +28,20 @@ interface Props extends Pick<
 
 /** Returns the draft of a new resource, the resulting write and its snippets. */
 export function useNewResource(resource: ResourceWrite, read: Props["read"], rempart?: string, isPending?: boolean) {
-  const draft = useDraft(
-    [resource],
-    (all) => Object.values(all).forEach(({ metadata, spec }) => read(metadata.name, spec)),
-    isPending,
+  const toWrite = ({ metadata, ...body }: Manifest): ResourceWrite => ({
+    ref: `${siblings(resource.ref)}/${metadata.name}`,
+    body,
+  });
+  const draft = useDraft<Manifest>(
+    { metadata: metadataOf(resource.ref), ...resource.body },
+    {
+      format: "manifest",
+      read: ({ metadata, spec }) => read(metadata.name, spec),
+      check: (edited) => checkFields([toWrite(edited)]),
+      isPending,
+    },
   );
-  const written = draft.applyTo(resource);
+  const written = toWrite(draft.document);
   return { draft, written, snippets: { ...createSnippets(written), ...(rempart && !draft.extras.length && { rempart }) } };
 }
 

@@ -141,11 +141,14 @@ export function DialogButton({
   blocked?: string | false | undefined;
   /** Called on opening, to initialise the form from the current state. */
   onOpen?: (() => void) | undefined;
-  onDone?: () => void;
+  onDone?: (() => void) | undefined;
+  /** Called on closing, whether or not the action was carried out. */
+  onClosed?: () => void;
 }) {
   const [open, setOpen] = useState(false);
   const closed = (done: boolean) => {
     setOpen(false);
+    props.onClosed?.();
     if (done) props.onDone?.();
     // Discard YAML-only edits, which would otherwise reappear the next time.
     else props.draft?.forget();

@@ -4,22 +4,15 @@
 import type { ComponentChildren, ComponentType } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { differences, merged } from "../api/change";
-import { checkFields } from "../api/dry-run";
-import { metadataOf, nameOf, siblings } from "../api/path";
-import type { Manifest, ResourceWrite } from "../api/resource";
+import { nameOf } from "../api/path";
 import { t } from "../locales";
 import { Button, ErrorNotice } from "./button";
 
-/** Manifests by kind. A form creates at most one resource of each kind. */
-export type Manifests = Record<string, Manifest>;
-
-const manifestsOf = (all: readonly ResourceWrite[]): Manifests =>
-  Object.fromEntries(all.map(({ ref, body }) => [metadataOf(ref).kind, { metadata: metadataOf(ref), ...body }]));
-
-export interface Draft {
-  /** Applies the YAML edits to a resource built from the form fields. */
-  applyTo: <W extends ResourceWrite>(resources: W) => W;
-  manifests: Manifests;
+export interface Draft<D extends object = object> {
+  /** The document as the form fields describe it, with the YAML edits applied. */
+  document: D;
+  /** Whether the document is a resource's manifest or a workflow's request body. */
+  format: "manifest" | "request";
   /** The values in which the YAML differs from the form fields. */
   extras: string[];
   /** Whether the draft reflects the current form fields. */
@@ -29,45 +22,48 @@ export interface Draft {
   syntaxError: string | undefined;
   show: (view: Draft["view"]) => void;
   /** Stores the parsed YAML. `undefined` means that the text is currently invalid. */
-  write: (manifests: Manifests | undefined) => void;
+  write: (document: object | undefined) => void;
   /** Validates the draft before it is submitted. */
   check: () => Promise<void>;
   forget: () => void;
 }
 
-/** `resources` comes from the form fields, and lags behind them while `isPending`. `read` updates the fields from the YAML. */
-export function useDraft(resources: readonly ResourceWrite[], read: (written: Manifests) => void, isPending = false): Draft {
+interface DraftOptions<D> {
+  format: Draft["format"];
+  /** Updates the form fields from the YAML, whose values may have any type. */
+  read: (written: D) => void;
+  /** Validates a document that was edited as YAML. */
+  check?: (edited: D) => Promise<void>;
+  /** Whether the document lags behind the form fields. */
+  isPending?: boolean | undefined;
+}
+
+/** Tracks the YAML edits to `fields`, the document that the form fields describe. */
+export function useDraft<D extends object>(fields: D, { format, read, check, isPending }: DraftOptions<D>): Draft<D> {
   const [{ view, isTyped, syntaxError }, setState] = useState<{ view: Draft["view"]; isTyped?: true; syntaxError?: string }>({
     view: "form",
   });
-  const edit = useRef<{ fields: Manifests; written: Manifests } | undefined>(undefined);
-  const fields = manifestsOf(resources);
+  const edit = useRef<{ fields: D; written: D } | undefined>(undefined);
   // While the user edits the YAML, it overrides the form fields.
-  const withEdits = (now: Manifests) =>
-    !edit.current ? now : isTyped ? edit.current.written : merged(edit.current.fields, edit.current.written, now);
-  const manifests = withEdits(fields);
-  if (edit.current) edit.current = { fields, written: manifests };
-  const applyTo: Draft["applyTo"] = (item) => {
-    const { kind } = metadataOf(item.ref);
-    const { metadata, ...body } = withEdits({ ...fields, ...manifestsOf([item]) })[kind] ?? manifestsOf([item])[kind]!;
-    const inside = metadata.network ? siblings(item.ref).replace(/[^/]+(?=\/[^/]+$)/, metadata.network) : siblings(item.ref);
-    return { ...item, ref: `${inside}/${metadata.name}`, body };
-  };
+  const document = !edit.current
+    ? fields
+    : isTyped
+      ? edit.current.written
+      : merged(edit.current.fields, edit.current.written, fields);
+  if (edit.current) edit.current = { fields, written: document };
   return {
-    applyTo,
-    manifests,
-    extras: differences(fields, manifests).map(
-      ([path, , is]) => `${resources.length > 1 ? path : path.replace(/^[^.]*\./, "")}: ${JSON.stringify(is) ?? "–"}`,
-    ),
+    document,
+    format,
+    extras: differences(fields, document).map(([path, , is]) => `${path}: ${JSON.stringify(is) ?? "–"}`),
     isReady: isTyped || !isPending,
     view,
     syntaxError,
     show: (next) => next !== view && setState({ view: next }),
     write: (written) => {
-      if (written) read((edit.current = { fields, written }).written);
+      if (written) read((edit.current = { fields, written: written as D }).written);
       setState({ view, isTyped: true, ...(!written && { syntaxError: t.errors.invalidYaml }) });
     },
-    check: async () => edit.current && checkFields(resources.map(applyTo)),
+    check: async () => edit.current && check?.(document),
     forget: () => {
       edit.current = undefined;
       setState({ view: "form" });

@@ -12,7 +12,7 @@ interface Field {
 interface Input extends Field {
   value: string;
   onValue: (value: string) => void;
-  type?: "text" | "number" | "password";
+  type?: "text" | "number" | "password" | "time";
   min?: number;
   max?: number;
   maxLength?: number;
@@ -64,7 +64,7 @@ export function TextArea({
   onValue,
   rows = 3,
   ...rest
-}: Field & { value: string; rows?: number; onValue: (value: string) => void; placeholder?: string }) {
+}: Field & { value: string; rows?: number; onValue: (value: string) => void; placeholder?: string; required?: boolean }) {
   const id = useId();
   return (
     <label class="field">

@@ -31,6 +31,7 @@ export function tenantEntries(tenant: string, workspace: string): Entry[] {
     [`${inside}/groups`, t.nav.securityGroups],
     [`${inside}/addresses`, t.nav.publicIps],
     [`${at}/images`, t.nav.images],
+    [`${at}/ssh-keys`, t.sshKeys],
     [`${at}/members`, t.nav.members],
     [`${at}/activity`, t.nav.activity],
     [`${inside}/resources`, t.nav.resources],

@@ -3,6 +3,7 @@
 import type { ComponentChildren, ComponentProps } from "preact";
 import { remove } from "../api/call";
 import { apiPath } from "../api/path";
+import { isProtected } from "../api/protection";
 import type { Resource, Status } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton } from "./dialog";
@@ -29,9 +30,11 @@ export function NameWithExplanation({ view }: { view: Resource<unknown, Status> 
   );
 }
 
-interface DeleteButton extends Partial<
-  Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "task" | "onDone">
-> {
+/** Returns the reason why a resource of any kind cannot be deleted. */
+export const deletionBlocker = (view: Resource<unknown, unknown>) =>
+  view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : undefined;
+
+interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "onDone">> {
   view: { metadata: Resource["metadata"] };
   /** The kind as the CLI names it. */
   kind: string;

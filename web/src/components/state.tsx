@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
 import { explainPath } from "../api/path";
+import { isProtected } from "../api/protection";
 import type { Instance, Resource, Standing, Status } from "../api/resource";
 import { ApiMessage } from "../messages";
 import { t } from "../locales";
@@ -36,7 +37,12 @@ export function Badge({ tone, children }: { tone: Tone; children: string }) {
 
 export function State({ view }: { view: Any }) {
   const { label, tone } = stateOf(view);
-  return <Badge tone={tone}>{label}</Badge>;
+  return (
+    <>
+      <Badge tone={tone}>{label}</Badge>
+      {isProtected(view) && <small> {t.protectedFromDeletion}</small>}
+    </>
+  );
 }
 
 /** Shows the result of `explain` for a resource that has not reached its desired state. */

@@ -15,10 +15,9 @@ import {
 import { bodyOf } from "../api/change";
 import type { Body, Manifest, Resource } from "../api/resource";
 import { t } from "../locales";
-import type { Manifests } from "./draft";
 
 /** Serialises a value, quoting strings that YAML 1.1 parsers would read as booleans or numbers. */
-const serialise = (value: unknown) => stringify(value, { lineWidth: 0, compat: "yaml-1.1", aliasDuplicateObjects: false });
+export const serialise = (value: unknown) => stringify(value, { lineWidth: 0, compat: "yaml-1.1", aliasDuplicateObjects: false });
 
 /** Serialises a resource's identity and writable fields. */
 export function toYaml(view: Resource): string {
@@ -69,55 +68,54 @@ const METADATA = [
   "workspace",
 ];
 
-function readAll(text: string): ParsedManifest[] {
+/** Parses a text that must hold one document. */
+function parse(text: string, ifNotAMap: string) {
   const lines = new LineCounter();
-  const documents = [...parseAllDocuments(text, { lineCounter: lines, prettyErrors: false })];
   // Skip the empty documents produced by a leading or trailing `---`.
-  return documents
+  const [first, second] = [...parseAllDocuments(text, { lineCounter: lines, prettyErrors: false })]
     .filter((item) => item.errors.length || !isScalar(item.contents) || item.contents.value !== null)
-    .map((item) => read(item, lines));
-}
-
-export function fromYaml(text: string): ParsedManifest {
-  const [first, second] = readAll(text);
-  if (!first) throw new LineError(1, t.yaml.notAManifest);
+    .map((item) => read(item, lines, ifNotAMap));
+  if (!first) throw new LineError(1, ifNotAMap);
   if (second) throw new LineError(second.lineOf(""), t.yaml.unexpectedResource);
   return first;
 }
 
-export const manifestsToYaml = (all: Manifests) => Object.values(all).map(serialise).join("---\n");
+export function fromYaml(text: string): ParsedManifest {
+  const { value, lineOf } = parse(text, t.yaml.notAManifest);
+  const body = value as Manifest;
+  const unknownKey = Object.keys(body).find((member) => !TOP.includes(member));
+  if (unknownKey) throw new LineError(lineOf(`/${unknownKey}`), `${unknownKey} ${t.unknownField(undefined)}`);
+  const inner = Object.keys(body.metadata ?? {}).find((member) => !METADATA.includes(member));
+  if (inner)
+    throw new LineError(
+      lineOf(`/metadata/${inner}`),
+      `${inner} ${TOP.includes(inner) ? t.yaml.insideMetadata : t.unknownField(undefined)}`,
+    );
+  return { body, lineOf };
+}
+
+/** Parses a workflow's request body. The server validates its fields. */
+export const requestFromYaml = (text: string) => parse(text, t.yaml.syntax).value;
 
 /** Validates a name, because it becomes part of a request path. */
 const isName = (name: unknown) => typeof name === "string" && /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/.test(name);
 
-/** Parses a form's resources. Their kinds and scopes must match `initial`; their names may differ. */
-export function manifestsFromYaml(text: string, initial: Manifests): Manifests {
-  const found: Manifests = {};
-  for (const { body, lineOf } of readAll(text)) {
-    const { metadata, spec = {} } = body as Partial<Manifest>;
-    const own = Object.values(initial).find((item) => item.metadata.kind === metadata?.kind)?.metadata;
-    if (!own || found[own.kind]) throw new LineError(lineOf("/metadata/kind"), t.yaml.unexpectedResource);
-    const moved = (["tenant", "workspace"] as const).find((part) => (metadata![part] ?? own[part]) !== own[part]);
-    if (moved) throw new LineError(lineOf(`/metadata/${moved}`), t.yaml.wrongScope);
-    const { name, network = own.network } = metadata!;
-    if (!isName(name)) throw new LineError(lineOf("/metadata/name"), t.yaml.invalidName);
-    if (own.network && network !== found.network?.metadata.name)
-      throw new LineError(lineOf("/metadata/network"), t.yaml.wrongNetwork);
-    found[own.kind] = {
-      metadata: { ...own, name, ...(own.network && { network: network! }) },
-      ...bodyOf({ ...body, spec: spec ?? {} }),
-    };
-  }
-  const missing = Object.keys(initial).find((kind) => !found[kind]);
-  if (missing) throw new LineError(text.split("\n").length, t.yaml.missingResource(missing));
-  return found;
+/** Parses a form's resource. Its kind and scope must match `own`; its name may differ. */
+export function manifestFromYaml(text: string, own: Manifest["metadata"]): Manifest {
+  const { body, lineOf } = fromYaml(text);
+  const { metadata, spec } = body as Partial<Manifest>;
+  if (metadata?.kind !== own.kind) throw new LineError(lineOf("/metadata/kind"), t.yaml.unexpectedResource);
+  const moved = (["tenant", "workspace"] as const).find((part) => (metadata[part] ?? own[part]) !== own[part]);
+  if (moved) throw new LineError(lineOf(`/metadata/${moved}`), t.yaml.wrongScope);
+  if (!isName(metadata.name)) throw new LineError(lineOf("/metadata/name"), t.yaml.invalidName);
+  return { metadata: { ...own, name: metadata.name }, ...bodyOf({ ...body, spec: spec ?? {} }) };
 }
 
-function read(document: Document.Parsed, lines: LineCounter): ParsedManifest {
+function read(document: Document.Parsed, lines: LineCounter, ifNotAMap: string) {
   const [parseError] = document.errors;
   if (parseError) throw new LineError(lines.linePos(parseError.pos[0]).line, t.yamlErrors[parseError.code] ?? t.yaml.syntax);
   const start = document.contents?.range[0] ?? 0;
-  if (!isMap(document.contents)) throw new LineError(lines.linePos(start).line, t.yaml.notAManifest);
+  if (!isMap(document.contents)) throw new LineError(lines.linePos(start).line, ifNotAMap);
   const lineOf = (pointer: string) => {
     let at = start;
     let node: Node | null | undefined = document.contents;
@@ -139,14 +137,5 @@ function read(document: Document.Parsed, lines: LineCounter): ParsedManifest {
       if (!alias.resolve(document)) throw new LineError(lines.linePos(alias.range?.[0] ?? start).line, t.yaml.undefinedAlias);
     },
   });
-  const body = document.toJS() as Manifest;
-  const unknownKey = Object.keys(body).find((member) => !TOP.includes(member));
-  if (unknownKey) throw new LineError(lineOf(`/${unknownKey}`), `${unknownKey} ${t.unknownField(undefined)}`);
-  const inner = Object.keys(body.metadata ?? {}).find((member) => !METADATA.includes(member));
-  if (inner)
-    throw new LineError(
-      lineOf(`/metadata/${inner}`),
-      `${inner} ${TOP.includes(inner) ? t.yaml.insideMetadata : t.unknownField(undefined)}`,
-    );
-  return { body, lineOf };
+  return { value: document.toJS() as object, lineOf };
 }

@@ -1,7 +1,6 @@
 // French UI text. A no-break space (U+00A0) precedes `:`, `;`, `?` and `!`.
 
 import type { en } from "./en";
-import { networks } from "./networks/fr";
 
 export const fr: typeof en = {
   // Common
@@ -43,25 +42,13 @@ export const fr: typeof en = {
   showSnippets: "CLI, API et Terraform",
   editYaml: "Modifier le YAML",
   manifest: "Manifeste",
+  requestBody: "Corps de la requête",
   createFromYaml: "Créer en YAML",
   createFromYamlHint: "L’éditeur s’ouvre sur un manifeste minimal. Les champs manquants sont signalés au moment de la création.",
   openEditor: "Ouvrir l’éditeur",
   deleteResourceHint:
     "La ressource sera supprimée définitivement. La suppression est impossible tant que d’autres ressources l’utilisent.",
   noResources: "Aucune ressource de ce type.",
-  collections: {
-    "backup-buckets": "Buckets de sauvegarde",
-    "backup-schedules": "Planifications de sauvegarde",
-    subnets: "Sous-réseaux",
-    "route-tables": "Tables de routage",
-    nics: "Interfaces réseau",
-    "internet-gateways": "Passerelles Internet",
-    "security-group-rules": "Règles de sécurité partagées",
-    "workspace-quotas": "Quotas des espaces de travail",
-    "role-assignments": "Attributions de rôles",
-    "backup-targets": "Cibles de sauvegarde",
-    "token-revocations": "Révocations de jetons",
-  },
   instanceSizes: "Tailles d’instance",
   storageClasses: "Classes de stockage",
   networkClasses: "Classes de réseau",
@@ -80,12 +67,10 @@ export const fr: typeof en = {
   yaml: {
     undefinedAlias: "utilise un alias (*) sans ancre (&) préalable. Placez entre guillemets les valeurs qui commencent par *.",
     insideMetadata: "doit figurer au premier niveau, et non dans metadata.",
-    wrongNetwork: "doit faire référence au réseau défini plus haut.",
     unexpectedResource: "définit une ressource qui ne peut pas être créée ici. Utilisez la page Ressources.",
     wrongScope: "fait référence à une autre organisation ou à un autre espace de travail. Ouvrez-le pour y créer la ressource.",
     invalidName:
       "doit contenir un nom composé de minuscules, de chiffres, de tirets et de points. S’il s’agit d’un nombre, placez-le entre guillemets.",
-    missingResource: (kind) => `termine le manifeste alors que la ressource ${kind} est manquante.`,
     syntax: "n’est pas du YAML valide. Vérifiez qu’il ne manque pas un deux-points, un guillemet ou une espace.",
     notAManifest: "doit commencer un manifeste contenant metadata et spec.",
   },
@@ -176,26 +161,34 @@ export const fr: typeof en = {
     tenant: "action requise de l’organisation",
     operator: "action requise de l’opérateur",
   },
-  kinds: {
-    instance: "instance",
-    "block-storage": "volume",
-    nic: "interface réseau",
-    "public-ip": "IP publique",
-    network: "réseau",
-    subnet: "sous-réseau",
-    "routing-table": "table de routage",
-    "internet-gateway": "passerelle Internet",
-    "security-group": "groupe de sécurité",
-    snapshot: "instantané",
-    backup: "sauvegarde",
-    "backup-bucket": "bucket de sauvegarde",
-    "backup-schedule": "planification de sauvegarde",
+  protectedFromDeletion: "protection activée",
+  plannedChanges: "Modifications prévues",
+  planActions: {
+    create: "À créer",
+    update: "À modifier",
+    delete: "À supprimer",
+    reuse: "À réutiliser",
+    keep: "À conserver",
+    start: "À démarrer",
+    restart: "À redémarrer",
+  },
+  keepReasons: {
+    requested: "ressource non sélectionnée",
+    "not-owned": "ressource créée séparément",
+    protected: "protection contre la suppression activée",
+    "in-use": "une autre ressource l’utilise",
+    "has-snapshots": "des instantanés existent ou une sauvegarde est en cours",
   },
   needsAttention: "Points d’attention",
   tenantSuspended: "Cette organisation est suspendue. Ses instances sont arrêtées et seuls les opérateurs peuvent la modifier.",
   errors: {
     deleting: "Suppression en cours.",
     nameTaken: (name) => `${name} existe déjà. Choisissez un autre nom.`,
+    isProtected: "La protection contre la suppression est activée. Désactivez-la d’abord.",
+    upgradeInProgress:
+      "La plateforme est en cours de mise à niveau. Cette opération sera disponible une fois la mise à niveau terminée.",
+    planChanged:
+      "Aucune action n’a été effectuée, car les ressources concernées ont changé. Vérifiez la liste, puis confirmez à nouveau.",
     uploadNeedsTls:
       "L’import depuis le navigateur nécessite HTTPS. Ouvrez la console en HTTPS ou utilisez la commande ci-dessous.",
     roleAssigned: "Ce rôle est déjà attribué.",
@@ -204,17 +197,11 @@ export const fr: typeof en = {
     stopFirst: "Arrêtez d’abord l’instance.",
     sameSize: "L’instance a déjà cette taille.",
     quotaExceeded: (what) => `Quota insuffisant : ${what}.`,
-    missingPermission: (what) =>
-      `Vous n’avez pas l’autorisation de créer certaines ressources nécessaires à cette instance : ${what}.`,
-    hasSnapshots: (names) =>
-      `Aucune suppression n’a été effectuée, car les volumes de l’instance ont des instantanés. Supprimez-les d’abord : ${names}.`,
-    resourcesRemain: (parts) => `L’instance a été supprimée, mais pas les ressources suivantes : ${parts}.`,
     invalidYaml: "Corrigez d’abord les erreurs du YAML.",
     noImage: "Aucune image n’est disponible. Commencez par en importer une.",
     passwordOrUserData:
       "Vos données utilisateur remplaceraient le mot de passe. Décochez l’option et définissez le mot de passe dans les données utilisateur.",
     noFreeVolume: "Aucun volume n’est disponible dans cet espace de travail. Commencez par en créer un.",
-    noVolume: "Sélectionnez au moins un volume.",
     mustBeLarger: "La nouvelle taille doit être supérieure à la taille actuelle.",
     volumeAttached: (instance) => `Ce volume est attaché à ${instance}. Détachez-le d’abord.`,
     addressAttached: "Cette adresse IP est attachée à une instance. Détachez-la d’abord.",
@@ -243,8 +230,8 @@ export const fr: typeof en = {
   workspaces: "Espaces de travail",
   createWorkspace: "Créer un espace de travail",
   workspaceHint: "Les espaces de travail permettent de séparer vos projets. Un rôle peut être limité à un seul espace.",
-  deleteWorkspaceHint: "Seul un espace de travail vide peut être supprimé. Son contenu est listé sur la page Ressources.",
-  deleteLeftoversHint: "Ces ressources, créées pour les instances de l’espace de travail, seront également supprimées :",
+  deleteWorkspaceHint:
+    "Un espace de travail ne peut être supprimé que s’il ne contient plus que des ressources créées automatiquement. Son contenu est listé sur la page Ressources.",
   unmonitoredWorkspaces: (count) =>
     `Espaces de travail non suivis sur cette page : ${count}. Ouvrez-les pour vérifier leur état.`,
   runningInstances: "Instances allumées",
@@ -268,8 +255,6 @@ export const fr: typeof en = {
   perGigabyteMonth: (price) => `${price} par Go et par mois`,
   instanceCostHint: "Comprend l’instance et son volume de démarrage. Hors adresses IP, trafic, instantanés et sauvegardes.",
   sshKeys: "Clés SSH",
-  sshKeysHint:
-    "Une clé publique par ligne, par exemple le contenu de ~/.ssh/id_ed25519.pub. Les clés sont mémorisées dans ce navigateur.",
   consolePassword: "Générer un mot de passe pour la console",
   passwordHint: "Utile si vous n’avez pas de clé SSH. Nécessite une image avec cloud-init.",
   passwordNotice: (user) =>
@@ -300,7 +285,6 @@ export const fr: typeof en = {
   reconnect: "Rétablir la connexion",
   instanceNotFound: (name) => `L’instance ${name} n’existe pas ou a été supprimée.`,
   resize: "Redimensionner",
-  terraformReplaces: "Terraform remplacera l’instance",
   resizeTitle: (name) => `Redimensionner ${name}`,
   powerActions: { start: "Démarrer", stop: "Arrêter", restart: "Redémarrer" },
   powerTitles: { stop: (name) => `Arrêter ${name} ?`, restart: (name) => `Redémarrer ${name} ?` },
@@ -315,77 +299,6 @@ export const fr: typeof en = {
   bulkDeleteHint:
     "Les volumes de démarrage, interfaces réseau et adresses IP créés avec ces instances seront également supprimés. Leurs données seront perdues.",
   alsoDeleteVolumes: "Supprimer également leurs autres volumes",
-  deleteInstanceHint:
-    "Les ressources sélectionnées seront supprimées avec l’instance. Les autres sont conservées et restent décomptées de votre quota.",
-  keptWithNic: "Conservée avec l’interface réseau.",
-
-  // Volumes
-  volume: "Volume",
-  createVolume: "Créer un volume",
-  noVolumes: "Vous n’avez pas encore de volume. Un volume de démarrage est créé avec chaque instance.",
-  bootVolume: "volume de démarrage",
-  serial: "Numéro de série",
-  devicePath: "Chemin du périphérique",
-  attachedTo: "Instance associée",
-  sizeGB: "Taille (Go)",
-  attach: "Attacher",
-  attachTitle: (name) => `Attacher un volume à ${name}`,
-  attachHint: "Le nouveau disque apparaît dans le système en moins d’une seconde.",
-  detach: "Détacher",
-  detachTitle: (volume, instance) => `Détacher ${volume} de ${instance} ?`,
-  detachHint: "Démontez d’abord le volume dans le système. Ses données sont conservées.",
-  extend: "Agrandir",
-  extendTitle: (name) => `Agrandir ${name}`,
-  extendHint:
-    "La nouvelle taille est visible dans le système en moins d’une seconde. Vous devrez ensuite étendre le système de fichiers.",
-  deleteVolumeHint: "Toutes les données de ce volume seront perdues.",
-
-  // Snapshots
-  takeSnapshot: "Créer un instantané",
-  snapshotOf: (name) => `Instantané de ${name}`,
-  snapshotsIntro:
-    "Un instantané capture l’état des volumes à un instant donné, comme après une coupure de courant. Stocké sur le même disque, il ne remplace pas une sauvegarde.",
-  noSnapshots: "Vous n’avez pas encore d’instantané. Créez-en un depuis la page d’une instance ou la liste des volumes.",
-  source: "Source",
-  takenAt: "Date",
-  restore: "Restaurer",
-  restoreTitle: (name) => `Restaurer l’instantané ${name} ?`,
-  restoreSnapshotHint:
-    "Les volumes retrouveront l’état de cet instantané et toutes les modifications ultérieures seront perdues. L’instance doit être éteinte.",
-  sameAsSource: "Identique au volume source",
-  createVolumeFrom: (name) => `Créer un volume à partir de ${name}`,
-  deleteSnapshotHint: "Les volumes sources ne sont pas modifiés.",
-
-  // Backups
-  backupsIntro:
-    "Une sauvegarde copie un volume, ou tous les volumes d’une instance, vers un stockage distinct. Chaque sauvegarde est relue intégralement pour en vérifier l’intégrité.",
-  backupList: "Sauvegardes",
-  noBackups: "Vous n’avez pas encore de sauvegarde. Sauvegardez un volume ou une instance, ou créez une planification.",
-  createBackup: "Créer une sauvegarde",
-  backUp: "Sauvegarder",
-  backupOf: (name) => `Sauvegarde de ${name}`,
-  wholeInstance: "Instance (tous les volumes)",
-  quiesce: "Geler les systèmes de fichiers au préalable",
-  quiesceHint: "Le gel dure 5 secondes au maximum. Nécessite qemu-guest-agent dans l’instance.",
-  destination: "Destination",
-  operatorStorage: "Stockage de l’opérateur",
-  lastBackup: "Dernière sauvegarde",
-  verified: "Vérifiée",
-  addedData: "Données ajoutées",
-  backupWhileRunningHint:
-    "L’instance reste en service. Les données qui ne sont pas encore écrites sur le disque ne sont pas sauvegardées.",
-  deleteBackupHint: "Les données de cette sauvegarde seront perdues. Les autres sauvegardes restent intactes.",
-  restoreBackupHint: "Les données sont restaurées lors de la première utilisation du volume par une instance.",
-  schedules: "Planifications",
-  createSchedule: "Créer une planification",
-  noSchedules: "Aucune sauvegarde automatique n’est planifiée.",
-  interval: "Intervalle",
-  retention: "Rétention",
-  backupsToKeep: "Sauvegardes à conserver",
-  backupsToKeepHint: "Par volume. Les plus anciennes sont supprimées une fois ce nombre de sauvegardes plus récentes vérifié.",
-  allVolumes: "Tous les volumes",
-  allVolumesHint: "Y compris les futurs volumes de cet espace de travail.",
-  deleteScheduleHint: "Les sauvegardes existantes sont conservées.",
 
   // Images
   customImages: "Images personnalisées",
@@ -398,57 +311,9 @@ export const fr: typeof en = {
   imageFileHint: "Format qcow2 ou raw",
   deleteImageHint: "Les instances créées à partir de cette image sont conservées.",
 
-  // Networks
-  ...networks,
-
   // Members
   owners: "Propriétaires",
-  ownersHint: "Les propriétaires disposent d’un accès complet à l’organisation. Seul l’opérateur peut les modifier.",
-  roles: "Rôles",
-  role: "Rôle",
-  noRoleAssignments: "Aucun rôle n’est attribué. Seuls les propriétaires ont accès à l’organisation.",
-  assignRole: "Attribuer un rôle",
-  subject: "Identifiant",
   subjectHint: "Le sujet du jeton émis par votre fournisseur d’identité ou par `rempart-controller token`.",
-  scope: "Périmètre",
-  wholeTenant: "Toute l’organisation",
-  roleDescriptions: {
-    "seca.admin": "Administrateur : accès complet, rôles compris",
-    "seca.region-admin": "Administrateur de région : tous les espaces et leurs ressources",
-    "seca.workspace-admin": "Administrateur d’espace : toutes les ressources d’un espace",
-    "seca.workspace-editor": "Éditeur : création et modification, sans suppression",
-    "seca.workspace-viewer": "Lecteur : lecture seule",
-  },
-  customRoles: "Rôles personnalisés",
-  noCustomRoles: "Aucun rôle personnalisé. Les rôles prédéfinis restent disponibles.",
-  createRole: "Créer un rôle",
-  createRoleHint: "Un rôle est sans effet tant qu’il n’est pas attribué.",
-  permissionAreas: {
-    compute: "Instances",
-    storage: "Volumes, instantanés, sauvegardes et images",
-    network: "Réseaux et adresses IP",
-  },
-  accessLevels: {
-    none: "Aucun accès",
-    read: "Lecture",
-    operate: "Exploitation : démarrage, arrêt, consoles, restauration d’instantanés",
-    change: "Écriture : création et modification en plus",
-    all: "Accès complet : suppression en plus",
-  },
-  revokeAccessHint: "Les autorisations sont révoquées immédiatement, y compris pour les consoles ouvertes.",
-  serviceAccounts: "Comptes de service",
-  noServiceAccounts: "Vous n’avez pas encore de compte de service.",
-  createServiceAccount: "Créer un compte de service",
-  serviceAccountHint:
-    "Une identité destinée à une application. Sa clé privée est générée dans ce navigateur et enregistrée uniquement sur votre ordinateur. Attribuez-lui ensuite un rôle.",
-  keys: "Clés",
-  addKey: "Ajouter une clé",
-  addKeyTitle: (name) => `Ajouter une clé à ${name}`,
-  addKeyHint:
-    "La clé privée est générée dans ce navigateur et enregistrée uniquement sur votre ordinateur. Les clés existantes restent valides.",
-  revoke: "Révoquer",
-  revokeKeyTitle: (key) => `Révoquer la clé ${key} ?`,
-  revokeKeyHint: "Les applications qui utilisent cette clé perdront immédiatement leur accès.",
 
   // Activity
   date: "Date",

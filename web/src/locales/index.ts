@@ -21,4 +21,10 @@ export function setLanguage(chosen?: string): void {
   document.documentElement.lang = language;
 }
 
+/** Adds the common text to that of a group of pages. Each key is looked up on access, so that the language can change at run time. */
+export const withCommonText = <Text extends object>(locales: Record<(typeof languages)[number][0], Text>) =>
+  new Proxy({} as typeof en & Text, {
+    get: (_, key) => locales[language as keyof typeof locales][key as keyof Text] ?? t[key as keyof typeof en],
+  });
+
 setLanguage();

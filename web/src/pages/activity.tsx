@@ -12,7 +12,7 @@ import { setQuery, useUrl, type Params } from "../components/router";
 import { Search } from "../components/search";
 import { Badge } from "../components/state";
 import { ApiMessage } from "../messages";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 
 const SCOPE = "rempart.audit/v1";
 

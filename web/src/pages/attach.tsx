@@ -9,7 +9,7 @@ import { DialogButton } from "../components/dialog";
 import { command, createSnippets, terraform, type Snippets } from "../components/commands";
 import { useNewResource } from "../components/create-button";
 import { ResourcePicker } from "../components/resource-picker";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 
 type Attached = NonNullable<InstanceSpec["dataVolumes"]>;
 

@@ -1,11 +1,9 @@
 // Form fields shared by backups, backup schedules and snapshots: quiescing and the destination.
 
-import { useEffect, useState } from "preact/hooks";
-import { listFirstOrEmpty } from "../api/call";
 import { collection, type Scope } from "../api/path";
-import type { Resource } from "../api/resource";
+import { useNames } from "../components/choices";
 import { Checkbox, Select } from "../components/field";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 
 export function Quiesce(field: { checked: boolean; onValue: (checked: boolean) => void }) {
   return <Checkbox {...field} label={t.quiesce} hint={t.quiesceHint} />;
@@ -13,13 +11,7 @@ export function Quiesce(field: { checked: boolean; onValue: (checked: boolean) =
 
 /** The destination field, shown only if the workspace has its own buckets. An empty name selects the operator's backup target. */
 export function Bucket({ scope, ...field }: { scope: Scope; value: string; onValue: (name: string) => void }) {
-  const [names, setNames] = useState<string[]>([]);
-  useEffect(() => {
-    void listFirstOrEmpty<Resource>(collection("backup-buckets", scope)).then(
-      (all) => setNames(all.map((item) => item.metadata.name)),
-      () => {},
-    );
-  }, []);
+  const names = useNames(collection("backup-buckets", scope));
   if (!names.length) return null;
   return (
     <Select {...field} label={t.destination} options={[["", t.operatorStorage], ...names.map((item) => [item, item] as const)]} />

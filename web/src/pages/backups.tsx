@@ -14,13 +14,17 @@ import { ResourcePicker } from "../components/resource-picker";
 import { DeleteButton, NameWithExplanation } from "../components/resource";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
+import { RestoreInstance } from "./instances/restore";
 import { RemainingQuota } from "./quota";
 import { Schedules } from "./schedules";
 import { VolumeCost } from "./storage-class";
 import { timestampSuffix } from "./snapshots";
+
+const restoreBlocker = ({ metadata, status }: Backup) =>
+  metadata.deletedAt ? t.errors.deleting : status.storedMB === undefined && t.errors.notReady;
 
 const columns: () => Column<Backup>[] = () => [
   { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
@@ -39,6 +43,7 @@ const columns: () => Column<Backup>[] = () => [
     title: "",
     cell: (view) => (
       <div class="row end">
+        {view.spec.instanceRef && <RestoreInstance view={view} blocked={restoreBlocker(view)} />}
         {view.status?.volumes?.map((volumeBackup) => (
           <Restore key={volumeBackup.name} view={view} volumeBackup={volumeBackup} />
         ))}
@@ -187,7 +192,7 @@ function Restore({ view, volumeBackup }: { view: Backup; volumeBackup: BackedUpV
     <DialogButton
       label={view.spec.instanceRef ? `${t.restore} ${volumeBackup.name}` : t.restore}
       kind="quiet"
-      blocked={view.metadata.deletedAt ? t.errors.deleting : view.status?.storedMB === undefined ? t.errors.notReady : false}
+      blocked={restoreBlocker(view)}
       title={t.createVolumeFrom(name)}
       confirm={t.restore}
       {...volume}

@@ -12,7 +12,7 @@ import { formatList } from "../components/format";
 import { Table } from "../components/listing";
 import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 import { AddKey, Keys, NewAccount } from "./service-accounts";
 import { NewRole } from "./role";
 

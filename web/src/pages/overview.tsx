@@ -18,6 +18,7 @@ import { ResourceLink } from "../components/resource";
 import { navigate, type Params } from "../components/router";
 import { Explanation, State, needsAttention } from "../components/state";
 import { t } from "../locales";
+import { kindLabel } from "../locales/kinds";
 import { createInstancePermission } from "./instances/actions";
 import { RemoveWorkspace } from "./workspace";
 
@@ -146,7 +147,7 @@ function AttentionList({ resources }: { resources: Resource[] }) {
       {affected.slice(0, MAX_SHOWN).map((view) => (
         <article key={view.metadata.ref} class="trouble">
           <p>
-            {t.kinds[view.metadata.kind as keyof typeof t.kinds]}{" "}
+            {kindLabel(view.metadata.kind)}{" "}
             <a href={urlOf(view)}>
               <b>{view.metadata.name}</b>
             </a>{" "}

@@ -1,9 +1,10 @@
 // A generic list for every resource kind in a workspace, tenant or region, including kinds without a dedicated page.
 
 import { useEffect, useState } from "preact/hooks";
+import { KINDS, type Kind } from "rempart-api";
 import { listFirstOrEmpty } from "../api/call";
 import { createPermission } from "../api/dry-run";
-import { COLLECTIONS_OF_REGION, collection, nameOf, skusOf, type Collection } from "../api/path";
+import { collection } from "../api/path";
 import type { Network, Resource, Status } from "../api/resource";
 import { DialogButton } from "../components/dialog";
 import { Select, NameField } from "../components/field";
@@ -13,26 +14,10 @@ import { ResourceLink } from "../components/resource";
 import { navigate, setQuery, useUrl, type Params } from "../components/router";
 import { Explanation, State } from "../components/state";
 import { t } from "../locales";
+import { LABELLED_KINDS, kindTitle } from "../locales/kinds";
 
 type Any = Resource<unknown, Status>;
 type Option = readonly [collection: string, label: string];
-
-const IN_WORKSPACE: Collection[] = [
-  "instances",
-  "block-storages",
-  "snapshots",
-  "backups",
-  "backup-schedules",
-  "backup-buckets",
-  "networks",
-  "nics",
-  "public-ips",
-  "internet-gateways",
-  "security-groups",
-  "security-group-rules",
-];
-const IN_TENANT: Collection[] = ["workspaces", "workspace-quotas", "images", "roles", "role-assignments", "service-accounts"];
-const SHARED = { tenant: "public" };
 
 const columns: () => Column<Any>[] = () => [
   {
@@ -48,34 +33,21 @@ const columns: () => Column<Any>[] = () => [
   { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
 ];
 
-/** Returns the label of a collection, preferring the title of its dedicated page. */
-const label = (kind: string): string =>
-  ({
-    instances: t.nav.instances,
-    "block-storages": t.nav.volumes,
-    snapshots: t.nav.snapshots,
-    backups: t.nav.backups,
-    networks: t.nav.networks,
-    "public-ips": t.nav.publicIps,
-    "security-groups": t.nav.securityGroups,
-    workspaces: t.workspaces,
-    images: t.nav.images,
-    roles: t.roles,
-    "service-accounts": t.serviceAccounts,
-    tenants: t.nav.tenants,
-    hosts: t.nav.hosts,
-    regions: t.region,
-    "address-pools": t.nav.addressPools,
-  })[kind] ??
-  t.collections[kind] ??
-  kind;
+const isSku = (kind: Kind) => KINDS[kind].collection === "skus";
+
+/** Returns the option for a kind below the path `parent`, which is empty or ends with a slash. */
+const option = (kind: Kind, parent: string, title = kindTitle(kind)): Option => [
+  `${KINDS[kind].provider}/v1/${parent}${KINDS[kind].collection}`,
+  title,
+];
+
+const kindsIn = (scope: (typeof KINDS)[Kind]["scope"]) =>
+  LABELLED_KINDS.filter((kind) => KINDS[kind].scope === scope && !isSku(kind));
 
 const ofRegion = (): Option[] => [
-  ...COLLECTIONS_OF_REGION.map((item) => [item, label(nameOf(item))] as const),
-  [skusOf("instances", SHARED), t.instanceSizes],
-  [skusOf("block-storages", SHARED), t.storageClasses],
-  [skusOf("networks", SHARED), t.networkClasses],
-  [collection("images", SHARED), t.sharedImages],
+  ...kindsIn("global").map((kind) => option(kind, "")),
+  ...LABELLED_KINDS.filter(isSku).map((kind) => option(kind, "tenants/public/")),
+  option("image", "tenants/public/", t.sharedImages),
 ];
 
 function useKinds({ tenant, workspace }: Params): Option[] {
@@ -83,17 +55,19 @@ function useKinds({ tenant, workspace }: Params): Option[] {
   useEffect(() => {
     if (!tenant) return;
     void listFirstOrEmpty<Network>(collection("networks", { tenant, workspace })).then(
-      (all) => setNetworks(all.map((item) => item.metadata.ref)),
+      (all) => setNetworks(all.map((item) => item.metadata.name)),
       () => {},
     );
   }, [tenant, workspace]);
   if (!tenant) return ofRegion();
-  const named = (kinds: Collection[], scope: { tenant: string; workspace?: string | undefined }) =>
-    kinds.map((kind) => [collection(kind, scope), label(kind)] as const);
-  const inNetworks = networks.flatMap((ref) =>
-    ["subnets", "route-tables"].map((kind) => [`${ref}/${kind}`, `${label(kind)} · ${nameOf(ref)}`] as const),
-  );
-  return [...named(IN_WORKSPACE, { tenant, workspace }), ...inNetworks, ...named(IN_TENANT, { tenant })];
+  const inside = `tenants/${tenant}/workspaces/${workspace}/`;
+  return [
+    ...kindsIn("workspace").map((kind) => option(kind, inside)),
+    ...networks.flatMap((name) =>
+      kindsIn("network").map((kind) => option(kind, `${inside}networks/${name}/`, `${kindTitle(kind)} · ${name}`)),
+    ),
+    ...kindsIn("tenant").map((kind) => option(kind, `tenants/${tenant}/`)),
+  ];
 }
 
 export function Resources({ params }: { params: Params }) {

@@ -6,7 +6,7 @@ import { collection } from "../api/path";
 import { CreateButton } from "../components/create-button";
 import { asList, asText } from "../components/draft";
 import { Select, NameField } from "../components/field";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 
 const VERBS = {
   none: [],

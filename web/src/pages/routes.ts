@@ -28,6 +28,7 @@ export const routes: readonly Route[] = [
   ["/t/:tenant/w/:workspace/addresses", () => tenant().then((file) => file.Addresses)],
   ["/t/:tenant/w/:workspace/resources", () => tenant().then((file) => file.Resources)],
   ["/t/:tenant/images", () => tenant().then((file) => file.Images)],
+  ["/t/:tenant/ssh-keys", () => import("./ssh-keys").then((file) => file.SshKeys)],
   ["/t/:tenant/members", () => tenant().then((file) => file.Members)],
   ["/t/:tenant/activity", () => tenant().then((file) => file.Activity)],
   // A separate chunk, which includes the YAML library.

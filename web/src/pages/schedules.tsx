@@ -1,16 +1,16 @@
-// Backup schedules: interval, retention and the volumes covered.
+// Backup schedules: interval, time of day, retention, and the volumes or instances covered.
 
-import { useEffect, useState } from "preact/hooks";
-import { listFirst } from "../api/call";
+import { useState } from "preact/hooks";
 import { collection, nameOf } from "../api/path";
-import type { BackupSchedule, Volume } from "../api/resource";
+import type { BackupSchedule, BackupScheduleSpec } from "../api/resource";
+import { NameChoices } from "../components/choices";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
-import { Checkbox, Select, NameField, TextField } from "../components/field";
+import { Select, NameField, TextField } from "../components/field";
 import { duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { DeleteButton, NameWithExplanation } from "../components/resource";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
 
 interface Scope {
@@ -18,18 +18,26 @@ interface Scope {
   workspace: string;
 }
 
+const RETENTION = ["keep", "keepDaily", "keepWeekly", "keepMonthly"] as const;
+type Retention = Record<(typeof RETENTION)[number], string>;
+
+const timingOf = ({ everyHours = 24, at, timeZone = "UTC" }: BackupScheduleSpec) =>
+  [duration(everyHours), at && `${at} (${timeZone})`].filter(Boolean).join(" · ");
+
+const retentionOf = (spec: BackupScheduleSpec) =>
+  RETENTION.flatMap((rule) => (spec[rule] ? t.labelled(t.retentionRules[rule], number(spec[rule])) : [])).join(" · ");
+
+function sourcesOf({ allInstances, instanceRefs = [], blockStorageRefs = [] }: BackupScheduleSpec): string {
+  const named = [...instanceRefs, ...blockStorageRefs].map((item) => nameOf(item.resource));
+  if (allInstances) return formatList([t.coverage.allInstances, ...named]);
+  return named.length ? formatList(named) : t.coverage.allVolumes;
+}
+
 const columns: () => Column<BackupSchedule>[] = () => [
   { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
-  { title: t.interval, cell: ({ spec }) => duration(spec.everyHours) },
-  { title: t.retention, cell: ({ spec }) => number(spec.keep), number: true },
-  {
-    title: t.source,
-    cell: ({ spec }) => {
-      const named = [...(spec.instanceRefs ?? []), ...(spec.blockStorageRefs ?? [])];
-      return named.length ? formatList(named.map((item) => nameOf(item.resource))) : t.allVolumes;
-    },
-    wide: true,
-  },
+  { title: t.interval, cell: ({ spec }) => timingOf(spec) },
+  { title: t.retention, cell: ({ spec }) => retentionOf(spec) },
+  { title: t.source, cell: ({ spec }) => sourcesOf(spec), wide: true },
   {
     title: "",
     cell: (view) => (
@@ -63,83 +71,105 @@ export function Schedules({ scope }: { scope: Scope }) {
 /** Common intervals, in hours. */
 const USUAL = [1, 6, 12, 24, 168];
 
+const COVERAGE = ["allVolumes", "allInstances", "block-storages", "instances"] as const;
+/** Everything of a kind, or the collection from which the user selects. */
+type Coverage = (typeof COVERAGE)[number];
+
 function NewSchedule({ scope }: { scope: Scope }) {
   const [name, setName] = useState("");
   const [hours, setHours] = useState("24");
-  const [keep, setKeep] = useState("14");
+  const [at, setAt] = useState("");
+  const [timeZone, setTimeZone] = useState(() => Intl.DateTimeFormat().resolvedOptions().timeZone);
+  const [retention, setRetention] = useState<Retention>({ keep: "14", keepDaily: "", keepWeekly: "", keepMonthly: "" });
+  const [coverage, setCoverage] = useState<Coverage>("allVolumes");
+  const [selected, select] = useState<string[]>([]);
   const [quiesce, setQuiesce] = useState(false);
   const [bucket, setBucket] = useState("");
-  const [volumes, setVolumes] = useState<string[]>([]);
-  /** The selected volumes, or `undefined` for all volumes in the workspace. */
-  const [chosen, choose] = useState<ReadonlySet<string>>();
-  useEffect(() => {
-    const found = listFirst<Volume>(collection("block-storages", scope));
-    void found.then(
-      (all) => setVolumes(all.map((item) => item.metadata.name)),
-      () => {},
-    );
-  }, []);
   const ref = `${collection("backup-schedules", scope)}/${name || "nightly"}`;
-  const body = {
-    spec: {
-      everyHours: Number(hours),
-      keep: Number(keep),
-      ...optionsOf(quiesce, bucket),
-      ...(chosen && { blockStorageRefs: [...chosen].map((item) => ({ resource: `block-storages/${item}` })) }),
-    },
-  };
-  const toggle = (item: string) => {
-    const next = new Set(chosen);
-    if (!next.delete(item)) next.add(item);
-    choose(next);
+  const selectsFrom = coverage === "instances" || coverage === "block-storages" ? coverage : undefined;
+  const references = selected.map((item) => ({ resource: `${coverage}/${item}` }));
+  const rules = RETENTION.filter((rule) => retention[rule]);
+  // The time zone also determines the days, weeks and months of the retention.
+  const usesCalendar = at !== "" || rules.some((rule) => rule !== "keep");
+  const spec: BackupScheduleSpec = {
+    everyHours: Number(hours),
+    ...(at && { at }),
+    ...(usesCalendar && timeZone && { timeZone }),
+    ...Object.fromEntries(rules.map((rule) => [rule, Number(retention[rule])])),
+    ...(coverage === "allInstances" && { allInstances: true }),
+    ...(coverage === "instances" && { instanceRefs: references }),
+    ...(coverage === "block-storages" && { blockStorageRefs: references }),
+    ...optionsOf(quiesce, bucket),
   };
   return (
     <CreateButton
       label={t.createSchedule}
       title={t.createSchedule}
-      disabledReason={chosen && !chosen.size ? t.errors.noVolume : undefined}
-      resource={{ ref, body }}
+      disabledReason={selectsFrom && !selected.length ? t.emptySelection[selectsFrom] : undefined}
+      resource={{ ref, body: { spec } }}
       read={(name, spec) => {
-        const named = asList(spec.blockStorageRefs).map(asTarget);
+        const [instances, volumes] = [asList(spec.instanceRefs), asList(spec.blockStorageRefs)];
         setName(name);
-        setHours(asText(spec.everyHours));
-        setKeep(asText(spec.keep));
+        setHours(asText(spec.everyHours) || "24");
+        setAt(asText(spec.at));
+        setTimeZone(asText(spec.timeZone) || (spec.at ? "UTC" : timeZone));
+        setRetention(Object.fromEntries(RETENTION.map((rule) => [rule, asText(spec[rule])])) as Retention);
+        if (spec.allInstances === true) setCoverage("allInstances");
+        else setCoverage(instances.length ? "instances" : volumes.length ? "block-storages" : "allVolumes");
+        select((instances.length ? instances : volumes).map(asTarget));
         setQuiesce(spec.quiesce === true);
         setBucket(asTarget(spec.bucketRef));
-        choose(named.length ? new Set(named) : undefined);
       }}
     >
       <NameField label={t.name} value={name} onValue={setName} placeholder="nightly" />
       <Select
-        label={t.interval}
-        value={hours}
-        onValue={setHours}
-        options={[...new Set([...USUAL, Number(hours) || 24])].map((item) => [String(item), duration(item)])}
+        label={t.source}
+        value={coverage}
+        onValue={(value) => (setCoverage(value as Coverage), select([]))}
+        options={COVERAGE.map((item) => [item, t.coverage[item]])}
+        hint={t.coverageHint}
       />
-      <TextField
-        label={t.backupsToKeep}
-        type="number"
-        min={1}
-        max={1000}
-        required
-        value={keep}
-        onValue={setKeep}
-        hint={t.backupsToKeepHint}
-      />
-      <Checkbox
-        label={t.allVolumes}
-        checked={!chosen}
-        onValue={(all) => choose(all ? undefined : new Set())}
-        hint={t.allVolumesHint}
-      />
-      {chosen && (
-        <fieldset class="choices">
-          <legend>{t.nav.volumes}</legend>
-          {volumes.map((item) => (
-            <Checkbox key={item} label={item} checked={chosen.has(item)} onValue={() => toggle(item)} />
-          ))}
-        </fieldset>
+      {selectsFrom && (
+        <NameChoices
+          label={t.coverage[selectsFrom]}
+          collection={collection(selectsFrom, scope)}
+          value={selected}
+          onValue={select}
+        />
       )}
+      <div class="columns">
+        <Select
+          label={t.interval}
+          value={hours}
+          onValue={setHours}
+          options={[...new Set([...USUAL, Number(hours) || 24])].map((item) => [String(item), duration(item)])}
+        />
+        <TextField label={t.timeOfDay} type="time" value={at} onValue={setAt} hint={t.timeOfDayHint} />
+      </div>
+      {usesCalendar && (
+        <Select
+          label={t.timeZone}
+          value={timeZone}
+          onValue={setTimeZone}
+          options={[...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((zone) => [zone, zone])}
+        />
+      )}
+      <fieldset class="columns">
+        <legend>{t.backupsToKeep}</legend>
+        {RETENTION.map((rule) => (
+          <TextField
+            key={rule}
+            label={t.retentionRules[rule]}
+            type="number"
+            min={rule === "keep" ? 1 : 0}
+            max={1000}
+            required={rule === "keep"}
+            value={retention[rule]}
+            onValue={(count) => setRetention({ ...retention, [rule]: count })}
+          />
+        ))}
+      </fieldset>
+      <small>{t.backupsToKeepHint}</small>
       <Bucket scope={scope} value={bucket} onValue={setBucket} />
       <Quiesce checked={quiesce} onValue={setQuiesce} />
     </CreateButton>

@@ -9,7 +9,7 @@ import { DialogButton } from "../components/dialog";
 import { createSnippets, writeSnippets } from "../components/commands";
 import { NameField } from "../components/field";
 import { download } from "../components/download";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 
 async function makeKey(): Promise<{ x: string; pem: string }> {
   // Web Crypto is only available over TLS. Older browsers also lack Ed25519.
@@ -49,13 +49,14 @@ export function NewAccount({ tenant }: { tenant: string }) {
   );
 }
 
+const keysOf = (view: ServiceAccount) => view.spec.keys ?? [];
 const withKeys = (view: ServiceAccount, keys: AccountKey[]) => bodyOf({ ...view, spec: { ...view.spec, keys } });
 
 export function AddKey({ view }: { view: ServiceAccount }) {
   const { tenant, name, ref } = view.metadata;
   let kid = today();
-  for (let count = 2; view.spec.keys.some((key) => key.kid === kid); count++) kid = `${today()}-${count}`;
-  const added = (x: string) => (now: ServiceAccount) => withKeys(now, [...now.spec.keys, publicKey(kid, x)]);
+  for (let count = 2; keysOf(view).some((key) => key.kid === kid); count++) kid = `${today()}-${count}`;
+  const added = (x: string) => (now: ServiceAccount) => withKeys(now, [...keysOf(now), publicKey(kid, x)]);
   return (
     <DialogButton
       label={t.addKey}
@@ -72,15 +73,15 @@ export function AddKey({ view }: { view: ServiceAccount }) {
 
 export function Keys({ view }: { view: ServiceAccount }) {
   const { ref } = view.metadata;
-  if (!view.spec.keys.length) return <>–</>;
+  if (!keysOf(view).length) return <>–</>;
   const without = (kid: string) => (now: ServiceAccount) =>
     withKeys(
       now,
-      now.spec.keys.filter((key) => key.kid !== kid),
+      keysOf(now).filter((key) => key.kid !== kid),
     );
   return (
     <ul class="plain">
-      {view.spec.keys.map(({ kid }) => (
+      {keysOf(view).map(({ kid }) => (
         <li key={kid} class="row">
           {kid}
           <DialogButton

@@ -15,7 +15,7 @@ import { Listing, type Column } from "../components/listing";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
 import { DeleteButton, NameWithExplanation } from "../components/resource";
-import { t } from "../locales";
+import { t } from "../locales/tenant";
 import { Quiesce, optionsOf } from "./backup-options";
 import { RemainingQuota } from "./quota";
 import { StorageClass } from "./storage-class";

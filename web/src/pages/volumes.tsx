@@ -13,10 +13,11 @@ import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
-import { t } from "../locales";
+import { DeleteButton, NameWithExplanation, deletionBlocker } from "../components/resource";
+import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { TakeBackup, RelativeTime } from "./backups";
+import { ProtectionButton } from "./protection";
 import { RemainingQuota } from "./quota";
 import { TakeSnapshot } from "./snapshots";
 import { StorageClass, VolumeCost, speed } from "./storage-class";
@@ -46,6 +47,7 @@ export function Volumes({ params }: { params: Params }) {
           <Extend view={view} />
           <TakeSnapshot of={view} />
           <TakeBackup scope={{ tenant, workspace }} of={view} />
+          <ProtectionButton view={view} />
           <Delete view={view} />
         </div>
       ),
@@ -156,9 +158,9 @@ function Extend({ view }: { view: Volume }) {
 }
 
 function Delete({ view }: { view: Volume }) {
-  const { name, tenant = "", workspace, deletedAt } = view.metadata;
+  const { name, tenant = "", workspace } = view.metadata;
   const user = resolve(view.status?.attachedTo, { tenant, workspace });
-  const blocked = deletedAt ? t.errors.deleting : user ? t.errors.volumeAttached(nameOf(user)) : false;
+  const blocked = deletionBlocker(view) ?? (user && t.errors.volumeAttached(nameOf(user)));
   return (
     <DeleteButton view={view} kind="volume" blocked={blocked} typed={name}>
       {t.deleteVolumeHint}

@@ -1,11 +1,11 @@
-// Instance actions shared by all pages: power actions, and deletion together with dependent resources.
+// Instance actions shared by all pages: power actions, and the request that deletes an instance with its parts.
 
-import { Problem, post, find, remove, listFirstOrEmpty } from "../../api/call";
+import { post, find } from "../../api/call";
 import { createPermission, type RequiredPermission } from "../../api/dry-run";
 import { collection, actionPath, nameOf, resolve, type Scope } from "../../api/path";
-import type { Instance, Metadata, Nic, Resource, Snapshot } from "../../api/resource";
-import { errorMessage } from "../../components/dialog";
-import { command, type Snippets } from "../../components/commands";
+import type { Instance, Plan, Volume } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { command, deleteSnippets, scopeFlags, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
 
 export type PowerAction = "start" | "stop" | "restart";
@@ -28,9 +28,6 @@ export const powerPermission = (action: PowerAction, view: Instance): RequiredPe
 export const consolePermission = (view: Instance) => powerPermission("restart", view);
 export const createInstancePermission = (scope: Scope) => createPermission(collection("instances", scope));
 
-export const scopeFlags = ({ tenant, workspace }: { tenant?: string; workspace?: string }) =>
-  ["-t", tenant, "-w", workspace] as const;
-
 export function powerSnippets(action: PowerAction, view: Instance): Snippets {
   const { name } = view.metadata;
   return {
@@ -42,52 +39,27 @@ export function powerSnippets(action: PowerAction, view: Instance): Snippets {
   };
 }
 
-/** The annotation with which `rempart run` and this console mark resources created for a single instance. */
-const OWNER_ANNOTATION = "rempart.run.made-for";
-
 /** Returns the volumes of an instance, boot volume first. */
-export const volumesOf = ({ spec, metadata }: Instance) =>
+export const volumesOf = ({ spec, metadata: { tenant = "", workspace } }: Instance) =>
   [spec.bootVolume, ...(spec.dataVolumes ?? [])].flatMap(
-    ({ deviceRef }) => resolve(deviceRef, scopeOf(metadata), "block-storages") ?? [],
+    ({ deviceRef }) => resolve(deviceRef, { tenant, workspace }, "block-storages") ?? [],
   );
 
-/** Returns whether a volume was created separately. Only a boot volume named after the instance by `run` or this console was not. */
-export const isSeparate = (view: Instance, volume: string) =>
-  volumesOf(view).indexOf(volume) > 0 || (volume === volumesOf(view)[0] && nameOf(volume) !== `${view.metadata.name}-boot`);
-
-const scopeOf = ({ tenant = "", workspace }: Metadata): Scope => ({ tenant, workspace });
-
-/** Returns the resources that can be deleted with an instance, in deletion order. */
-export async function dependents(view: Instance): Promise<Metadata[]> {
-  const scope = scopeOf(view.metadata);
-  const nicRef = resolve(view.spec.primaryNicRef, scope, "nics");
-  const nic = nicRef ? await find<Nic>(nicRef) : undefined;
-  const isOwn = (item: Resource<unknown, unknown> | undefined) => item?.annotations?.[OWNER_ANNOTATION] === view.metadata.name;
-  // A NIC that is kept also keeps its public IPs.
-  const addressRefs = (isOwn(nic) && nic?.spec.publicIpRefs) || [];
-  const addresses = await Promise.all(addressRefs.map((item) => find<Resource>(resolve(item, scope, "public-ips")!)));
-  const volumes = await Promise.all(volumesOf(view).map((ref) => find<Resource>(ref)));
-  return [...[nic, ...addresses].filter(isOwn), ...volumes].flatMap((item) => item?.metadata ?? []);
+/** Returns the attached volumes that the instance does not own. They are kept unless the user selects them. */
+export async function separateVolumes(view: Instance): Promise<string[]> {
+  const refs = volumesOf(view);
+  const volumes = await Promise.all(refs.map((ref) => find<Volume>(ref)));
+  const isOwned = (volume: Volume | undefined) => volume && "owner" in volume.status && volume.status.owner === view.metadata.ref;
+  // Earlier releases recorded no owner on a boot volume, but named it after the instance.
+  return refs.filter((ref, at) => !isOwned(volumes[at]) && (at > 0 || nameOf(ref) !== `${view.metadata.name}-boot`));
 }
 
-/** Deletes an instance, then each of `parts`. One failure does not stop the others; the error lists every resource that remains. */
-export async function removeAll(view: Instance, parts: readonly Metadata[]): Promise<void> {
-  // Check first: the server refuses to delete a volume that has snapshots, and by then the instance would be gone.
-  const scope = scopeOf(view.metadata);
-  const holding = (await listFirstOrEmpty<Snapshot>(collection("snapshots", scope), 10_000)).filter(
-    ({ metadata, status }) =>
-      !metadata.deletedAt && status?.volumes.some((item) => parts.some(({ ref }) => ref === resolve(item, scope))),
-  );
-  if (holding.length) throw new Error(t.errors.hasSnapshots(holding.map((item) => item.metadata.name).join(", ")));
-  await remove(view.metadata.ref);
-  const failures: string[] = [];
-  for (const part of parts) {
-    await remove(part.ref).catch((error: unknown) => {
-      if (!(error instanceof Problem && error.status === 404))
-        failures.push(`${kindOf(part)} ${part.name} (${errorMessage(error)})`);
-    });
-  }
-  if (failures.length) throw new Error(t.errors.resourcesRemain(failures.join(", ")));
-}
+/** Builds the request that deletes an instance with all its volumes and its own network resources, except for `keep`. */
+export const deleteRequest = (view: Instance, keep: string[]) =>
+  workflowRequest(view.metadata.ref, "delete", { dataVolumes: "all", ...(keep.length > 0 && { keep }) });
 
-export const kindOf = ({ kind }: Metadata) => t.kinds[kind as keyof typeof t.kinds] ?? kind;
+/** Returns the CLI and Terraform commands that delete the same resources as a plan. */
+export function deleteEquivalents(view: Instance, plan: Plan | undefined): Omit<Snippets, "requests"> {
+  const parts = plan?.changes.filter(({ action }) => action === "delete").map(({ ref }) => ref) ?? [];
+  return deleteSnippets(...new Set([view.metadata.ref, ...parts]));
+}

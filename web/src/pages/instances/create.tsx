@@ -1,70 +1,36 @@
-// The form that creates an instance. Every option has a default.
+// The form that launches an instance. Every option has a default, and the server creates the instance with all its parts or nothing.
 
 import { useEffect, useState } from "preact/hooks";
-import { find, listFirst, listFirstOrEmpty } from "../../api/call";
-import { createPermission, usePermissionError } from "../../api/dry-run";
-import { collection, actionPath, nameOf, tenantRef } from "../../api/path";
-import type { Image, Network, Region, SecurityGroup, Sku, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
-import { defaultOf, listSkus } from "../../api/skus";
+import { collection } from "../../api/path";
+import type { Image } from "../../api/resource";
+import { defaultOf } from "../../api/skus";
+import { DEFAULT_NETWORK, runWorkflow, workflowRequest } from "../../api/workflow";
 import { useTask, errorMessage } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
-import { Commands, command, createSnippets, type Snippets } from "../../components/commands";
-import { DraftViews, asList, asTarget, asText, useDraft } from "../../components/draft";
+import { Commands } from "../../components/commands";
+import { DraftViews, useDraft } from "../../components/draft";
 import { Checkbox, Select, TextArea, NameField, TextField } from "../../components/field";
 import { plainSize } from "../../components/format";
+import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
-import { t } from "../../locales";
-import { loginName, newPassword, type Password } from "./login";
-import type { CreatedResources, Step } from "../networks/plan";
+import { t } from "../../locales/tenant";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
 import { classLabel } from "../storage-class";
 import { createInstancePermission } from "./actions";
+import { imageName, loadCatalogue, type Catalogue } from "./catalogue";
 import { GroupPreview } from "./groups";
-import { DEFAULT, executePlan, withOwner, plan, type InstanceOptions } from "./plan";
-import { Sizes, quotaExceededBy, smallestFirst } from "./sizes";
-
-interface Catalogue {
-  images: Image[];
-  skus: Sku[];
-  storageSkus: StorageSku[];
-  zones: string[];
-  networks: string[];
-  groups: string[];
-  usage: Usages;
-  isNew: boolean;
-}
-
-async function loadCatalogue(tenant: string, workspace: string): Promise<Catalogue> {
-  const scope = { tenant, workspace };
-  const [own, shared, sizes, storageSkus, regions, networks, groups, owner, existing] = await Promise.all([
-    listFirstOrEmpty<Image>(collection("images", { tenant })),
-    listFirstOrEmpty<Image>(collection("images", { tenant: "public" })),
-    listSkus<Sku>("instances", tenant),
-    listSkus<StorageSku>("block-storages", tenant),
-    listFirst<Region>("seca.region/v1/regions"),
-    listFirstOrEmpty<Network>(collection("networks", scope)),
-    listFirstOrEmpty<SecurityGroup>(collection("security-groups", scope)),
-    find<Tenant>(tenantRef(tenant)),
-    find<Workspace>(`${collection("workspaces", { tenant })}/${workspace}`),
-  ]);
-  const names = (all: { metadata: { name: string } }[]) => [...new Set([DEFAULT, ...all.map((item) => item.metadata.name)])];
-  return {
-    images: [...own, ...shared].filter((image) => image.status?.state === "active"),
-    skus: smallestFirst(sizes),
-    storageSkus,
-    zones: regions.flatMap((region) => region.spec.availableZones),
-    networks: names(networks),
-    groups: names(groups),
-    usage: owner?.status?.usage ?? {},
-    isNew: !existing,
-  };
-}
+import { KeyFields, privateKeyError } from "./keys";
+import { BOOT_SOURCES, launchCommand, launchWarnings, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
+import { loginName, newPassword, type Password } from "./login";
+import { Sizes, quotaExceededBy } from "./sizes";
 
 /** The storage key of the SSH keys last used in this browser. */
 const KEYS = "ssh-keys";
 
-const toGigabytes = (image: Image | undefined) => Math.max(1, Math.ceil((image?.status?.sizeMB ?? 1) / 1024));
+const toGigabytes = (image: Image | undefined) => Math.max(1, Math.ceil((image?.status.sizeMB ?? 1) / 1024));
+
+const COLLECTIONS = { bootVolume: "block-storages", snapshot: "snapshots", backup: "backups" } as const;
 
 export function CreateInstance({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;
@@ -87,160 +53,112 @@ export function CreateInstance({ params }: { params: Params }) {
   );
 }
 
-function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: string; workspace: string }) {
-  const [name, setName] = useState("");
-  const [image, setImage] = useState(catalogue.images[0]?.metadata.ref ?? "");
-  const [sku, setSku] = useState(
-    (defaultOf(catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage))) ?? defaultOf(catalogue.skus))?.metadata
-      .name ?? "",
-  );
-  const [sizeGB, setSize] = useState("");
-  const [storageSku, setStorageSku] = useState(defaultOf(catalogue.storageSkus)?.metadata.name ?? "");
-  const [zone, setZone] = useState(catalogue.zones[0] ?? "");
-  const [network, setNetwork] = useState(DEFAULT);
-  const [group, setGroup] = useState(DEFAULT);
-  const [publicAddress, setPublicAddress] = useState(true);
-  const [keys, setKeys] = useState(localStorage.getItem(KEYS) ?? "");
-  const [userData, setUserData] = useState("");
-  const [password, setPassword] = useState<Password>();
-  const [{ steps, of }, setPlan] = useState<{ steps: Step[]; of?: string }>({ steps: [] });
-  const [created] = useState<CreatedResources>(() => new Map());
-  const { busy, problem, run } = useTask();
-  const chosen = catalogue.images.find((item) => item.metadata.ref === image);
-  const minimumGB = toGigabytes(chosen);
-  const sshKeys = keys
-    .split("\n")
-    .map((line) => line.trim())
-    .filter((line) => line && !line.startsWith("#"));
-  const wanted: InstanceOptions | undefined = chosen && {
-    name: name || "web-1",
-    image: chosen,
-    sku,
-    storageSku,
-    zone,
-    sizeGB: Math.max(minimumGB, Number(sizeGB) || 0),
-    network: network || undefined,
-    groups: [group],
-    publicAddress: Boolean(network) && publicAddress,
-    sshKeys,
-    userData: userData || (password?.userData ?? ""),
+/** Returns the defaults that depend on the boot source. Copies keep the size and storage class of their source. */
+const sourceDefaults = (source: BootSource, { images, storageSkus }: Catalogue) => ({
+  source,
+  sourceName: source === "image" ? (images[0]?.metadata.name ?? "") : "",
+  volumeSku: source === "image" ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
+  sizeGB: "",
+});
+
+function initialFields(catalogue: Catalogue): LaunchFields {
+  const affordable = catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage));
+  return {
+    ...sourceDefaults("image", catalogue),
+    sku: (defaultOf(affordable) ?? defaultOf(catalogue.skus))?.metadata.name ?? "",
+    zone: "",
+    network: DEFAULT_NETWORK,
+    group: DEFAULT_NETWORK,
+    publicIp: true,
+    keys: { names: [], pasted: localStorage.getItem(KEYS) ?? "" },
+    userData: "",
+    isProtected: false,
   };
+}
+
+function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: string; workspace: string }) {
   const scope = { tenant, workspace };
-  useEffect(() => {
-    let stale = false;
-    if (wanted)
-      void plan(scope, catalogue.isNew, wanted).then(
-        (steps) => stale || setPlan({ steps, of: JSON.stringify(wanted) }),
-        () => {},
-      );
-    return () => void (stale = true);
-  }, [JSON.stringify(wanted)]);
-  // Exclude resources shared with other instances, which this form must not edit.
-  const draft = useDraft(
-    steps.filter((step) => !step.shared),
-    ({ instance, nic, "block-storage": disk }) => {
-      if (!instance || !disk) return;
-      const { metadata, spec } = instance;
-      setName(metadata.name);
-      setSku(asTarget(spec.skuRef));
-      setZone(asText(spec.zone));
-      setKeys(asList(spec.sshKeys).map(asText).join("\n"));
-      if (asText(spec.userData) !== wanted?.userData) {
-        setUserData(asText(spec.userData));
-        setPassword(undefined);
-      }
-      setSize(asText(disk.spec.sizeGB));
-      setStorageSku(asTarget(disk.spec.skuRef));
-      const source = asTarget(disk.spec.sourceImageRef);
-      if (source !== nameOf(image))
-        setImage(catalogue.images.find((item) => item.metadata.name === source)?.metadata.ref ?? image);
-      setGroup(asTarget(asList(nic?.spec.securityGroupRefs)[0]) || group);
+  const [name, setName] = useState("");
+  const [fields, setFields] = useState(() => initialFields(catalogue));
+  const [password, setPassword] = useState<Password>();
+  const { busy, problem, run } = useTask();
+  const set = (changes: Partial<LaunchFields>) => setFields((before) => ({ ...before, ...changes }));
+  /** Returns the props that bind a control to a field. */
+  const bind = <K extends keyof LaunchFields>(key: K) => ({
+    value: fields[key],
+    onValue: (value: LaunchFields[K]) => set({ [key]: value }),
+  });
+  const { source, network } = fields;
+  const launch = toLaunch({ ...fields, userData: fields.userData || (password?.userData ?? "") }, catalogue.isNew);
+  const draft = useDraft(launch, {
+    format: "request",
+    read: (written) => {
+      const read = toFields(written);
+      const keepsPassword = read.userData === password?.userData;
+      if (!keepsPassword) setPassword(undefined);
+      setFields(keepsPassword ? { ...read, userData: "" } : read);
     },
-    of !== JSON.stringify(wanted),
-  );
-  const drafted = (steps: Step[]) => withOwner(steps.map((step) => (step.shared ? step : draft.applyTo(step))));
+  });
+  const shownName = name || "web-1";
+  const ref = `${collection("instances", scope)}/${shownName}`;
+  const request = workflowRequest(ref, "launch", draft.document);
   const submit = (event: Event) => {
     event.preventDefault();
-    if (!wanted || busy || submitDisabledReason) return;
+    if (busy || submitDisabledReason) return;
     void run(async () => {
-      await draft.check();
-      const all = drafted(await plan(scope, catalogue.isNew, wanted));
-      await executePlan(all, created);
+      launchWarnings.set(ref, (await runWorkflow(request)).warnings ?? []);
       // Store the keys only after the server has accepted them: users sometimes paste a private key by mistake.
-      localStorage.setItem(KEYS, keys);
-      navigate(`/t/${tenant}/w/${workspace}/instances/${nameOf(all.at(-1)!.ref)}`);
+      localStorage.setItem(KEYS, fields.keys.pasted);
+      navigate(`/t/${tenant}/w/${workspace}/instances/${name}`);
     });
   };
-  const selectedSku = catalogue.skus.find((item) => item.metadata.name === sku);
-  const diskClass = catalogue.storageSkus.find((item) => item.metadata.name === storageSku);
+  const image = catalogue.images.find((item) => imageName(item, catalogue.images) === launch.image);
+  const selectedSku = catalogue.skus.find((item) => item.metadata.name === fields.sku);
+  const diskClass = catalogue.storageSkus.find((item) => item.metadata.name === fields.volumeSku);
+  // The sizes of other sources are not known here. The server checks their quota.
+  const bootGB = image ? Math.max(toGigabytes(image), launch.sizeGB || 0) : 0;
   // The password is set through user data, and an instance has only one such document.
-  const passwordConflict = password && userData ? t.errors.passwordOrUserData : undefined;
-  const otherUsage = { volumes: 1, storageGB: wanted?.sizeGB ?? 0, publicIps: Number(wanted?.publicAddress ?? 0) };
-  const exceeded = (selectedSku && quotaExceededBy(selectedSku, catalogue.usage)) ?? exceededQuota(catalogue.usage, otherUsage);
-  const noVolumes = usePermissionError(createPermission(collection("block-storages", scope)));
-  const noNics = usePermissionError(network ? createPermission(collection("nics", scope)) : []);
-  const permissionError = noVolumes
-    ? t.errors.missingPermission(t.nav.volumes)
-    : noNics && t.errors.missingPermission(t.collections.nics!);
-  const submitDisabledReason = !chosen
-    ? t.errors.noImage
-    : (permissionError ?? draft.syntaxError ?? (exceeded ? t.errors.quotaExceeded(exceeded) : passwordConflict));
-  const shown = drafted(steps);
-  const written = createSnippets(...shown);
-  const instance = shown.at(-1)?.ref ?? "";
-  const snippets: Snippets = {
-    rempart: draft.extras.length
-      ? `${written.rempart}\n${command("rempart", "start", nameOf(instance), "-t", tenant, "-w", workspace)}`
-      : command(
-          "rempart",
-          "run",
-          wanted?.name,
-          "--image",
-          chosen?.metadata.name,
-          "--sku",
-          sku,
-          "--zone",
-          zone,
-          wanted && wanted.sizeGB > minimumGB && `--size-gb=${wanted.sizeGB}`,
-          diskClass !== defaultOf(catalogue.storageSkus) && `--volume-sku=${storageSku}`,
-          network === "" && "--no-network",
-          network !== "" && network !== DEFAULT && `--network=${network}`,
-          network !== "" && group !== DEFAULT && `--security-group=${group}`,
-          wanted?.publicAddress && "--public-ip",
-          sshKeys.length > 0 && "--ssh-key=id_ed25519.pub",
-          Boolean(wanted?.userData) && "--user-data=user-data",
-          catalogue.isNew && "--create-workspace",
-          "-t",
-          tenant,
-          "-w",
-          workspace,
-        ),
-    requests: [...written.requests, { method: "POST", path: actionPath(instance, "start") }],
-    terraform: written.terraform,
+  const passwordConflict = password && fields.userData ? t.errors.passwordOrUserData : undefined;
+  const otherUsage = {
+    volumes: Number(source !== "bootVolume"),
+    storageGB: bootGB,
+    publicIps: Number(Boolean(launch.network?.publicIp)),
   };
+  const exceeded = (selectedSku && quotaExceededBy(selectedSku, catalogue.usage)) ?? exceededQuota(catalogue.usage, otherUsage);
+  const submitDisabledReason =
+    source === "image" && !catalogue.images.length
+      ? t.errors.noImage
+      : (draft.syntaxError ??
+        privateKeyError(fields.keys.pasted) ??
+        (exceeded ? t.errors.quotaExceeded(exceeded) : passwordConflict));
+  const options = (names: string[]) => names.map((item) => [item, item] as const);
   return (
     <form class="sheet" onSubmit={submit}>
+      <NameField label={t.name} value={name} onValue={setName} hint={t.instanceNameHint} />
       <DraftViews draft={draft}>
-        <NameField label={t.name} value={name} onValue={setName} hint={t.instanceNameHint} />
-        <fieldset class="cards">
-          <legend>{t.image}</legend>
-          {catalogue.images.map(({ metadata, spec, status }) => (
-            <label key={metadata.ref}>
-              <input type="radio" name="image" checked={metadata.ref === image} onChange={() => setImage(metadata.ref)} />
-              <b>{metadata.name}</b>
-              <small>
-                {spec.cpuArchitecture} · {plainSize(toGigabytes({ status } as Image))}
-                {metadata.tenant === tenant && ` · ${t.customImage}`}
-              </small>
-            </label>
-          ))}
-          {!catalogue.images.length && <p>{t.noImages}</p>}
-        </fieldset>
-        <Sizes skus={catalogue.skus} usage={catalogue.usage} value={sku} onValue={setSku} />
+        <Select
+          label={t.bootFrom}
+          value={source}
+          onValue={(source) => (set(sourceDefaults(source as BootSource, catalogue)), setPassword(undefined))}
+          options={BOOT_SOURCES.map((item) => [item, t.bootSources[item]])}
+        />
+        {source === "image" ? (
+          <ImageCards images={catalogue.images} tenant={tenant} {...bind("sourceName")} />
+        ) : (
+          <ResourcePicker
+            key={source}
+            label={t.bootSources[source]}
+            collection={collection(COLLECTIONS[source], scope)}
+            hint={t.bootSourceHints[source]}
+            required
+            {...bind("sourceName")}
+          />
+        )}
+        <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
         <div class="columns">
           <div>
-            <TextArea label={t.sshKeys} value={keys} onValue={setKeys} placeholder="ssh-ed25519 AAAA…" hint={t.sshKeysHint} />
-            {chosen && (
+            <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.sshKeysRemembered}`} {...bind("keys")} />
+            {image && (
               <Checkbox
                 label={t.consolePassword}
                 checked={Boolean(password)}
@@ -248,7 +166,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                 hint={
                   password ? (
                     <>
-                      {t.passwordNotice(loginName(chosen))} <code>{password.text}</code>
+                      {t.passwordNotice(loginName(image))} <code>{password.text}</code>
                     </>
                   ) : (
                     t.passwordHint
@@ -258,57 +176,50 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
             )}
           </div>
           <div>
-            <Select
-              label={t.network}
-              value={network}
-              onValue={setNetwork}
-              options={[...catalogue.networks.map((item) => [item, item] as const), ["", t.noNetwork]]}
+            <Select label={t.network} options={[...options(catalogue.networks), ["", t.noNetwork]]} {...bind("network")} />
+            {network && (
+              <Checkbox label={t.publicIp} checked={fields.publicIp} onValue={bind("publicIp").onValue} hint={t.publicIpHint} />
+            )}
+            <Checkbox
+              label={t.deletionProtection}
+              checked={fields.isProtected}
+              onValue={bind("isProtected").onValue}
+              hint={t.launchProtectionHint}
             />
-            {network && <Checkbox label={t.publicIp} checked={publicAddress} onValue={setPublicAddress} hint={t.publicIpHint} />}
           </div>
         </div>
         <details>
           <summary>{t.advancedOptions}</summary>
           <div class="columns">
-            <Select label={t.zone} value={zone} onValue={setZone} options={catalogue.zones.map((item) => [item, item])} />
-            <Select
-              label={t.securityGroup}
-              value={group}
-              onValue={setGroup}
-              options={catalogue.groups.map((item) => [item, item])}
-            />
-            <TextField
-              label={t.bootVolumeSize}
-              type="number"
-              min={minimumGB}
-              max={1_000_000}
-              placeholder={String(minimumGB)}
-              value={sizeGB}
-              onValue={setSize}
-            />
-            <Select
-              label={t.storageClass}
-              value={storageSku}
-              onValue={setStorageSku}
-              options={catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item)])}
-            />
+            <Select label={t.zone} options={[["", t.automatic], ...options(catalogue.zones)]} {...bind("zone")} />
+            <Select label={t.securityGroup} options={options(catalogue.groups)} {...bind("group")} />
+            {source !== "bootVolume" && (
+              <>
+                <TextField
+                  label={t.bootVolumeSize}
+                  type="number"
+                  min={toGigabytes(image)}
+                  max={1_000_000}
+                  placeholder={image ? String(toGigabytes(image)) : t.sameAsSource}
+                  {...bind("sizeGB")}
+                />
+                <Select
+                  label={t.storageClass}
+                  options={[
+                    ["", image ? t.automatic : t.sameAsSource],
+                    ...catalogue.storageSkus.map((item) => [item.metadata.name, classLabel(item)] as const),
+                  ]}
+                  {...bind("volumeSku")}
+                />
+              </>
+            )}
           </div>
-          {network && <GroupPreview key={group} scope={scope} name={group} />}
-          <TextArea
-            label={t.userData}
-            value={userData}
-            onValue={setUserData}
-            rows={5}
-            placeholder="#cloud-config"
-            hint={t.userDataHint}
-          />
+          {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
+          <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />
         </details>
       </DraftViews>
       <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
-      <Cost
-        price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", wanted?.sizeGB))}
-        covers={t.instanceCostHint}
-      />
+      <Cost price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", bootGB))} covers={t.instanceCostHint} />
       <ErrorNotice>{passwordConflict ?? problem}</ErrorNotice>
       <Button
         type="submit"
@@ -319,7 +230,38 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       >
         {t.create}
       </Button>
-      <Commands snippets={snippets} />
+      <Commands
+        snippets={{ ...(!draft.extras.length && { rempart: launchCommand(shownName, launch, scope) }), requests: [request] }}
+      />
     </form>
+  );
+}
+
+interface ImageCardsProps {
+  images: readonly Image[];
+  tenant: string;
+  value: string;
+  onValue: (name: string) => void;
+}
+
+function ImageCards({ images, tenant, value, onValue }: ImageCardsProps) {
+  return (
+    <fieldset class="cards">
+      <legend>{t.image}</legend>
+      {images.map((image) => {
+        const name = imageName(image, images);
+        return (
+          <label key={name}>
+            <input type="radio" name="image" checked={name === value} onChange={() => onValue(name)} />
+            <b>{image.metadata.name}</b>
+            <small>
+              {image.spec.cpuArchitecture} · {plainSize(toGigabytes(image))}
+              {image.metadata.tenant === tenant && ` · ${t.customImage}`}
+            </small>
+          </label>
+        );
+      })}
+      {!images.length && <p>{t.noImages}</p>}
+    </fieldset>
   );
 }

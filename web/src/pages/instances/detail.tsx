@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { find } from "../../api/call";
 import { collection, nameOf, resolve } from "../../api/path";
+import { isProtected } from "../../api/protection";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { Link, ErrorNotice } from "../../components/button";
@@ -12,15 +13,21 @@ import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
-import { t } from "../../locales";
+import { Warnings } from "../../components/workflow";
+import { t } from "../../locales/tenant";
 import { RecentActivity } from "../activity";
 import { Attach, Detach } from "../attach";
 import { TakeBackup } from "../backups";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
+import { ProtectionButton } from "../protection";
 import { TakeSnapshot } from "../snapshots";
 import { powerSnippets, consolePermission } from "./actions";
+import { Delete } from "./delete";
 import { GroupsOf } from "./groups";
-import { Delete, PowerButton, Start } from "./power";
+import { launchWarnings } from "./launch";
+import { Nics } from "./nics";
+import { PowerButton, Start } from "./power";
+import { Rebuild } from "./rebuild";
 import { Resize } from "./resize";
 
 export function InstanceDetail({ params }: { params: Params }) {
@@ -28,7 +35,6 @@ export function InstanceDetail({ params }: { params: Params }) {
   const scope = { tenant, workspace };
   const ref = `${collection("instances", scope)}/${name}`;
   const [parts, setParts] = useState<string[]>([]);
-  const [deleteFailure, setDeleteFailure] = useState<string>();
   const { items, current, problem } = useWatch([ref, ...parts]);
   const view = items.get(ref) as unknown as Instance | undefined;
   const nicRefs = [view?.spec.primaryNicRef, ...(view?.spec.additionalNicRefs ?? [])].flatMap(
@@ -46,12 +52,13 @@ export function InstanceDetail({ params }: { params: Params }) {
   useEffect(() => {
     if (view && wanted.join() !== parts.join()) setParts(wanted);
   }, [wanted.join(), Boolean(view)]);
+  useEffect(() => () => void launchWarnings.delete(ref), []);
   const inside = `/t/${tenant}/w/${workspace}/instances`;
   if (!view) {
     return (
       <>
         <h1>{name}</h1>
-        <ErrorNotice>{deleteFailure ?? problem?.message}</ErrorNotice>
+        <ErrorNotice>{problem?.message}</ErrorNotice>
         {current && !problem ? (
           <p>
             {t.instanceNotFound(name)} <a href={inside}>{t.nav.instances}</a>
@@ -82,10 +89,12 @@ export function InstanceDetail({ params }: { params: Params }) {
           {!on && <Start view={view} />}
           {on && <PowerButton action="restart" view={view} />}
           {on && <PowerButton action="stop" view={view} />}
-          <Delete view={view} onDone={() => navigate(inside)} onFailure={setDeleteFailure} />
+          <Rebuild view={view} />
+          <Delete view={view} onDone={() => navigate(inside)} />
         </span>
       </div>
       <Explanation view={view} />
+      <Warnings warnings={launchWarnings.get(ref)} />
       {!on && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
       <Facts
         view={view}
@@ -117,6 +126,7 @@ export function InstanceDetail({ params }: { params: Params }) {
           ]}
         />
       </section>
+      <Nics view={view} nics={nics} scope={scope} />
       {nics.map((nic) => {
         const groups = groupRefsOf(view, nic, scope).map((item) => items.get(item) as unknown as SecurityGroup | undefined);
         return (
@@ -135,14 +145,6 @@ export function InstanceDetail({ params }: { params: Params }) {
       />
       <p>
         <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-        {nics.map((nic) => (
-          <span key={nic.metadata.ref}>
-            {" · "}
-            <ResourceLink view={nic}>
-              {t.kinds.nic} {nic.metadata.name}
-            </ResourceLink>
-          </span>
-        ))}
       </p>
     </>
   );
@@ -226,6 +228,12 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
           {spec.securityGroupRef && <dd>{t.onEveryNic(nameOf(spec.securityGroupRef.resource))}</dd>}
         </div>
       )}
+      <div>
+        <dt>{t.deletionProtection}</dt>
+        <dd>
+          {t.protectionStates[isProtected(view) ? "on" : "off"]} <ProtectionButton view={view} />
+        </dd>
+      </div>
       <div>
         <dt>{t.created}</dt>
         <dd title={dateTime(metadata.createdAt ?? "")}>{ago(metadata.createdAt)}</dd>

@@ -5,19 +5,19 @@ import { Problem, get, listFirstOrEmpty } from "../../api/call";
 import { bodyOf, change } from "../../api/change";
 import { apiPath, collection, nameOf, resolve, type Scope } from "../../api/path";
 import type { Nic, SecurityGroup } from "../../api/resource";
+import { DEFAULT_NETWORK } from "../../api/workflow";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { writeSnippets } from "../../components/commands";
 import { Checkbox } from "../../components/field";
 import { t } from "../../locales";
 import { AllowedTraffic } from "../networks/rules";
-import { DEFAULT } from "./plan";
 
 /** Shows the rules of the security group selected for a new instance. */
 export function GroupPreview({ scope, name }: { scope: Scope; name: string }) {
   const [found, setFound] = useState<SecurityGroup | string>(t.loading);
   useEffect(() => {
     const explain = (error: unknown) =>
-      name === DEFAULT && error instanceof Problem && error.status === 404 ? t.defaultGroupHint : errorMessage(error);
+      name === DEFAULT_NETWORK && error instanceof Problem && error.status === 404 ? t.defaultGroupHint : errorMessage(error);
     void get<SecurityGroup>(apiPath(`${collection("security-groups", scope)}/${name}`))
       .catch(explain)
       .then(setFound);

@@ -1,25 +1,26 @@
 // The instance list of a workspace.
 
-import { collection, nameOf, resolve, type Scope } from "../../api/path";
+import { deletePermission } from "../../api/dry-run";
+import { collection, metadataOf, nameOf, resolve, type Scope } from "../../api/path";
 import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
-import { Bulk } from "../../components/bulk";
+import { planWorkflow, runWorkflow } from "../../api/workflow";
+import { Bulk, type PreparedAction } from "../../components/bulk";
 import { Link } from "../../components/button";
-import { deleteSnippets } from "../../components/commands";
 import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
+import { deletionBlocker } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
 import { t } from "../../locales";
 import {
-  dependents,
+  deleteEquivalents,
+  deleteRequest,
   powerSnippets,
-  isSeparate,
+  separateVolumes,
   runPowerAction,
-  removeAll,
   consolePermission,
   createInstancePermission,
   powerPermission,
-  volumesOf,
   powerDisabledReason,
 } from "./actions";
 
@@ -38,8 +39,22 @@ function Addresses({ view, known, scope }: { view: Instance; known: Known; scope
   return <code>{[...publicIps, nic?.status?.addresses[0]].filter(Boolean).join(" · ")}</code>;
 }
 
-const partsToDelete = async (view: Instance, all: boolean) =>
-  (await dependents(view)).filter(({ ref }) => all || !isSeparate(view, ref));
+async function prepareDeletion(view: Instance, withAllVolumes: boolean): Promise<PreparedAction> {
+  const request = deleteRequest(view, withAllVolumes ? [] : await separateVolumes(view));
+  const plan = await planWorkflow(request);
+  const volumes = plan.changes.filter(({ ref }) => metadataOf(ref).kind === "block-storage");
+  const [deleted, kept] = ["delete", "keep"].map((wanted) =>
+    volumes
+      .filter(({ action }) => action === wanted)
+      .map(({ ref }) => nameOf(ref))
+      .join(", "),
+  );
+  return {
+    snippets: { ...deleteEquivalents(view, plan), requests: [request] },
+    sideEffects: [deleted && t.deletesVolumes(deleted), kept && t.keepsVolumes(kept)].filter(Boolean).join(" · "),
+    task: () => runWorkflow(request, plan),
+  };
+}
 
 function BulkActions({ rows }: { rows: Instance[] }) {
   const power = (["start", "stop", "restart"] as const).map((action) => ({
@@ -47,28 +62,16 @@ function BulkActions({ rows }: { rows: Instance[] }) {
     description: action === "start" ? t.bulkStartHint : t.powerHints[action],
     disabledReason: (view: Instance) => powerDisabledReason(action, view),
     requires: (view: Instance) => powerPermission(action, view),
-    snippets: (view: Instance) => powerSnippets(action, view),
-    task: (view: Instance) => runPowerAction(action, view),
+    prepare: async (view: Instance) => ({ snippets: powerSnippets(action, view), task: () => runPowerAction(action, view) }),
   }));
   const deletion = {
     label: t.delete,
     description: t.bulkDeleteHint,
     danger: true,
     option: t.alsoDeleteVolumes,
-    sideEffects: (view: Instance, all: boolean) => {
-      const names = (isDeleted: boolean) =>
-        volumesOf(view)
-          .filter((ref) => (all || !isSeparate(view, ref)) === isDeleted)
-          .map(nameOf)
-          .join(", ");
-      return [names(true) && t.deletesVolumes(names(true)), names(false) && t.keepsVolumes(names(false))]
-        .filter(Boolean)
-        .join(" · ");
-    },
-    disabledReason: (view: Instance) => (view.metadata.deletedAt ? t.errors.deleting : undefined),
-    requires: ({ metadata }: Instance) => deleteSnippets(metadata).requests[0]!,
-    snippets: async (view: Instance, all: boolean) => deleteSnippets(view.metadata, ...(await partsToDelete(view, all))),
-    task: async (view: Instance, all: boolean) => removeAll(view, await partsToDelete(view, all)),
+    disabledReason: deletionBlocker,
+    requires: ({ metadata }: Instance) => deletePermission(metadata.ref),
+    prepare: prepareDeletion,
   };
   return <Bulk rows={rows} nameOf={(view) => view.metadata.name} actions={[...power, deletion]} />;
 }

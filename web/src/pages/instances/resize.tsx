@@ -1,14 +1,14 @@
-// Changes the size of a stopped instance.
+// Changes the size of an instance. The server shuts a running guest down and starts it again.
 
 import { useEffect, useState } from "preact/hooks";
-import { post, listFirst } from "../../api/call";
+import { listFirst } from "../../api/call";
 import { actionPath, nameOf, skusOf } from "../../api/path";
 import type { Instance, Sku, Usages } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { DialogButton } from "../../components/dialog";
-import { command } from "../../components/commands";
-import { t } from "../../locales";
+import { command, scopeFlags } from "../../components/commands";
+import { t } from "../../locales/tenant";
 import { useUsage } from "../quota";
-import { scopeFlags } from "./actions";
 import { Sizes, smallestFirst } from "./sizes";
 
 /** `size` is the resolved SKU. The instance's reference to it may omit `seca.` or differ in case. */
@@ -17,25 +17,25 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
   const now = size?.metadata.name ?? nameOf(view.spec.skuRef.resource);
   const [chosen, setSku] = useState<string>();
   const sku = chosen ?? now;
-  const path = actionPath(ref, "resize");
-  const body = { skuRef: `skus/${sku}` };
-  const off = view.status?.powerState === "off";
+  const request = workflowRequest(ref, "resize", { sku });
   return (
     <DialogButton
       label={t.resize}
       kind="quiet"
-      blocked={deletedAt ? t.errors.deleting : !off && t.errors.stopFirst}
+      blocked={deletedAt ? t.errors.deleting : false}
+      requires={{ method: "POST", path: actionPath(ref, "resize") }}
       title={t.resizeTitle(name)}
       confirm={t.resize}
       disabledReason={sku === now ? t.errors.sameSize : undefined}
       snippets={{
         rempart: command("rempart", "resize", name, "--sku", sku, ...scopeFlags(view.metadata)),
-        requests: [{ method: "POST", path, body }],
-        terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}: ${t.terraformReplaces}`,
+        requests: [request],
+        terraform: `sku_ref = "skus/${sku}"  # rempart_instance.${name}`,
       }}
-      task={() => post(path, body)}
+      task={() => runWorkflow(request)}
     >
       <SizeOptions tenant={tenant} now={now} value={sku} onValue={setSku} />
+      {view.status.powerState === "on" && <p>{t.resizeRunningHint}</p>}
     </DialogButton>
   );
 }

@@ -1,59 +1,66 @@
-// Creates and deletes networks.
+// Creates and deletes a network with its subnet, route table and internet gateway.
 
-import { useEffect, useState } from "preact/hooks";
-import { createPermission } from "../../api/dry-run";
-import { collection, type Scope } from "../../api/path";
+import { useState } from "preact/hooks";
+import { createPermission, deletePermission } from "../../api/dry-run";
+import { collection, skusOf, type Scope } from "../../api/path";
 import type { Network } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { NameSelect } from "../../components/choices";
 import { DialogButton } from "../../components/dialog";
-import { command, createSnippets } from "../../components/commands";
-import { useDraft } from "../../components/draft";
-import { NameField } from "../../components/field";
-import { DeleteButton } from "../../components/resource";
-import { t } from "../../locales";
-import { createAll, planNetwork, removeNetwork, type CreatedResources, type Step } from "./plan";
-
-/** Plans a network, which must not exist yet. A gateway left over from an earlier network of that name is reused. */
-const planned = async (scope: Scope, name: string) =>
-  (await planNetwork(scope, name || "back")).map((step) => ({ ...step, shared: step.ref.includes("/internet-gateways/") }));
+import { command, scopeFlags } from "../../components/commands";
+import { NameField, TextField } from "../../components/field";
+import { deletionBlocker } from "../../components/resource";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/tenant";
+import { flag } from "../instances/launch";
 
 export function NewNetwork({ scope }: { scope: Scope }) {
   const [name, setName] = useState("");
-  const [{ steps, of }, setPlan] = useState<{ steps: Step[]; of?: string }>({ steps: [] });
-  const [created] = useState<CreatedResources>(() => new Map());
-  const draft = useDraft(steps, ({ network }) => setName(network?.metadata.name ?? name), of !== name);
-  const task = async () => {
-    await createAll((await planned(scope, name)).map(draft.applyTo), created);
-    created.clear();
-  };
-  useEffect(() => {
-    let stale = false;
-    void planned(scope, name).then(
-      (steps) => stale || setPlan({ steps, of: name }),
-      () => {},
-    );
-    return () => void (stale = true);
-  }, [name]);
-  const rempart = command("rempart", "create", "network", name || "back", "-t", scope.tenant, "-w", scope.workspace);
+  const [cidr, setCidr] = useState("");
+  const [sku, setSku] = useState("");
+  const networks = collection("networks", scope);
+  const shown = name || "back";
+  const request = workflowRequest(`${networks}/${shown}`, "create-network", { ...(cidr && { cidr }), ...(sku && { sku }) });
   return (
     <DialogButton
       label={t.createNetwork}
       title={t.createNetwork}
       confirm={t.create}
-      requires={createPermission(collection("networks", scope))}
-      draft={draft}
-      snippets={{ ...createSnippets(...steps.map(draft.applyTo)), ...(!draft.extras.length && { rempart }) }}
-      task={task}
+      requires={createPermission(networks)}
+      snippets={{
+        rempart: command("rempart", "create", "network", shown, flag("--cidr", cidr), flag("--sku", sku), ...scopeFlags(scope)),
+        requests: [request],
+      }}
+      task={() => runWorkflow(request)}
     >
       <NameField label={t.name} value={name} onValue={setName} hint={t.createNetworkHint} />
+      <TextField label={t.ipv4Range} value={cidr} onValue={setCidr} placeholder={t.automatic} hint={t.ipv4RangeHint} />
+      <NameSelect
+        label={t.networkClass}
+        collection={skusOf("networks", scope)}
+        empty={t.automatic}
+        value={sku}
+        onValue={setSku}
+      />
     </DialogButton>
   );
 }
 
 export function RemoveNetwork({ view }: { view: Network }) {
-  const { ref, deletedAt } = view.metadata;
+  const { name, ref } = view.metadata;
   return (
-    <DeleteButton view={view} kind="network" blocked={deletedAt ? t.errors.deleting : false} task={() => removeNetwork(ref)}>
-      {t.deleteNetworkHint}
-    </DeleteButton>
+    <WorkflowButton
+      label={t.delete}
+      kind="quiet"
+      blocked={deletionBlocker(view)}
+      title={t.deleteTitle(name)}
+      confirm={t.delete}
+      danger
+      requires={deletePermission(ref)}
+      request={workflowRequest(ref, "delete", {})}
+      equivalents={() => ({ rempart: command("rempart", "delete", "network", name, ...scopeFlags(view.metadata)) })}
+    >
+      <p>{t.deleteNetworkHint}</p>
+    </WorkflowButton>
   );
 }

@@ -1,12 +1,12 @@
 // Public IPs and the instances that they are attached to.
 
 import { useState } from "preact/hooks";
-import { listFirstOrEmpty } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
-import { collection, resolve } from "../../api/path";
-import type { Instance, Nic, PublicIp } from "../../api/resource";
+import { collection } from "../../api/path";
+import type { Instance, PublicIp } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { DialogButton } from "../../components/dialog";
-import { command, writeSnippets } from "../../components/commands";
+import { command, scopeFlags } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
 import { Select, NameField } from "../../components/field";
@@ -14,9 +14,10 @@ import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
-import { DeleteButton, ResourceLink } from "../../components/resource";
-import { t } from "../../locales";
-import { bodyOf, change } from "../../api/change";
+import { DeleteButton, ResourceLink, deletionBlocker } from "../../components/resource";
+import { ResourcePicker } from "../../components/resource-picker";
+import { t } from "../../locales/tenant";
+import { ProtectionButton } from "../protection";
 import { RemainingQuota } from "../quota";
 import { AttachedInstance } from "../volumes";
 
@@ -34,13 +35,15 @@ export function Addresses({ params }: { params: Params }) {
     },
     { title: t.name, cell: (view) => <ResourceLink view={view} /> },
     { title: t.attachedTo, cell: ({ status }) => <AttachedInstance reference={status?.attachedTo?.resource} /> },
-    { title: t.state, cell: (view) => <State view={view} />, wide: true },
+    { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
     {
       title: "",
       cell: (view) => (
         <div class="row end">
-          <AttachOrDetach view={view} />
+          <Move view={view} />
+          {view.status.attachedTo && <Detach view={view} />}
+          <ProtectionButton view={view} />
           <Delete view={view} />
         </div>
       ),
@@ -100,60 +103,58 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
   );
 }
 
-/** Attaches a public IP to an instance's primary NIC, or detaches it. */
-function AttachOrDetach({ view }: { view: PublicIp }) {
-  const { tenant = "", workspace, ref, name, deletedAt } = view.metadata;
-  const scope = { tenant, workspace };
-  const [nics, setNics] = useState<(readonly [string, string])[]>([]);
-  const [nic, setNic] = useState("");
-  const [allNics, setAllNics] = useState<Nic[]>([]);
-  const attached = Boolean(view.status?.attachedTo);
-  const load = async () => {
-    const [instances, allNics] = await Promise.all([
-      listFirstOrEmpty<Instance>(collection("instances", scope)),
-      listFirstOrEmpty<Nic>(collection("nics", scope)),
-    ]);
-    const found = instances.flatMap((item) => {
-      const candidate = resolve(item.spec.primaryNicRef, scope, "nics");
-      return candidate ? [[candidate, item.metadata.name] as const] : [];
-    });
-    setNics(found);
-    setNic((before) => before || (found[0]?.[0] ?? ""));
-    setAllNics(allNics);
+/** Returns the dialog props that move a public IP to an instance's primary NIC, or detach it. */
+function moveProps({ metadata }: PublicIp, instance?: string) {
+  const { tenant = "", workspace, ref, name, deletedAt } = metadata;
+  const request = workflowRequest(ref, "move", instance === undefined ? {} : { instance });
+  const action = instance === undefined ? ["detach", name] : ["move", name, "--instance", instance];
+  return {
+    kind: "quiet" as const,
+    blocked: Boolean(deletedAt) && t.errors.deleting,
+    requires: createPermission(collection("nics", { tenant, workspace })),
+    snippets: { rempart: command("rempart", "public-ip", ...action, ...scopeFlags(metadata)), requests: [request] },
+    task: () => runWorkflow(request),
   };
-  const others = (candidate: Nic) =>
-    (candidate.spec.publicIpRefs ?? []).filter((item) => resolve(item, scope, "public-ips") !== ref);
-  const edit = (candidate: Nic) =>
-    bodyOf({
-      ...candidate,
-      spec: { ...candidate.spec, publicIpRefs: attached ? others(candidate) : [...others(candidate), { resource: ref }] },
-    });
-  const holder = allNics.find((candidate) =>
-    candidate.spec.publicIpRefs?.some((item) => resolve(item, scope, "public-ips") === ref),
-  );
-  const target = attached ? holder?.metadata.ref : nic;
-  const changed = allNics.find((candidate) => candidate.metadata.ref === target);
+}
+
+function Move({ view }: { view: PublicIp }) {
+  const { tenant = "", workspace } = view.metadata;
+  const { attachedTo, ipAddress } = view.status;
+  const [instance, setInstance] = useState("");
+  const label = attachedTo ? t.move : t.attach;
   return (
     <DialogButton
-      label={attached ? t.detach : t.attach}
-      kind="quiet"
-      blocked={deletedAt ? t.errors.deleting : false}
-      disabledReason={target ? undefined : t.errors.noInstanceWithNic}
-      requires={createPermission(collection("nics", scope))}
-      title={name}
-      confirm={attached ? t.detach : t.attach}
-      snippets={changed && writeSnippets("nic", changed.metadata.ref, edit(changed))}
-      onOpen={() => void load().catch(() => {})}
-      task={() => change<Nic>(target!, edit)}
+      {...moveProps(view, instance || "web-1")}
+      label={label}
+      title={`${label} ${ipAddress}`}
+      confirm={label}
+      onOpen={() => setInstance("")}
     >
-      {attached ? <p>{t.detachPublicIpHint}</p> : <Select label={t.instance} value={nic} onValue={setNic} options={nics} />}
+      <ResourcePicker<Instance>
+        label={t.instance}
+        collection={collection("instances", { tenant, workspace })}
+        filter={({ spec }) => Boolean(spec.primaryNicRef)}
+        none={t.errors.noInstanceWithNic}
+        hint={attachedTo && t.movePublicIpHint}
+        required
+        value={instance}
+        onValue={setInstance}
+      />
+    </DialogButton>
+  );
+}
+
+function Detach({ view }: { view: PublicIp }) {
+  return (
+    <DialogButton {...moveProps(view)} label={t.detach} title={`${t.detach} ${view.status.ipAddress}`} confirm={t.detach}>
+      <p>{t.detachPublicIpHint}</p>
     </DialogButton>
   );
 }
 
 function Delete({ view }: { view: PublicIp }) {
-  const { name, deletedAt } = view.metadata;
-  const blocked = deletedAt ? t.errors.deleting : view.status?.attachedTo ? t.errors.addressAttached : false;
+  const { name } = view.metadata;
+  const blocked = deletionBlocker(view) ?? (view.status.attachedTo && t.errors.addressAttached);
   return (
     <DeleteButton view={view} kind="public-ip" blocked={blocked} title={t.deleteTitle(view.status?.ipAddress ?? name)}>
       {t.deletePublicIpHint}

@@ -1,7 +1,7 @@
 // The network diagram: networks, subnets and instances, and which of them the selected instance can reach.
 
 import type { Trace } from "../../api/resource";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 import { NODE, type Box, type Layout, type Node } from "./layout";
 
 /** The key of the node that represents all external destinations. */

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { collection } from "../../api/path";
-import type { Body, EffectiveRule, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
+import type { Body, EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
 import { command, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
@@ -10,7 +10,7 @@ import { Checkbox, Select, NameField, TextField } from "../../components/field";
 import { Listing, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { DeleteButton, ResourceLink } from "../../components/resource";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 import { bodyOf, change } from "../../api/change";
 import { RuleList, trafficOf } from "./rules";
 
@@ -82,7 +82,7 @@ const snippets = (view: SecurityGroup, body: Body) => writeSnippets("security-gr
 
 function AddRule({ view }: { view: SecurityGroup }) {
   const [direction, setDirection] = useState<Rule["direction"]>("ingress");
-  const [protocol, setProtocol] = useState("tcp");
+  const [protocol, setProtocol] = useState<Protocol | "">("tcp");
   const [port, setPort] = useState("443");
   const [allPorts, setAllPorts] = useState(false);
   const [source, setSource] = useState("");
@@ -115,7 +115,7 @@ function AddRule({ view }: { view: SecurityGroup }) {
       <Select
         label={t.protocol}
         value={protocol}
-        onValue={setProtocol}
+        onValue={(value) => setProtocol(value as Protocol | "")}
         options={[
           ["tcp", "TCP"],
           ["udp", "UDP"],

@@ -2,7 +2,7 @@
 
 import { nameOf, resolve, type Scope } from "../../api/path";
 import type { Instance, Network, Nic, PublicIp, Resource, SecurityGroup, Subnet } from "../../api/resource";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 import { exposure, groupRefsOf, trafficOf } from "./rules";
 
 export interface Node {
@@ -49,7 +49,7 @@ function openTraffic(groups: readonly (SecurityGroup | undefined)[], addresses: 
 /** A reference may omit the network if the subnet's name is unique in the workspace. */
 function isIn({ spec: { subnetRef } }: Nic, { metadata }: Subnet, scope: Scope): boolean {
   if (subnetRef.resource.includes("networks/")) return resolve(subnetRef, scope) === metadata.ref;
-  return nameOf(subnetRef.resource) === metadata.name && (!subnetRef.network || subnetRef.network === metadata.network);
+  return nameOf(subnetRef.resource) === metadata.name;
 }
 
 export function computeLayout(items: ReadonlyMap<string, Resource>, scope: Scope): Layout {

@@ -2,7 +2,7 @@
 
 import type { TraceStep } from "../../api/resource";
 import { Badge } from "../../components/state";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 
 export function Outcome({ step }: { step: TraceStep }) {
   if (step.passes) return <Badge tone="good">{t.allowed}</Badge>;

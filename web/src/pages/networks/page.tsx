@@ -15,7 +15,7 @@ import type { Params } from "../../components/router";
 import { State } from "../../components/state";
 import { ResourceLink } from "../../components/resource";
 import { ApiMessage } from "../../messages";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 import { NewNetwork, RemoveNetwork } from "./actions";
 import { ANY_ADDRESS, tracePath, traceSnippets, type Connection } from "./trace";
 import { computeLayout } from "./layout";

@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { nameOf, resolve, type Scope } from "../../api/path";
 import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/resource";
 import { ResourceLink } from "../../components/resource";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 
 /** Returns the groups that filter a NIC: its own, and that of its instance. */
 export const groupRefsOf = (instance: Instance, nic: Nic, scope: Scope) => [

@@ -9,7 +9,7 @@ import { Button, ErrorNotice } from "../../components/button";
 import { Select, TextField } from "../../components/field";
 import { Table } from "../../components/listing";
 import { ApiMessage } from "../../messages";
-import { t } from "../../locales";
+import { t } from "../../locales/tenant";
 import { tracePath } from "./trace";
 import { Outcome } from "./outcome";
 

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { create } from "../../api/call";
-import type { BackupTarget } from "../../api/region";
+import type { BackupTarget } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
 import { createSnippets } from "../../components/commands";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";

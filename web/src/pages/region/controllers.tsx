@@ -1,7 +1,7 @@
 // The controllers, with their roles and replication progress.
 
 import { post } from "../../api/call";
-import type { Replica } from "../../api/region";
+import type { Replica } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
 import { command } from "../../components/commands";

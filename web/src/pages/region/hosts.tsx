@@ -2,7 +2,7 @@
 
 import { post } from "../../api/call";
 import { apiPath } from "../../api/path";
-import type { Host } from "../../api/region";
+import type { HostResources, HostSpec, Resource, Status } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
 import { command } from "../../components/commands";
 import { mebibytes, number } from "../../components/format";
@@ -20,6 +20,16 @@ const TONES = {
   unreachable: "bad",
   revoked: "off",
 } as const;
+
+/** The OpenAPI document describes only the common part of a host's status. */
+interface HostStatus extends Status {
+  hostState: keyof typeof TONES;
+  allocatable: HostResources;
+  allocated: HostResources;
+  instances: number;
+  host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
+}
+type Host = Resource<HostSpec, HostStatus>;
 
 const columns: () => Column<Host>[] = () => [
   { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
@@ -41,7 +51,7 @@ const columns: () => Column<Host>[] = () => [
   { title: "", cell: (view) => <Cordon view={view} /> },
 ];
 
-function Capacity({ allocated, allocatable }: Pick<NonNullable<Host["status"]>, "allocated" | "allocatable">) {
+function Capacity({ allocated, allocatable }: Pick<HostStatus, "allocated" | "allocatable">) {
   return (
     <div class="meters small">
       <Meter label="vCPU" used={allocated.vcpus} limit={allocatable.vcpus} />

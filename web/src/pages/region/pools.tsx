@@ -1,7 +1,7 @@
 // Address pools, from which public IPs are allocated.
 
 import { useState } from "preact/hooks";
-import type { AddressPool } from "../../api/region";
+import type { AddressPool } from "../../api/resource";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { TextArea, NameField } from "../../components/field";

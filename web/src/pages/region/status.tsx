@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../../api/call";
-import type { Installation } from "../../api/region";
+import type { Installation } from "../../api/resource";
 import { errorMessage } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";

@@ -1,0 +1,121 @@
+// A dialog that shows a workflow's dry run, and carries out exactly that plan.
+
+import type { ComponentChildren, ComponentProps } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type { Request } from "../api/call";
+import type { RequiredPermission } from "../api/dry-run";
+import { metadataOf } from "../api/path";
+import type { Plan, PlannedChange } from "../api/resource";
+import { useTick } from "../api/tick";
+import { isPlanChanged, planWorkflow, runWorkflow } from "../api/workflow";
+import { t } from "../locales";
+import { kindLabel } from "../locales/kinds";
+import { ApiMessage } from "../messages";
+import { ErrorNotice } from "./button";
+import type { Snippets } from "./commands";
+import { DialogButton, errorMessage } from "./dialog";
+
+export interface Preview {
+  /** The latest plan. While `isLoading`, it is that of an earlier request. */
+  plan: Plan | undefined;
+  /** The reason why the server refuses the request. */
+  problem: string | undefined;
+  isLoading: boolean;
+}
+
+/** The pause in typing after which a changed request is planned. */
+const DEBOUNCE_MS = 150;
+
+/** Plans `request` whenever it changes, and on `reload`. */
+function usePreview(request: Request | undefined): Preview & { reload: () => void } {
+  const [attempt, setAttempt] = useState(0);
+  const [result, setResult] = useState<{ key?: string; plan?: Plan; problem?: string }>({});
+  const key = JSON.stringify([request, attempt]);
+  const reload = () => setAttempt((count) => count + 1);
+  useEffect(() => {
+    if (!request) return setResult({});
+    const controller = new AbortController();
+    const send = () =>
+      planWorkflow(request, controller.signal).then(
+        (plan) => controller.signal.aborted || setResult({ key, plan }),
+        (error: unknown) => controller.signal.aborted || setResult({ key, problem: errorMessage(error) }),
+      );
+    const timer = setTimeout(send, result.key ? DEBOUNCE_MS : 0);
+    return () => (clearTimeout(timer), controller.abort());
+  }, [key]);
+  // Retry a refusal, whose cause may go away. A plan is never replaced while the user is reading it.
+  const tick = useTick();
+  useEffect(() => void (result.problem && reload()), [tick]);
+  return { plan: result.plan, problem: result.problem, isLoading: result.key !== key, reload };
+}
+
+export function ResourceName({ urn }: { urn: string }) {
+  const { kind, name } = metadataOf(urn);
+  return (
+    <span>
+      {kindLabel(kind)} <b>{name}</b>
+    </span>
+  );
+}
+
+/** Describes the effect of a change, with the reason if a part is kept. */
+export const effectOf = ({ action, reason }: Pick<PlannedChange, "action" | "reason">) =>
+  reason ? t.labelled(t.planActions[action], t.keepReasons[reason]) : t.planActions[action];
+
+const ChangeList = ({ plan }: Preview) => (
+  <ul class="plain" aria-label={t.plannedChanges}>
+    {plan?.changes.map((change) => (
+      <li key={change.action + change.ref}>
+        <ResourceName urn={change.ref} /> <small>{effectOf(change)}</small>
+      </li>
+    ))}
+  </ul>
+);
+
+export const Warnings = ({ warnings }: { warnings: readonly string[] | undefined }) => (
+  <>
+    {warnings?.map((warning) => (
+      <p key={warning} class="notice busy" role="status">
+        <ApiMessage>{warning}</ApiMessage>
+      </p>
+    ))}
+  </>
+);
+
+type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "requires" | "onClosed"> & {
+  /** The workflow's request, or `undefined` while the form is incomplete. */
+  request: Request | undefined;
+  /** The permission for the main change. The dry run checks all the others. */
+  requires: RequiredPermission;
+  /** Returns the equivalent CLI command and Terraform code. */
+  equivalents: (plan: Plan | undefined) => Omit<Snippets, "requests">;
+  /** Renders the plan instead of a plain list. */
+  renderPlan?: (preview: Preview) => ComponentChildren;
+};
+
+export function WorkflowButton({ request, equivalents, renderPlan = ChangeList, children, ...props }: Props) {
+  const [isOpen, setOpen] = useState(false);
+  const { reload, ...preview } = usePreview(isOpen ? request : undefined);
+  const { plan, problem, isLoading } = preview;
+  const task = () =>
+    runWorkflow(request!, plan).catch((error: unknown) => {
+      if (!isPlanChanged(error)) throw error;
+      reload();
+      throw new Error(t.errors.planChanged);
+    });
+  return (
+    <DialogButton
+      {...props}
+      disabledReason={props.disabledReason ?? (isLoading ? t.loading : problem)}
+      snippets={request && { ...equivalents(plan), requests: [request] }}
+      task={task}
+      onOpen={() => (props.onOpen?.(), setOpen(true))}
+      onClosed={() => setOpen(false)}
+    >
+      {children}
+      {renderPlan(preview)}
+      <Warnings warnings={plan?.warnings} />
+      <ErrorNotice>{problem}</ErrorNotice>
+    </DialogButton>
+  );
+}

@@ -1,0 +1,87 @@
+// Deletes an instance with the parts that the user selects. The server's dry run decides which parts are offered, and which must be kept.
+
+import { useState } from "preact/hooks";
+import { deletePermission } from "../../api/dry-run";
+import type { Instance, PlannedChange } from "../../api/resource";
+import { ErrorNotice } from "../../components/button";
+import { useTask } from "../../components/dialog";
+import { deletionBlocker } from "../../components/resource";
+import { ResourceName, WorkflowButton, effectOf, type Preview } from "../../components/workflow";
+import { t } from "../../locales/tenant";
+import { deleteEquivalents, deleteRequest, separateVolumes, volumesOf } from "./actions";
+
+export function Delete({ view, onDone }: { view: Instance; onDone: () => void }) {
+  const { name, ref } = view.metadata;
+  /** The volumes that the instance owned when the dialog was opened. Any other is kept by default, even if it is attached later. */
+  const [owned, setOwned] = useState<string[]>();
+  const [ticks, setTicks] = useState<Record<string, boolean>>({});
+  const { problem, run } = useTask();
+  const load = () => {
+    setOwned(undefined);
+    setTicks({});
+    void run(async () => {
+      const separate = await separateVolumes(view);
+      setOwned(volumesOf(view).filter((volume) => !separate.includes(volume)));
+    });
+  };
+  const volumes = volumesOf(view);
+  const isSeparate = (part: string) => volumes.includes(part) && !owned?.includes(part);
+  const isTicked = (part: string) => ticks[part] ?? !isSeparate(part);
+  const keep = [...new Set([...volumes, ...Object.keys(ticks)])].filter((part) => !isTicked(part));
+
+  const renderPart = (part: string, change: PlannedChange | undefined) => {
+    const isForced = change?.action === "keep" && change.reason !== "requested";
+    const shown = change?.reason === "requested" && isSeparate(part) ? { ...change, reason: "not-owned" as const } : change;
+    return (
+      <li key={part}>
+        <label class="check">
+          <input
+            type="checkbox"
+            checked={isTicked(part) && !isForced}
+            disabled={isForced}
+            onChange={() => setTicks({ ...ticks, [part]: !isTicked(part) })}
+          />
+          <ResourceName urn={part} />
+          {shown && <small>{effectOf(shown)}</small>}
+        </label>
+      </li>
+    );
+  };
+  const renderPlan = ({ plan }: Preview) => {
+    const changes = plan?.changes.filter((change) => change.ref !== ref && ["delete", "keep"].includes(change.action));
+    // Without a plan, list the volumes and earlier choices: changing them may resolve the refusal.
+    const parts = new Set([...volumes, ...(changes?.map((change) => change.ref) ?? Object.keys(ticks))]);
+    return (
+      <ul class="plain" aria-label={t.plannedChanges}>
+        {owned &&
+          [...parts].sort().map((part) =>
+            renderPart(
+              part,
+              changes?.find((change) => change.ref === part),
+            ),
+          )}
+      </ul>
+    );
+  };
+  return (
+    <WorkflowButton
+      label={t.delete}
+      kind="danger"
+      blocked={deletionBlocker(view)}
+      title={t.deleteTitle(name)}
+      confirm={t.delete}
+      danger
+      typed={name}
+      disabledReason={problem}
+      requires={deletePermission(ref)}
+      request={owned && deleteRequest(view, keep)}
+      equivalents={(plan) => deleteEquivalents(view, plan)}
+      renderPlan={renderPlan}
+      onOpen={load}
+      onDone={onDone}
+    >
+      <p>{t.deleteInstanceHint}</p>
+      <ErrorNotice>{problem}</ErrorNotice>
+    </WorkflowButton>
+  );
+}

@@ -1,0 +1,105 @@
+// Converts between the form for a new instance, the request body of `launch` and the equivalent CLI command.
+
+import type { Scope } from "../../api/path";
+import type { Launch } from "../../api/resource";
+import { DEFAULT_NETWORK } from "../../api/workflow";
+import { command, scopeFlags } from "../../components/commands";
+import { asList, asText } from "../../components/draft";
+import { keyFlags, keyOptions, type KeySelection } from "./keys";
+
+/** The request fields that name the boot source, with their CLI flags. */
+const SOURCES = { image: "--image", bootVolume: "--boot-volume", snapshot: "--snapshot", backup: "--backup" } as const;
+export type BootSource = keyof typeof SOURCES;
+export const BOOT_SOURCES = Object.keys(SOURCES) as BootSource[];
+
+/** The values of the form fields. An empty text selects the server's default. */
+export interface LaunchFields {
+  source: BootSource;
+  sourceName: string;
+  sku: string;
+  sizeGB: string;
+  volumeSku: string;
+  zone: string;
+  /** The network, or empty for an instance without a NIC. */
+  network: string;
+  group: string;
+  publicIp: boolean;
+  keys: KeySelection;
+  userData: string;
+  isProtected: boolean;
+}
+
+export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch {
+  const { source, sourceName, sku, sizeGB, volumeSku, zone, network, group, publicIp, keys, userData, isProtected } = fields;
+  const createsVolume = source !== "bootVolume";
+  const nic = {
+    ...(network !== DEFAULT_NETWORK && { name: network }),
+    ...(group !== DEFAULT_NETWORK && { securityGroups: [group] }),
+    ...(publicIp && { publicIp }),
+  };
+  return {
+    [source]: sourceName,
+    ...(sku && { sku }),
+    ...(zone && { zone }),
+    ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),
+    ...(createsVolume && volumeSku && { volumeSku }),
+    network: network ? nic : { none: true },
+    ...keyOptions(keys),
+    ...(userData && { userData }),
+    ...(isProtected && { deletionProtection: true }),
+    ...(createWorkspace && { createWorkspace }),
+  };
+}
+
+/** Reads the form fields from a request that was edited as YAML. */
+export function toFields(launch: Launch): LaunchFields {
+  const source = BOOT_SOURCES.find((source) => source in launch) ?? "image";
+  const { network } = launch;
+  return {
+    source,
+    sourceName: asText(launch[source]),
+    sku: asText(launch.sku),
+    sizeGB: asText(launch.sizeGB),
+    volumeSku: asText(launch.volumeSku),
+    zone: asText(launch.zone),
+    network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
+    group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
+    publicIp: network?.publicIp === true,
+    keys: { names: asList(launch.sshKeyNames).map(asText), pasted: asList(launch.sshKeys).map(asText).join("\n") },
+    userData: asText(launch.userData),
+    isProtected: launch.deletionProtection === true,
+  };
+}
+
+/** Returns the CLI flag for an optional value. */
+export const flag = (name: string, value: string | number | undefined) => Boolean(value) && `${name}=${value}`;
+
+/** Returns the CLI flags for the settings of a NIC. */
+export const networkFlags = ({ none, name, securityGroups = [], publicIp }: NonNullable<Launch["network"]> = {}) => [
+  none && "--no-network",
+  flag("--network", name),
+  ...securityGroups.map((group) => flag("--security-group", group)),
+  publicIp && "--public-ip",
+];
+
+/** Returns the command for a request that `toLaunch` has built. */
+export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
+  command(
+    "rempart",
+    "run",
+    name,
+    ...BOOT_SOURCES.map((source) => flag(SOURCES[source], launch[source])),
+    flag("--sku", launch.sku),
+    flag("--zone", launch.zone),
+    flag("--size-gb", launch.sizeGB),
+    flag("--volume-sku", launch.volumeSku),
+    ...networkFlags(launch.network),
+    ...keyFlags(launch),
+    Boolean(launch.userData) && "--user-data=user-data",
+    launch.deletionProtection && "--protect",
+    launch.createWorkspace && "--create-workspace",
+    ...scopeFlags(scope),
+  );
+
+/** The warnings of this tab's launches by instance, which the instance's page shows. */
+export const launchWarnings = new Map<string, readonly string[]>();

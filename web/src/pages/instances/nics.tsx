@@ -1,0 +1,119 @@
+// The network interfaces of an instance. They can be attached while it runs, and detached while it is stopped.
+
+import { useState } from "preact/hooks";
+import { writePermission } from "../../api/dry-run";
+import { collection, metadataOf, resolve, type Scope } from "../../api/path";
+import type { Instance, NetworkOptions, Nic } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { NameSelect } from "../../components/choices";
+import { command, scopeFlags } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { Checkbox } from "../../components/field";
+import { Table } from "../../components/listing";
+import { ResourceLink } from "../../components/resource";
+import { ResourcePicker } from "../../components/resource-picker";
+import { kindTitle } from "../../locales/kinds";
+import { t } from "../../locales/tenant";
+import { networkFlags } from "./launch";
+
+export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope: Scope }) {
+  return (
+    <section>
+      <div class="row">
+        <h2>{kindTitle("nic")}</h2>
+        <span class="end">
+          <AttachNic view={view} scope={scope} />
+        </span>
+      </div>
+      {nics.length > 0 && (
+        <Table
+          caption={kindTitle("nic")}
+          rows={nics}
+          keyOf={(nic) => nic.metadata.ref}
+          columns={[
+            { title: t.name, cell: (nic) => <ResourceLink view={nic} /> },
+            { title: t.network, cell: ({ spec }) => metadataOf(resolve(spec.subnetRef, scope) ?? "").network ?? "–" },
+            { title: t.privateIps, cell: ({ status }) => <code>{status.addresses.join(" · ")}</code>, wide: true },
+            { title: "", cell: (nic) => <DetachNic view={view} nic={nic.metadata.name} /> },
+          ]}
+        />
+      )}
+    </section>
+  );
+}
+
+function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
+  const { name, ref, deletedAt } = view.metadata;
+  const [nic, setNic] = useState("");
+  const [network, setNetwork] = useState("");
+  const [group, setGroup] = useState("");
+  const [publicIp, setPublicIp] = useState(false);
+  const options: NetworkOptions = {
+    ...(network && { name: network }),
+    ...(group && { securityGroups: [group] }),
+    ...(publicIp && { publicIp }),
+  };
+  const request = workflowRequest(ref, "attach-nic", nic ? { nic } : { network: options });
+  return (
+    <DialogButton
+      label={t.attachNic}
+      blocked={deletedAt ? t.errors.deleting : false}
+      title={t.attachNicTitle(name)}
+      confirm={t.attach}
+      requires={writePermission(ref)}
+      snippets={{
+        rempart: command("rempart", "nic", "attach", name, ...(nic ? [nic] : networkFlags(options)), ...scopeFlags(scope)),
+        requests: [request],
+      }}
+      onOpen={() => setNic("")}
+      task={() => runWorkflow(request)}
+    >
+      <ResourcePicker
+        label={t.existingNic}
+        collection={collection("nics", scope)}
+        value={nic}
+        onValue={setNic}
+        hint={t.existingNicHint}
+      />
+      {!nic && (
+        <>
+          <NameSelect
+            label={t.network}
+            collection={collection("networks", scope)}
+            empty={t.automatic}
+            value={network}
+            onValue={setNetwork}
+          />
+          <NameSelect
+            label={t.securityGroup}
+            collection={collection("security-groups", scope)}
+            empty={t.automatic}
+            value={group}
+            onValue={setGroup}
+          />
+          <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.publicIpHint} />
+        </>
+      )}
+      <p>{t.attachNicHint}</p>
+    </DialogButton>
+  );
+}
+
+function DetachNic({ view, nic }: { view: Instance; nic: string }) {
+  const { name, ref, deletedAt } = view.metadata;
+  const request = workflowRequest(ref, "detach-nic", { nic });
+  return (
+    <DialogButton
+      label={t.detach}
+      kind="quiet"
+      blocked={deletedAt ? t.errors.deleting : view.status.powerState === "on" && t.errors.stopFirst}
+      title={t.detachTitle(nic, name)}
+      confirm={t.detach}
+      requires={writePermission(ref)}
+      snippets={{ rempart: command("rempart", "nic", "detach", name, nic, ...scopeFlags(view.metadata)), requests: [request] }}
+      task={() => runWorkflow(request)}
+    >
+      <p>{t.detachNicHint}</p>
+    </DialogButton>
+  );
+}

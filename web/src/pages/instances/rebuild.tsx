@@ -1,0 +1,64 @@
+// Reinstalls an instance on a new boot volume.
+
+import { useEffect, useState } from "preact/hooks";
+import { writePermission } from "../../api/dry-run";
+import type { Image, Instance } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { command, scopeFlags } from "../../components/commands";
+import { Select, TextArea } from "../../components/field";
+import { deletionBlocker } from "../../components/resource";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/tenant";
+import { imageName, listImages } from "./catalogue";
+import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
+
+export function Rebuild({ view }: { view: Instance }) {
+  const { name, ref, tenant = "" } = view.metadata;
+  const [image, setImage] = useState("");
+  const [keys, setKeys] = useState(NO_KEYS);
+  const [userData, setUserData] = useState("");
+  const body = { ...(image && { image }), ...keyOptions(keys), ...(userData && { userData }) };
+  const keyError = privateKeyError(keys.pasted);
+  const flags = [image !== "" && `--image=${image}`, ...keyFlags(body), userData !== "" && "--user-data=user-data"];
+  return (
+    <WorkflowButton
+      label={t.rebuild}
+      blocked={deletionBlocker(view)}
+      title={t.rebuildTitle(name)}
+      confirm={t.rebuild}
+      danger
+      typed={name}
+      requires={writePermission(ref)}
+      disabledReason={keyError}
+      request={keyError ? undefined : workflowRequest(ref, "rebuild", body)}
+      equivalents={() => ({ rempart: command("rempart", "rebuild", name, ...flags, ...scopeFlags(view.metadata)) })}
+      onOpen={() => (setImage(""), setKeys(NO_KEYS), setUserData(""))}
+    >
+      <p>{t.rebuildHint}</p>
+      <ImageSelect tenant={tenant} value={image} onValue={setImage} />
+      <details>
+        <summary>{t.advancedOptions}</summary>
+        <div class="columns">
+          <div>
+            <p>{t.rebuildLoginHint}</p>
+            <KeyFields tenant={tenant} value={keys} onValue={setKeys} />
+            <TextArea
+              label={t.userData}
+              value={userData}
+              onValue={setUserData}
+              placeholder="#cloud-config"
+              hint={t.userDataHint}
+            />
+          </div>
+        </div>
+      </details>
+    </WorkflowButton>
+  );
+}
+
+function ImageSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (image: string) => void }) {
+  const [images, setImages] = useState<Image[]>([]);
+  useEffect(() => void listImages(tenant).then(setImages, () => {}), []);
+  const names = images.map((image) => imageName(image, images));
+  return <Select {...field} label={t.image} options={[["", t.currentImage], ...names.map((name) => [name, name] as const)]} />;
+}

@@ -1,0 +1,37 @@
+// Switches the deletion protection of an instance, a volume or a public IP.
+
+import { useState } from "preact/hooks";
+import { bodyOf, change } from "../api/change";
+import { DELETION_PROTECTION, isProtected } from "../api/protection";
+import type { Instance, PublicIp, Volume } from "../api/resource";
+import { command, scopeFlags, writeSnippets } from "../components/commands";
+import { DialogButton } from "../components/dialog";
+import { t } from "../locales/tenant";
+
+type Protectable = Instance | Volume | PublicIp;
+
+export function ProtectionButton({ view }: { view: Protectable }) {
+  const { name, kind, ref, deletedAt } = view.metadata;
+  const opposite = isProtected(view) ? "off" : "on";
+  // Fixed on opening, so that a concurrent change does not reverse the meaning of the dialog.
+  const [wanted, setWanted] = useState<"on" | "off">(opposite);
+  const edit = (now: Protectable) =>
+    bodyOf<unknown>({ ...now, extensions: { ...now.extensions, [DELETION_PROTECTION]: wanted } });
+  return (
+    <DialogButton
+      label={t.protectionActions[opposite]}
+      kind="quiet"
+      blocked={deletedAt ? t.errors.deleting : false}
+      title={t.protectionTitles[wanted](name)}
+      confirm={t.protectionActions[wanted]}
+      onOpen={() => setWanted(opposite)}
+      snippets={{
+        ...writeSnippets(kind, ref, edit(view)),
+        rempart: command("rempart", wanted === "on" ? "protect" : "unprotect", kind, name, ...scopeFlags(view.metadata)),
+      }}
+      task={() => change(ref, edit)}
+    >
+      <p>{t.protectionHint}</p>
+    </DialogButton>
+  );
+}

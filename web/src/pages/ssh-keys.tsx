@@ -1,0 +1,67 @@
+// The tenant's stored SSH public keys, which can be selected by name for new instances.
+
+import { useState } from "preact/hooks";
+import { collection } from "../api/path";
+import type { SshKey } from "../api/resource";
+import { CreateButton } from "../components/create-button";
+import { asText } from "../components/draft";
+import { NameField, TextArea } from "../components/field";
+import { ago } from "../components/format";
+import { Listing, type Column } from "../components/listing";
+import { DeleteButton, ResourceLink, deletionBlocker } from "../components/resource";
+import type { Params } from "../components/router";
+import { t } from "../locales/tenant";
+import { privateKeyError } from "./instances/keys";
+
+const columns: () => Column<SshKey>[] = () => [
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  { title: t.fingerprint, cell: ({ status }) => <code>{status.fingerprint}</code> },
+  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
+  {
+    title: "",
+    cell: (view) => (
+      <DeleteButton view={view} kind="ssh-key" blocked={deletionBlocker(view)}>
+        {t.deleteSshKeyHint}
+      </DeleteButton>
+    ),
+  },
+];
+
+export function SshKeys({ params: { tenant = "" } }: { params: Params }) {
+  const keys = collection("ssh-keys", { tenant });
+  return (
+    <>
+      <h1>{t.sshKeys}</h1>
+      <Listing<SshKey> collection={keys} caption={t.sshKeys} columns={columns()} empty={<p>{t.noSshKeys}</p>}>
+        <AddKey keys={keys} />
+      </Listing>
+    </>
+  );
+}
+
+function AddKey({ keys }: { keys: string }) {
+  const [name, setName] = useState("");
+  const [publicKey, setPublicKey] = useState("");
+  return (
+    <CreateButton
+      label={t.addSshKey}
+      kind="main"
+      title={t.addSshKey}
+      confirm={t.addSshKey}
+      disabledReason={privateKeyError(publicKey)}
+      resource={{ ref: `${keys}/${name || "laptop"}`, body: { spec: { publicKey: publicKey.trim() } } }}
+      read={(name, spec) => (setName(name), setPublicKey(asText(spec.publicKey)))}
+      onOpen={() => (setName(""), setPublicKey(""))}
+    >
+      <NameField label={t.name} value={name} onValue={setName} placeholder="laptop" />
+      <TextArea
+        label={t.publicKey}
+        required
+        value={publicKey}
+        onValue={setPublicKey}
+        placeholder="ssh-ed25519 AAAA…"
+        hint={t.publicKeyHint}
+      />
+    </CreateButton>
+  );
+}
