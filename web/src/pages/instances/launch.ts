@@ -74,6 +74,9 @@ export function toFields(launch: Launch): LaunchFields {
 /** Returns the CLI flag for an optional value. */
 export const flag = (name: string, value: string | number | undefined) => Boolean(value) && `${name}=${value}`;
 
+/** Returns an image's name as the CLI takes it: `public/NAME` becomes a path. */
+export const imageArgument = (name: string | undefined) => name?.replace(/^public\//, "tenants/public/images/");
+
 /** Returns the CLI flags for the settings of a NIC. */
 export const networkFlags = ({ none, name, securityGroups = [], publicIp }: NonNullable<Launch["network"]> = {}) => [
   none && "--no-network",
@@ -88,7 +91,7 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     "rempart",
     "run",
     name,
-    ...BOOT_SOURCES.map((source) => flag(SOURCES[source], launch[source])),
+    ...BOOT_SOURCES.map((source) => flag(SOURCES[source], source === "image" ? imageArgument(launch.image) : launch[source])),
     flag("--sku", launch.sku),
     flag("--zone", launch.zone),
     flag("--size-gb", launch.sizeGB),

@@ -11,6 +11,7 @@ import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { imageName, listImages } from "./catalogue";
 import { KeyFields, NO_KEYS, keyFlags, keyOptions, privateKeyError } from "./keys";
+import { flag, imageArgument } from "./launch";
 
 export function Rebuild({ view }: { view: Instance }) {
   const { name, ref, tenant = "" } = view.metadata;
@@ -19,7 +20,7 @@ export function Rebuild({ view }: { view: Instance }) {
   const [userData, setUserData] = useState("");
   const body = { ...(image && { image }), ...keyOptions(keys), ...(userData && { userData }) };
   const keyError = privateKeyError(keys.pasted);
-  const flags = [image !== "" && `--image=${image}`, ...keyFlags(body), userData !== "" && "--user-data=user-data"];
+  const flags = [flag("--image", imageArgument(image)), ...keyFlags(body), userData !== "" && "--user-data=user-data"];
   return (
     <WorkflowButton
       label={t.rebuild}
