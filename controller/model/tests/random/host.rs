@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use rempart_api::Timestamp;
 use rempart_model::{
-    DesiredInstance, DesiredObject, Failure, InstanceReport, InventoryItem, InventoryKind, ObjectReport,
-    OffCause, State, VolumeReport,
+    DesiredInstance, DesiredObject, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind,
+    ObjectReport, OffCause, SnapshotsReport, State, TakenSnapshot, VolumeReport,
 };
 use uuid::Uuid;
 
@@ -185,7 +186,7 @@ impl SimulatedHost {
                     present: self.volumes.contains(uid),
                     failure: self.failure(*uid, volume.present),
                     capture_failure: None,
-                    snapshots: None,
+                    snapshots: self.snapshots(volume),
                 }),
                 DesiredObject::Instance(instance) => ObjectReport::Instance(self.instance(instance)),
             })
@@ -201,6 +202,19 @@ impl SimulatedHost {
             _ => None,
         });
         volumes.filter_map(|volume| Some((volume.uid, volume.epoch, volume.capture?))).collect()
+    }
+
+    /// Reports the snapshots of a volume. A healthy volume has exactly the desired ones.
+    fn snapshots(&self, desired: &DesiredVolume) -> Option<SnapshotsReport> {
+        let is_healthy = self.volumes.contains(&desired.uid) && !self.broken.contains(&desired.uid);
+        let present = desired.snapshots.iter().filter(|snapshot| snapshot.present);
+        let at = Timestamp::from_unix_ms(1_800_000_000_000);
+        let taken = present.map(|snapshot| TakenSnapshot { uid: snapshot.uid, at }).collect();
+        (is_healthy && !desired.snapshots.is_empty()).then_some(SnapshotsReport {
+            taken,
+            restored: None,
+            failure: None,
+        })
     }
 
     fn instance(&self, desired: &DesiredInstance) -> InstanceReport {

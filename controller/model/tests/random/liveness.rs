@@ -1,15 +1,21 @@
 //! Liveness: once faults end, the system converges to the desired state.
 
+use std::sync::Arc;
+
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Phase};
 use rempart_model::placement::{self, PlacementRule};
 use rempart_model::{Detail, HostAction, Object, Spec, State};
 
+use crate::changes::pending;
 use crate::world::World;
 
 /// Rounds in which every host receives, works and reports once. An instance is deleted in the first, and the resources that it used
 /// in the second, together with their parents.
 const ROUNDS: usize = 3;
+
+/// The maximum with snapshots, backups or pending changes. Each of their steps takes a round, and they hold other resources.
+const ROUNDS_WITH_COPIES: usize = 12;
 
 /// Makes all hosts reachable, healthy and large, and checks that the system converges.
 pub(crate) fn recover(world: &mut World) {
@@ -35,12 +41,20 @@ pub(crate) fn recover(world: &mut World) {
         let zone = if zone.is_empty() { world.log.state.zones()[0].clone() } else { zone.clone() };
         world.announce_host(host, &zone, 1 << 10, true, None);
     }
-    for _ in 0..ROUNDS {
+    let takes_steps = |object: &Arc<Object>| {
+        matches!(object.urn.kind(), Kind::Snapshot | Kind::Backup) || pending(object).is_some()
+    };
+    let rounds = if world.log.state.objects().any(takes_steps) { ROUNDS_WITH_COPIES } else { ROUNDS };
+    for _ in 0..rounds {
+        let before = world.log.state.clone();
         while world.wind_down() {}
         for _ in 0..world.log.state.waiting().count() {
             world.place_waiting();
         }
         drive_all(world, &hosts);
+        if world.log.state.objects().eq(before.objects()) {
+            break;
+        }
     }
     let settled: Vec<_> = world.log.state.objects().cloned().collect();
     drive_all(world, &hosts);
@@ -71,15 +85,33 @@ fn expected(state: &State, object: &Object) -> Phase {
     }
 }
 
+/// Returns whether `object` is a snapshot or backup of a volume that a restore found missing. It waits until the tenant deletes that
+/// volume.
+fn awaits_lost_volume(state: &State, object: &Object) -> bool {
+    let members = match &object.detail {
+        Detail::Snapshot(snapshot) => &snapshot.volumes,
+        Detail::Backup(backup) => &backup.kept,
+        _ => return false,
+    };
+    let mut volumes = members.iter().filter_map(|member| state.by_uid(member.uid));
+    volumes.any(|volume| {
+        !volume.is_deleting() && matches!(&volume.detail, Detail::Volume(detail) if detail.gone)
+    })
+}
+
 fn check_converged(world: &World) {
     let state = &world.log.state;
     for object in state.objects() {
         let (urn, phase) = (&object.urn, object.status.state);
+        if state.referrers(urn).chain([object]).any(|copy| awaits_lost_volume(state, copy)) {
+            continue;
+        }
         assert_ne!(phase, Phase::Deleting, "{urn} never goes");
         let Detail::Instance(instance) = &object.detail else {
             assert_eq!(phase, expected(state, object), "{urn}: {object:?}");
             continue;
         };
+        assert_eq!(instance.pending, None, "{urn}: a change stays pending");
         if instance.work.placement().is_none() {
             assert_eq!(phase, Phase::Pending, "{urn}");
             continue;

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use rempart_api::action::InstanceAction;
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 use rempart_model::{
-    Answer, ApplyResult, Command, CoreState, DesiredInstance, DesiredObject, DesiredVolume, Detail,
-    ENVELOPE_FORMAT, Envelope, HardwareDisk, Object, ObjectChange, ObjectReport, OffCause, Outcome,
-    PowerAction, RecordedAnswer, State, ViewOptions, view, view_context,
+    Answer, ApplyResult, Command, CoreState, DesiredInstance, DesiredObject, DesiredVolume, ENVELOPE_FORMAT,
+    Envelope, Object, ObjectChange, Outcome, PowerAction, RecordedAnswer, State, ViewOptions, view,
+    view_context,
 };
 use uuid::Uuid;
 
+use crate::changes::AppliedEntry;
 use crate::hosts;
 
 /// Views are compared only once in this many entries, because rendering all of them is expensive.
@@ -159,6 +160,10 @@ impl Log {
             let clock = self.state.core().clock;
             assert_eq!(*self.state.core(), CoreState { clock, ..state_before.core().clone() });
         }
+        if matches!(envelope.command, Command::Batch(_)) && !applied.repeated {
+            // The leader plans a refused batch again, under the same request id.
+            assert_eq!(applied.recorded.is_some(), applied.outcome.is_ok(), "the recorded answer of a batch");
+        }
         self.check_tokens(envelope, &applied);
         // These commands record objects that already exist on a host, regardless of its capacity.
         if !matches!(envelope.command, Command::Compare(_) | Command::Adopt(_)) {
@@ -169,7 +174,9 @@ impl Log {
             self.state.objects().eq(self.projection.objects.values()),
             "the reported changes do not match the state"
         );
-        self.check_versions(envelope, &applied);
+        let (command, changes) = (&envelope.command, &applied.changes);
+        let events = AppliedEntry { command, before: &state_before, after: &self.state, changes }.check();
+        events.into_iter().for_each(|event| self.note(event));
         self.check_desired(&applied.changes);
         if self.entries.len().is_multiple_of(VIEW_CHECK_INTERVAL) {
             check_views(&state_before, &self.state);
@@ -190,47 +197,6 @@ impl Log {
             assert!(self.used.insert(token.id), "a token worked twice");
         } else if !applied.repeated && self.used.contains(&token.id) {
             self.note("used token refused");
-        }
-    }
-
-    /// Checks that only requests raise resource versions, by one each, and that modification times change only with them.
-    fn check_versions(&self, envelope: &Envelope, applied: &ApplyResult) {
-        let target = match &envelope.command {
-            Command::Put(put) | Command::Create(put) => Some(&put.urn),
-            Command::Delete(delete) => Some(&delete.urn),
-            Command::Power(power) => Some(&power.urn),
-            Command::Instance(command) => Some(&command.urn),
-            Command::Fill(fill) => Some(&fill.urn),
-            Command::Host(host) => Some(&host.urn),
-            _ => None,
-        };
-        for change in &applied.changes {
-            let (Some(before), Some(after)) = (&change.before, &change.after) else { continue };
-            assert_eq!((before.uid, before.created_at), (after.uid, after.created_at), "{}", change.urn);
-            let raised = after.resource_version - before.resource_version;
-            // A wind-down stands in for individual requests.
-            let is_wind_down = matches!(envelope.command, Command::WindDown(_)) && raised == 1;
-            let requested = Some(&change.urn) == target || is_wind_down;
-            assert_eq!(raised, u64::from(requested), "{}: its version", change.urn);
-            assert!(
-                raised == 1 || after.modified_at == before.modified_at,
-                "{}: modified without a request",
-                change.urn
-            );
-            if let (Some(before), Some(after)) = (before.placement(), after.placement()) {
-                assert_eq!(before, after, "{} moved", change.urn);
-            }
-            if let (Some(before), Some(after)) = (disks(before), disks(after)) {
-                let remains = |disk: &&HardwareDisk| after.iter().any(|other| other.volume == disk.volume);
-                assert!(
-                    before.iter().filter(remains).all(|disk| after.contains(disk)),
-                    "{}: a slot changed",
-                    change.urn
-                );
-            }
-            if wants_to_run(before) && !wants_to_run(after) {
-                assert!(may_stop(&envelope.command, after), "{} is set to off without a request", change.urn);
-            }
         }
     }
 
@@ -257,11 +223,15 @@ impl Log {
     }
 
     fn desired_now(&self) -> BTreeMap<Uuid, DesiredObject> {
-        let state = &self.state;
-        state
-            .objects()
-            .filter_map(|object| state.desired(object).map(|desired| (object.uid, desired)))
-            .collect()
+        let desired = |object: &Arc<Object>| {
+            let mut desired = self.state.desired(object)?;
+            if let DesiredObject::Volume(volume) = &mut desired {
+                // The entry of a snapshot that is to be removed changes as its other volumes finish, which is no work for the host.
+                volume.snapshots.retain(|snapshot| snapshot.present);
+            }
+            Some((object.uid, desired))
+        };
+        self.state.objects().filter_map(desired).collect()
     }
 
     fn check_desired_changes(&mut self) {
@@ -275,6 +245,7 @@ impl Log {
             _ if applied.repeated => note("repeated"),
             (Err(refusal), _) => {
                 note("refused");
+                refusal.code.into_iter().for_each(|code| note(code.name()));
                 for (fragment, label) in REFUSALS {
                     if refusal.detail.contains(fragment) {
                         note(label);
@@ -304,6 +275,7 @@ impl Log {
                 InstanceAction::Resize(_) => "resized",
                 _ => "wanted",
             }),
+            (Ok(_), Command::Batch(_)) => note("batch"),
             (Ok(_), Command::Fill(_)) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
             (Ok(_), Command::Unlock(_)) => note("unlock"),
@@ -421,13 +393,6 @@ const REFUSALS: [(&str, &str); 10] = [
     ("is attached to", "attached elsewhere"),
 ];
 
-fn disks(object: &Object) -> Option<&[HardwareDisk]> {
-    match &object.detail {
-        Detail::Instance(instance) => instance.hardware.as_ref().map(|hardware| hardware.disks.as_slice()),
-        _ => None,
-    }
-}
-
 /// Returns whether an object's generation was raised, and whether the host's work is unchanged. The comparison ignores power (which
 /// has its own generation), fields used only for logs or adoption, and volumes that are being deleted.
 fn compared(before: &DesiredObject, after: &DesiredObject) -> (bool, bool) {
@@ -444,29 +409,6 @@ fn compared(before: &DesiredObject, after: &DesiredObject) -> (bool, bool) {
             (after.generation > generation, work == **before)
         }
         _ => (false, false),
-    }
-}
-
-fn wants_to_run(object: &Object) -> bool {
-    matches!(&object.detail, Detail::Instance(instance) if instance.power.on)
-}
-
-/// Returns whether `command` may set the desired power to off: a stop, a deletion, or a host's report that the guest stopped by
-/// itself.
-fn may_stop(command: &Command, object: &Object) -> bool {
-    match command {
-        Command::Power(power) => power.action == PowerAction::Stop,
-        Command::Instance(command) => command.action == InstanceAction::Stop,
-        Command::Delete(_) | Command::WindDown(_) => true,
-        // Off already, for a reason its host knows, or gone.
-        Command::Compare(compare) => {
-            !compare.things.iter().any(|item| item.uid == object.uid && item.running)
-        }
-        Command::Report(report) => report.objects.iter().any(|entry| {
-            matches!(entry, ObjectReport::Instance(entry) if entry.uid == object.uid
-                && matches!(entry.off_cause, Some(OffCause::Guest | OffCause::Crashed)))
-        }),
-        _ => false,
     }
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 
 mod adoption;
+mod changes;
 mod host;
 mod hosts;
 mod liveness;
@@ -10,6 +11,7 @@ mod log;
 mod operation;
 mod restore;
 mod spec;
+mod workflow;
 mod world;
 
 use std::cell::RefCell;
@@ -20,19 +22,22 @@ use proptest::prelude::{ProptestConfig, Strategy};
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 
 use crate::operation::{Operation, network_operation, operation};
+use crate::workflow::workflow_operation;
 use crate::world::World;
 
-/// Random logs in an ordinary run; `PROPTEST_CASES` overrides.
+/// Random logs of all operations in an ordinary run. The other tests run a fraction of that; `PROPTEST_CASES` overrides all.
 const CASES: u32 = 128;
 /// Maximum number of runs to try until all expected events have been covered.
-const RUNS_MAX: usize = 4;
+const RUNS_MAX: usize = 8;
 /// Longest random log.
 const LENGTH: usize = 150;
+/// Longest random log with workflows, whose entries create several resources each.
+const LENGTH_WITH_WORKFLOWS: usize = 100;
 
-fn config() -> ProptestConfig {
+fn config(cases: u32) -> ProptestConfig {
     let default = ProptestConfig::default();
     ProptestConfig {
-        cases: if std::env::var_os("PROPTEST_CASES").is_some() { default.cases } else { CASES },
+        cases: if std::env::var_os("PROPTEST_CASES").is_some() { default.cases } else { cases },
         max_shrink_iters: 4_000,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/random/regressions.txt"))),
         ..default
@@ -40,8 +45,7 @@ fn config() -> ProptestConfig {
 }
 
 /// Runs one scenario: operations with faults, recovery without faults, then a replay of the log.
-fn run_scenario(operations: &[Operation]) -> World {
-    let mut world = World::new();
+fn run_scenario(mut world: World, operations: &[Operation]) -> World {
     let snapshot_after = operations.len() / 2;
     for (position, operation) in operations.iter().enumerate() {
         if position == snapshot_after {
@@ -58,6 +62,7 @@ fn run_scenario(operations: &[Operation]) -> World {
 /// Runs random scenarios, each of which returns its event counts, until all `expected` events have occurred. Repetition is needed
 /// because about one run in a dozen misses an event that requires several rare ones in a row.
 fn run<L: std::fmt::Debug>(
+    cases: u32,
     lives: impl Strategy<Value = L>,
     live: impl Fn(L) -> BTreeMap<&'static str, usize>,
     expected: &[&str],
@@ -65,7 +70,7 @@ fn run<L: std::fmt::Debug>(
     let accepted = RefCell::new(BTreeMap::<&'static str, usize>::new());
     let mut missed = Vec::new();
     for _ in 0..RUNS_MAX {
-        let result = TestRunner::new(config()).run(&lives, |one| {
+        let result = TestRunner::new(config(cases)).run(&lives, |one| {
             for (label, count) in live(one) {
                 *accepted.borrow_mut().entry(label).or_default() += count;
             }
@@ -78,7 +83,7 @@ fn run<L: std::fmt::Debug>(
         missed =
             expected.iter().filter(|label| accepted.get(*label).is_none_or(|count| *count == 0)).collect();
         // A shortened run is for debugging one failure, so skip the coverage check.
-        if missed.is_empty() || config().cases < CASES {
+        if missed.is_empty() || config(cases).cases < cases {
             return;
         }
     }
@@ -87,27 +92,44 @@ fn run<L: std::fmt::Debug>(
 }
 
 /// Runs a scenario and returns its event counts.
-fn count_events(operations: Vec<Operation>) -> BTreeMap<&'static str, usize> {
-    run_scenario(&operations).log.accepted().collect()
+fn count_events(world: World, operations: &[Operation]) -> BTreeMap<&'static str, usize> {
+    run_scenario(world, operations).log.accepted().collect()
 }
 
 #[test]
 fn random_logs_keep_invariants() {
-    run(vec(operation(), 1..=LENGTH), count_events, &EXERCISED);
+    run(CASES, vec(operation(), 1..=LENGTH), |log| count_events(World::new(), &log), &EXERCISED);
 }
 
 #[test]
 fn random_network_logs_keep_invariants() {
-    run(vec(network_operation(), 1..=LENGTH), count_events, &EXERCISED_OF_NETWORKS);
+    let logs = vec(network_operation(), 1..=LENGTH);
+    run(CASES / 2, logs, |log| count_events(World::new(), &log), &EXERCISED_OF_NETWORKS);
+}
+
+#[test]
+fn random_workflow_logs_keep_invariants() {
+    let logs = vec(workflow_operation(), 1..=LENGTH_WITH_WORKFLOWS);
+    run(CASES / 3, logs, |log| count_events(World::with_workflows(), &log), &workflow::EXERCISED);
 }
 
 #[test]
 fn random_restores_adopt_actual_state() {
     let lives = (vec(operation(), 1..=LENGTH), 0..LENGTH, 0..LENGTH);
     let scenario = |(operations, backup, restore): (Vec<Operation>, usize, usize)| {
-        restore::run_scenario(&operations, backup, restore).into_iter().collect()
+        restore::run_scenario(World::new(), &operations, backup, restore)
     };
-    run(lives, scenario, &restore::EXERCISED);
+    run(CASES / 2, lives, scenario, &restore::EXERCISED);
+}
+
+#[test]
+fn random_restores_resume_workflows() {
+    let length = LENGTH_WITH_WORKFLOWS;
+    let lives = (vec(workflow_operation(), 1..=length), 0..length / 2, 0..length / 2);
+    let scenario = |(operations, backup, restore): (Vec<Operation>, usize, usize)| {
+        restore::run_scenario(World::with_workflows(), &operations, backup, restore)
+    };
+    run(CASES / 6, lives, scenario, &restore::EXERCISED_OF_WORKFLOWS);
 }
 
 const EXERCISED: [&str; 39] = [

@@ -2,6 +2,8 @@
 
 use proptest::prelude::*;
 
+use crate::workflow::WorkflowOperation;
+
 /// A kind of resource that can be put and deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ResourceKind {
@@ -205,6 +207,8 @@ pub(crate) enum Operation {
         pick: u8,
         remove: bool,
     },
+    /// A workflow, or another event that needs cluster version 4.
+    Workflow(WorkflowOperation),
     /// A new leader's first entry.
     Blank,
     /// Time passes, or a new leader's clock is behind.
@@ -213,7 +217,7 @@ pub(crate) enum Operation {
     },
 }
 
-fn resource_id(kind: impl Strategy<Value = ResourceKind>) -> impl Strategy<Value = ResourceId> {
+pub(crate) fn resource_id(kind: impl Strategy<Value = ResourceKind>) -> impl Strategy<Value = ResourceId> {
     let tenant = prop_oneof![30 => Just(0u8), 1 => Just(1u8), 1 => Just(2u8)];
     let workspace = prop_oneof![15 => Just(0u8), 1 => Just(1u8)];
     (kind, tenant, workspace, 0..4u8).prop_map(|(kind, tenant, workspace, name)| ResourceId {
@@ -224,7 +228,7 @@ fn resource_id(kind: impl Strategy<Value = ResourceKind>) -> impl Strategy<Value
     })
 }
 
-fn id_of(kind: ResourceKind) -> impl Strategy<Value = ResourceId> {
+pub(crate) fn id_of(kind: ResourceKind) -> impl Strategy<Value = ResourceId> {
     resource_id(Just(kind))
 }
 
@@ -263,7 +267,7 @@ fn any_resource() -> impl Strategy<Value = ResourceId> {
     ])
 }
 
-fn put(resource: impl Strategy<Value = ResourceId>) -> impl Strategy<Value = Operation> {
+pub(crate) fn put(resource: impl Strategy<Value = ResourceId>) -> impl Strategy<Value = Operation> {
     let rarely = proptest::option::weighted(0.1, 0..4u8);
     (resource, any::<u16>(), rarely, proptest::option::weighted(0.8, prop_oneof![8 => 0..2u8, 1 => 2..4u8]))
         .prop_map(|(resource, choice, version, host)| Operation::Put { resource, choice, version, host })

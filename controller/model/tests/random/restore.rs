@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use rempart_api::Kind;
-use rempart_model::{Command, CompareCommand, Detail, Object, RestoreState, ResumeCommand, State};
+use rempart_model::{
+    Command, CompareCommand, Detail, InventoryItem, Object, RestoreState, ResumeCommand, State,
+};
 use uuid::Uuid;
 
 use crate::operation::Operation;
@@ -14,13 +16,17 @@ use crate::{adoption, liveness};
 /// Events that at least one scenario must cover.
 pub(crate) const EXERCISED: [&str; 4] = ["compared", "resumed", "refused while read-only", "guest adopted"];
 
+/// Events that the scenarios with workflows must cover.
+pub(crate) const EXERCISED_OF_WORKFLOWS: [&str; 3] =
+    ["resumed", "refused while read-only", "restored with a pending change"];
+
 /// Runs one scenario. `backup` and `restore` are the numbers of operations before the backup and before the restore.
 pub(crate) fn run_scenario(
+    mut world: World,
     operations: &[Operation],
     backup: usize,
     restore: usize,
 ) -> BTreeMap<&'static str, usize> {
-    let mut world = World::new();
     let (backup, restore) = (backup.min(operations.len()), restore.min(operations.len()));
     let (backup, restore) = (backup.min(restore), backup.max(restore));
     operations[..backup].iter().for_each(|operation| world.perform(operation));
@@ -74,6 +80,7 @@ fn is_request(operation: &Operation) -> bool {
             | Operation::DeleteAny { .. }
             | Operation::Power { .. }
             | Operation::InstanceAction { .. }
+            | Operation::Workflow(_)
             | Operation::Fill { .. }
             | Operation::PlaceAnything { .. }
             | Operation::Report { .. }
@@ -113,6 +120,7 @@ fn compare(world: &mut World) {
 /// Checks the effects of a comparison on a host's objects, and counts the events.
 fn check_comparison(world: &mut World, before: &State, host: &str) {
     let mut notes = Vec::new();
+    let inventory = world.hosts.get(host).map(|host| host.inventory()).unwrap_or_default();
     for object in world.log.state.on_host(host) {
         let old = before.by_uid(object.uid).unwrap();
         if old.placement().is_none() {
@@ -124,7 +132,21 @@ fn check_comparison(world: &mut World, before: &State, host: &str) {
         let (Detail::Instance(old), Detail::Instance(new)) = (&old.detail, &object.detail) else { continue };
         let runs = world.hosts.get(host).and_then(|host| host.runs(object.uid));
         if runs == Some(true) && !object.is_deleting() {
-            assert!(new.power.on, "{} runs, and is to be stopped", object.urn);
+            // A resize or rebuild that the backup holds is still carried out.
+            assert!(new.power.on || new.pending.is_some(), "{} runs, and is to be stopped", object.urn);
+        }
+        if old.pending.is_some() {
+            notes.push("restored with a pending change");
+        }
+        let is_removed = |item: &InventoryItem| item.uid == object.uid && item.going && !item.running;
+        if let Some(change) = new.pending.as_ref().filter(|_| inventory.iter().any(is_removed)) {
+            // Its tenant may have kept the old boot volume, and used it since.
+            let deletes = change.boot_volume.as_ref().is_some_and(|new| new.delete_old);
+            assert!(
+                !change.start && !deletes,
+                "{} was deleted after the backup, but resumes {change:?}",
+                object.urn
+            );
         }
         match (old.power.on, new.power.on) {
             (false, true) => {

@@ -6,12 +6,12 @@ use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{HostReport, HypervisorHealth, Leftover, LeftoverPart, Virtualization};
 use rempart_api::{Kind, Reference, StringMap, Timestamp, Urn};
 use rempart_model::{
-    CaptureCommand, ClusterVersion, Command, DeleteCommand, DigestCommand, EnrolCommand, ExpireCommand,
-    ExpiredObject, Failure, FillCommand, FoundCommand, HostAction, HostCommand, HostName, HostSeen,
-    InstanceCommand, InstanceReport, Object, ObjectReport, OffCause, OrphanAction, OrphanCommand, Outcome,
-    PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand,
-    ReplicaIntent, ReportCommand, Spec, TimeoutPolicy, TokenUse, UpgradeCommand, VolumeReport,
-    WindDownCommand, current_step, placement,
+    BackupCommand, BackupEvent, BackupTask, CaptureCommand, ClusterVersion, Command, DeleteCommand,
+    DigestCommand, EnrolCommand, ExpireCommand, ExpiredObject, Failure, FillCommand, FoundCommand,
+    HostAction, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, Object, ObjectReport,
+    OffCause, OrphanAction, OrphanCommand, Outcome, PlaceCommand, PowerAction, PowerCommand, PutCommand,
+    RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, Spec, TimeoutPolicy,
+    TokenUse, UpgradeCommand, VolumeReport, WindDownCommand, backup_task, current_step, placement,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -20,12 +20,15 @@ use crate::host::SimulatedHost;
 use crate::log::Log;
 use crate::operation::Operation;
 use crate::spec::{blob, name_of_host, spec, storage_sku, urn};
+use crate::workflow::PlannedWorkflow;
 
 /// The log and the simulated hosts of one scenario.
 pub(crate) struct World {
     pub(crate) log: Log,
     pub(crate) hosts: BTreeMap<String, SimulatedHost>,
-    id_counter: u128,
+    pub(crate) id_counter: u128,
+    /// Workflows that were planned, but not proposed yet.
+    pub(crate) deferred: Vec<PlannedWorkflow>,
     /// Expiry time of each token.
     tokens: BTreeMap<u8, Timestamp>,
     /// Overdue objects, as they were when the leader noticed them.
@@ -39,6 +42,7 @@ impl World {
             log: Log::default(),
             hosts: BTreeMap::new(),
             id_counter: 0,
+            deferred: Vec::new(),
             tokens: BTreeMap::new(),
             overdue: Vec::new(),
         };
@@ -87,7 +91,7 @@ impl World {
         self.log.apply(&envelope)
     }
 
-    fn put_command(&mut self, urn: Urn, spec: Value) -> PutCommand {
+    pub(crate) fn put_command(&mut self, urn: Urn, spec: Value) -> PutCommand {
         use rempart_api::portability::{INSTANCE_ID, MAC_ADDRESS, SERIAL};
         // Every third new resource is imported, all with one identity.
         let identity = match urn.kind() {
@@ -113,7 +117,7 @@ impl World {
         }
     }
 
-    fn put(&mut self, urn: Urn, spec: Value) {
+    pub(crate) fn put(&mut self, urn: Urn, spec: Value) {
         let put = self.put_command(urn, spec);
         self.propose(Command::Put(Box::new(put))).unwrap();
     }
@@ -299,6 +303,7 @@ impl World {
                 let outcome = self.propose(Command::Orphan(OrphanCommand { host, uid, action }));
                 assert!(object.is_none() || outcome.is_err(), "something with a row is touched");
             }
+            Operation::Workflow(ref operation) => self.perform_workflow(operation),
             Operation::Blank => self.log.skip(),
             Operation::Clock { milliseconds } => self.log.pass(i64::from(milliseconds)),
         }
@@ -370,6 +375,24 @@ impl World {
         self.host(host).work();
         self.report(host, selected);
         self.deposit(host);
+        self.run_backup_tasks(&name_of_host(host));
+    }
+
+    /// Reports that a host has stored or removed the backups that wait for it.
+    fn run_backup_tasks(&mut self, host: &str) {
+        let state = self.log.state.clone();
+        for backup in state.of_kind(Kind::Backup) {
+            let event = match backup_task(&state, backup).filter(|(_, on)| on.is_none_or(|on| on == host)) {
+                Some((BackupTask::Store, _)) => BackupEvent::Stored(1),
+                Some((BackupTask::Remove, _)) => BackupEvent::Removed,
+                Some((BackupTask::Check, _)) | None => continue,
+            };
+            let _ = self.propose(Command::Backup(BackupCommand {
+                host: host.to_owned(),
+                backup: backup.uid,
+                event,
+            }));
+        }
     }
 
     fn image(&mut self, pick: u8) {

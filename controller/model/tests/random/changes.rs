@@ -1,0 +1,232 @@
+//! Invariants that relate an entry to the objects that it changed: versions, desired power, deletions and pending changes.
+
+use rempart_api::action::InstanceAction;
+use rempart_api::compute::PowerState;
+use rempart_api::{Kind, Urn, protection};
+use rempart_model::{
+    BatchStep, Command, Detail, HardwareDisk, InstanceDetail, Object, ObjectChange, ObjectReport, OffCause,
+    PendingChange, PowerAction, Spec, State,
+};
+
+/// An applied entry, with the states around it.
+pub(crate) struct AppliedEntry<'a> {
+    pub(crate) command: &'a Command,
+    pub(crate) before: &'a State,
+    pub(crate) after: &'a State,
+    pub(crate) changes: &'a [ObjectChange],
+}
+
+impl AppliedEntry<'_> {
+    /// Checks every changed object, and returns the events to count.
+    pub(crate) fn check(&self) -> Vec<&'static str> {
+        let mut events = Vec::new();
+        for change in self.changes {
+            let Some(before) = change.before.as_deref() else { continue };
+            // A batch may delete a resource and create another of its name.
+            let after = change.after.as_deref().filter(|after| after.uid == before.uid);
+            if !before.is_deleting() && after.is_none_or(Object::is_deleting) {
+                events.extend(self.check_deletion(before));
+            }
+            let Some(after) = after else { continue };
+            self.check_version(before, after);
+            self.check_assignment(before, after);
+            self.check_resize(after);
+            events.extend(self.check_pending_change(before, after));
+            if is_meant_to_run(before) && !is_meant_to_run(after) {
+                assert!(self.may_stop(after), "{} is set to off without a request", change.urn);
+            }
+        }
+        events
+    }
+
+    /// Returns the steps that write `urn`, if the entry is a batch.
+    fn steps(&self, urn: &Urn) -> Vec<&BatchStep> {
+        let Command::Batch(batch) = self.command else { return Vec::new() };
+        batch.steps.iter().filter(|step| step.urn() == urn).collect()
+    }
+
+    fn requests_deletion(&self, urn: &Urn) -> bool {
+        matches!(self.command, Command::Delete(delete) if delete.urn == *urn)
+            || self.steps(urn).iter().any(|step| matches!(step, BatchStep::Delete(_)))
+    }
+
+    /// Returns whether a rebuild gives `volume` up: the old boot volume once it is replaced, or the new one of a deleted instance.
+    fn discards(&self, volume: &Urn) -> bool {
+        self.changes.iter().any(|change| {
+            let (Some(before), Some(after)) = (change.before.as_deref(), change.after.as_deref()) else {
+                return false;
+            };
+            let new = pending(before).and_then(|pending| pending.boot_volume.as_ref());
+            let deletes_at_once =
+                |step: &&BatchStep| matches!(step, BatchStep::ReplaceBootVolume { delete_old: true, .. });
+            let deletes_old =
+                new.is_some_and(|new| new.delete_old) || self.steps(&change.urn).iter().any(deletes_at_once);
+            let boots = |state, instance| boot_volume(state, instance).as_ref() == Some(volume);
+            let is_replaced = deletes_old && boots(self.before, before) && !boots(self.after, after);
+            is_replaced || after.is_deleting() && new.is_some_and(|new| new.volume == *volume)
+        })
+    }
+
+    /// Checks that a resource is deleted only on request, and a protected one only with its tenant.
+    fn check_deletion(&self, object: &Object) -> Option<&'static str> {
+        let urn = &object.urn;
+        let is_protected = protection::is_protected(&object.extensions);
+        if matches!(self.command, Command::WindDown(_)) {
+            let tenant = self.before.get(&Urn::global(Kind::Tenant, urn.tenant()));
+            assert!(
+                tenant.is_some_and(|tenant| tenant.is_deleting()),
+                "{urn} is deleted, but its tenant is not"
+            );
+            return is_protected.then_some("protected resource deleted with its tenant");
+        }
+        let unprotects = |step: &&BatchStep| matches!(step, BatchStep::Put(put) if !protection::is_protected(&put.extensions));
+        assert!(
+            !is_protected || self.steps(urn).iter().any(unprotects),
+            "{urn} is deleted despite its protection"
+        );
+        assert!(self.requests_deletion(urn) || self.discards(urn), "{urn} is deleted without a request");
+        None
+    }
+
+    /// Checks that only requests raise resource versions, by one each, and that modification times change only with them.
+    fn check_version(&self, before: &Object, after: &Object) {
+        let urn = &after.urn;
+        let target = match self.command {
+            Command::Put(put) | Command::Create(put) => Some(&put.urn),
+            Command::Delete(delete) => Some(&delete.urn),
+            Command::Power(power) => Some(&power.urn),
+            Command::Instance(command) => Some(&command.urn),
+            Command::Fill(fill) => Some(&fill.urn),
+            Command::Host(host) => Some(&host.urn),
+            _ => None,
+        };
+        let steps = self.steps(urn);
+        let (least, most) = match self.command {
+            _ if target == Some(urn) => (1, 1),
+            // A wind-down stands in for individual requests.
+            Command::WindDown(_) => (0, 1),
+            // The change and the start that follows it count as one request each.
+            Command::Report(_) if pending(before).is_some() => (0, 2),
+            // Unlike a PUT, a start or a deletion may have nothing to do.
+            _ => (steps.iter().filter(|step| matches!(step, BatchStep::Put(_))).count(), steps.len()),
+        };
+        let most = most + usize::from(self.discards(urn));
+        let raised = usize::try_from(after.resource_version - before.resource_version).unwrap();
+        assert!(
+            (least..=most).contains(&raised),
+            "{urn}: its version rose by {raised}, not {least} to {most}"
+        );
+        assert!(raised > 0 || after.modified_at == before.modified_at, "{urn}: modified without a request");
+        assert_eq!(before.created_at, after.created_at, "{urn}");
+    }
+
+    /// Checks that an object stays on its host, and a disk in its slot.
+    fn check_assignment(&self, before: &Object, after: &Object) {
+        let urn = &after.urn;
+        if let (Some(before), Some(after)) = (before.placement(), after.placement()) {
+            assert_eq!(before, after, "{urn} moved");
+        }
+        // One PUT of a batch may detach a volume, and the next attach it again.
+        let puts = self.steps(urn).into_iter().filter(|step| matches!(step, BatchStep::Put(_))).count();
+        if let (Some(before), Some(after), 0..=1) = (disks(before), disks(after), puts) {
+            let remains = |disk: &&HardwareDisk| after.iter().any(|other| other.volume == disk.volume);
+            assert!(before.iter().filter(remains).all(|disk| after.contains(disk)), "{urn}: a slot changed");
+        }
+    }
+
+    /// Checks that a resize gives a placed instance the size of its new SKU, at once or as a pending change.
+    fn check_resize(&self, after: &Object) {
+        let Some(hardware) = instance(after).and_then(|instance| instance.hardware.as_ref()) else { return };
+        for step in self.steps(&after.urn) {
+            let BatchStep::Resize { urn, sku_ref } = step else { continue };
+            let sku = self.after.resolve(sku_ref, Kind::InstanceSku, urn).unwrap();
+            let Spec::InstanceSku(sku) = &self.after.get(&sku).unwrap().spec else {
+                panic!("{sku} is no SKU")
+            };
+            let wanted = (sku.vcpu, u64::from(sku.ram) << 10);
+            let pending_size = pending(after).and_then(|pending| pending.size);
+            let size = pending_size.map(|size| (size.vcpus, size.memory_mib));
+            assert_eq!(size.unwrap_or((hardware.vcpus, hardware.memory_mib)), wanted, "{urn}: its new size");
+            assert!(
+                hardware.vcpus >= wanted.0 && hardware.memory_mib >= wanted.1,
+                "{urn}: its size is not reserved"
+            );
+        }
+    }
+
+    /// Checks that a pending change is made completely, and only while the guest is off.
+    fn check_pending_change(&self, before: &Object, after: &Object) -> Option<&'static str> {
+        let (urn, now) = (&after.urn, instance(after)?);
+        let change = pending(before).filter(|_| now.pending.is_none())?;
+        if after.is_deleting() || matches!(self.command, Command::Compare(_)) {
+            return Some("pending change abandoned");
+        }
+        assert_eq!(now.power_state, PowerState::Off, "{urn} is changed under its running guest");
+        let hardware = now.hardware.as_ref().unwrap();
+        if let Some(size) = change.size {
+            assert_eq!(
+                (hardware.vcpus, hardware.memory_mib),
+                (size.vcpus, size.memory_mib),
+                "{urn}: its size"
+            );
+        }
+        let Some(new) = &change.boot_volume else { return Some("running guest resized") };
+        assert_eq!(
+            hardware.disks[0].volume,
+            self.after.get(&new.volume).unwrap().uid,
+            "{urn}: its boot disk"
+        );
+        Some("running guest rebuilt")
+    }
+
+    /// Returns whether the entry may leave an instance off that was meant to run: a stop, a deletion, a suspension, or a host's
+    /// report that the guest stopped by itself.
+    fn may_stop(&self, object: &Object) -> bool {
+        match self.command {
+            Command::Power(power) => power.action == PowerAction::Stop,
+            Command::Instance(command) => command.action == InstanceAction::Stop,
+            Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),
+            Command::WindDown(_) => true,
+            // Off already, for a reason its host knows, or gone.
+            Command::Compare(compare) => {
+                !compare.things.iter().any(|item| item.uid == object.uid && item.running)
+            }
+            Command::Report(_)
+                if self.before.by_uid(object.uid).is_some_and(|old| pending(old).is_some()) =>
+            {
+                self.after.is_suspended(object.urn.tenant())
+            }
+            Command::Report(report) => report.objects.iter().any(|entry| {
+                matches!(entry, ObjectReport::Instance(entry) if entry.uid == object.uid
+                    && matches!(entry.off_cause, Some(OffCause::Guest | OffCause::Crashed)))
+            }),
+            _ => false,
+        }
+    }
+}
+
+fn instance(object: &Object) -> Option<&InstanceDetail> {
+    match &object.detail {
+        Detail::Instance(instance) => Some(instance),
+        _ => None,
+    }
+}
+
+/// Returns the change that waits for an instance's guest to stop.
+pub(crate) fn pending(object: &Object) -> Option<&PendingChange> {
+    instance(object)?.pending.as_deref()
+}
+
+/// Returns whether `object` is an instance that should run, once any pending change is made.
+pub(crate) fn is_meant_to_run(object: &Object) -> bool {
+    instance(object).is_some_and(|instance| pending(object).map_or(instance.power.on, |change| change.start))
+}
+
+fn disks(object: &Object) -> Option<&[HardwareDisk]> {
+    Some(&instance(object)?.hardware.as_ref()?.disks)
+}
+
+fn boot_volume(state: &State, object: &Object) -> Option<Urn> {
+    let Spec::Instance(spec) = &object.spec else { return None };
+    state.resolve(&spec.boot_volume.device_ref, Kind::BlockStorage, &object.urn).ok()
+}

@@ -1,0 +1,155 @@
+//! Generates the requests of workflows. They name resources that exist, so that most are accepted.
+
+use rempart_api::workflow::Workflow;
+use rempart_api::{Kind, Urn};
+use rempart_model::State;
+use serde_json::{Value, json};
+
+/// The image that every scenario with workflows starts with.
+pub(super) const IMAGE: &str = "base";
+
+/// Instance SKUs. No host has the memory for `s2` until the faults end.
+const SKUS: [&str; 4] = ["s0", "s1", "s0", "s2"];
+
+/// A workflow on a resource.
+#[derive(Debug)]
+pub(crate) struct WorkflowRequest {
+    pub(super) urn: Urn,
+    pub(super) workflow: Workflow,
+    /// The event to count if it is carried out.
+    pub(super) event: &'static str,
+}
+
+impl WorkflowRequest {
+    pub(super) fn new(urn: Urn, name: &'static str, body: Value) -> WorkflowRequest {
+        let workflow = serde_json::from_value(json!({"workflow": name, "body": body})).unwrap();
+        WorkflowRequest { urn, workflow, event: name }
+    }
+
+    fn counted_as(self, event: &'static str) -> WorkflowRequest {
+        WorkflowRequest { event, ..self }
+    }
+}
+
+/// Returns one of the tenant's resources of this kind.
+pub(super) fn existing(state: &State, kind: Kind, pick: u8) -> Option<Urn> {
+    let all: Vec<_> = state.of_tenant(kind, "t1").collect();
+    all.get(usize::from(pick) % all.len().max(1)).map(|object| object.urn.clone())
+}
+
+/// Returns the URN of an instance that may or may not exist.
+fn instance_in(workspace: &str, pick: u8) -> Urn {
+    Urn::in_workspace(Kind::Instance, "t1", workspace, &format!("i{}", pick % 6))
+}
+
+/// Selects the options of a request.
+#[derive(Clone, Copy)]
+struct Choice(u16);
+
+impl Choice {
+    fn bits(self, position: u16, count: u16) -> usize {
+        usize::from(self.0 >> position & ((1 << count) - 1))
+    }
+
+    fn workspace(self) -> &'static str {
+        if self.bits(0, 3) == 7 { "w2" } else { "w1" }
+    }
+
+    fn network(self) -> Value {
+        match self.bits(10, 3) {
+            4 => json!({"none": true}),
+            5 | 6 => json!({"publicIp": true}),
+            7 => json!({"name": "n1"}),
+            _ => json!({}),
+        }
+    }
+}
+
+/// Generates a request of the workflow `name`; `None` if there is no resource to make it for.
+pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) -> Option<WorkflowRequest> {
+    let choice = Choice(choice);
+    // The first pick selects the target, and this one any other resource.
+    let other = |kind| existing(state, kind, pick / 8);
+    let instance = || existing(state, Kind::Instance, pick);
+    let (urn, body) = match name {
+        "launch" => return launch(state, pick, choice),
+        "restore" => return Some(restore(&other(Kind::Backup)?, pick, choice)),
+        "delete" => return delete(state, pick, choice),
+        "resize" => (instance()?, json!({"sku": (["s1", "s0", "s1", "s2"][choice.bits(0, 2)])})),
+        "rebuild" => {
+            let image = (choice.bits(0, 2) > 0).then_some(IMAGE);
+            (instance()?, json!({"image": image, "userData": (choice.bits(2, 2) == 3).then_some("#again")}))
+        }
+        "create-network" => (Urn::in_workspace(Kind::Network, "t1", choice.workspace(), "n1"), json!({})),
+        "attach-nic" if choice.bits(0, 2) == 3 => (instance()?, json!({"nic": other(Kind::Nic)?.name()})),
+        "attach-nic" => (instance()?, json!({"network": choice.network()})),
+        "detach-nic" => {
+            let nic = existing(state, Kind::Nic, pick)?;
+            let user = state.referrers(&nic).next()?.urn.clone();
+            (user, json!({"nic": nic.name()}))
+        }
+        "move" => {
+            let to = match choice.bits(0, 2) {
+                0 => json!({}),
+                1 => json!({"nic": other(Kind::Nic)?.name()}),
+                _ => json!({"instance": other(Kind::Instance)?.name()}),
+            };
+            (existing(state, Kind::PublicIp, pick)?, to)
+        }
+        unknown => panic!("no requests are generated for the workflow {unknown}"),
+    };
+    Some(WorkflowRequest::new(urn, name, body))
+}
+
+fn launch(state: &State, pick: u8, choice: Choice) -> Option<WorkflowRequest> {
+    let (field, kind, event) = match choice.bits(3, 3) {
+        0..3 => ("image", Kind::Image, "launch from an image"),
+        3 | 4 => ("bootVolume", Kind::BlockStorage, "launch from a volume"),
+        5 | 6 => ("snapshot", Kind::Snapshot, "launch from a snapshot"),
+        _ => ("backup", Kind::Backup, "launch from a backup"),
+    };
+    let source = existing(state, kind, pick / 8)?;
+    let urn = instance_in(if kind == Kind::Image { choice.workspace() } else { source.workspace() }, pick);
+    let data_volumes = match choice.bits(8, 2) {
+        2 => json!([{"name": format!("{}-extra", urn.name()), "sizeGB": 1}]),
+        3 => json!([{"name": format!("v{}", pick % 4)}]),
+        _ => json!([]),
+    };
+    let body = json!({
+        field: source.name(),
+        "sku": SKUS[choice.bits(6, 2)],
+        "dataVolumes": data_volumes,
+        "network": choice.network(),
+        "deletionProtection": choice.bits(13, 3) == 7,
+        "stopped": choice.0 % 5 == 1,
+        "reuse": choice.0 % 3 == 1,
+        "createWorkspace": choice.0 % 7 == 1,
+    });
+    Some(WorkflowRequest::new(urn, "launch", body).counted_as(event))
+}
+
+fn restore(backup: &Urn, pick: u8, choice: Choice) -> WorkflowRequest {
+    let workspace = ["w1", "w2"][choice.bits(0, 1)];
+    let body = json!({
+        "backup": backup.name(),
+        "backupWorkspace": backup.workspace(),
+        "network": choice.network(),
+        "start": choice.bits(1, 2) > 0,
+    });
+    let event = if workspace == backup.workspace() { "restore" } else { "restore in another workspace" };
+    WorkflowRequest::new(instance_in(workspace, pick), "restore", body).counted_as(event)
+}
+
+fn delete(state: &State, pick: u8, choice: Choice) -> Option<WorkflowRequest> {
+    let urn = match choice.bits(3, 3) {
+        0..5 => existing(state, Kind::Instance, pick)?,
+        // Possibly the parts that a plain deletion left.
+        5 => instance_in(choice.workspace(), pick),
+        6 => existing(state, Kind::Network, pick)?,
+        _ => existing(state, Kind::Workspace, pick)?,
+    };
+    let boot = || urn.sibling(Kind::BlockStorage, &format!("{}-boot", urn.name()));
+    let keep = Vec::from_iter((urn.kind() == Kind::Instance && choice.bits(8, 2) == 3).then(boot));
+    let body = json!({"dataVolumes": (["owned", "owned", "all", "none"][choice.bits(6, 2)]), "keep": keep});
+    Some(WorkflowRequest::new(urn, "delete", body).counted_as("delete with parts"))
+}
