@@ -17,6 +17,7 @@ use crate::service::{Body, Call, Caller, Request, Service, ServiceError};
 use super::ledger::Ledger;
 use super::network::{Address, Content, Network, Packet};
 use super::rng::Rng;
+use super::workflows;
 
 /// A request to a controller.
 #[derive(Clone)]
@@ -142,6 +143,8 @@ fn version(reply: &crate::service::Reply) -> Option<u64> {
 /// A client's timeouts for one attempt, and for the whole request.
 const ATTEMPT_MS: u64 = 2_000;
 const TIMEOUT_MS: u64 = 12_000;
+/// The timeout for a batch or workflow. It is shorter because a retry that would be refused never learns its outcome.
+const PLANNED_TIMEOUT_MS: u64 = 3_000;
 
 /// A client's pending request.
 struct PendingRequest {
@@ -155,6 +158,10 @@ struct PendingRequest {
 }
 
 impl PendingRequest {
+    fn is_planned(&self) -> bool {
+        matches!(self.request.call, Call::Workflow { .. } | Call::Batch { .. })
+    }
+
     /// Checks linearizability: a read must see every entry that was acknowledged before it began.
     fn check(&self, verb: &str, replica: u64, index: u64, ledger: &Ledger) {
         let last_acknowledged = self.acknowledged;
@@ -197,6 +204,8 @@ pub(super) struct Client {
     leader_hint: u64,
     /// Whether the client only reads, at any replica.
     only_reads: bool,
+    /// Whether it also sends batches and workflows.
+    pub(super) sends_workflows: bool,
     /// Setup requests, which are sent first and in order.
     script: Vec<(Urn, Value, bool)>,
     versions: BTreeMap<Urn, u64>,
@@ -215,6 +224,7 @@ impl Client {
             calls: 0,
             leader_hint: 1,
             only_reads: false,
+            sends_workflows: false,
             script,
             versions,
         }
@@ -248,7 +258,7 @@ impl Client {
             }
         }
         if let Some(desired) = &self.pending
-            && now_ms >= desired.since_ms + TIMEOUT_MS
+            && now_ms >= desired.since_ms + if desired.is_planned() { PLANNED_TIMEOUT_MS } else { TIMEOUT_MS }
         {
             ledger.count("given up");
             self.pending = None;
@@ -312,8 +322,15 @@ impl Client {
                 return;
             }
             Reply::Done(version) => {
-                ledger.acknowledged(id);
+                if !workflows::may_do_nothing(&desired.request.call) || ledger.has_taken_effect(id) {
+                    ledger.acknowledged(id);
+                }
                 ledger.count("acknowledged");
+                match desired.request.call {
+                    Call::Workflow { .. } => ledger.count("workflow acknowledged"),
+                    Call::Batch { .. } => ledger.count("batch acknowledged"),
+                    _ => {}
+                }
                 let urn = desired.request.call.urn().clone();
                 if let Some(version) = version {
                     self.versions.insert(urn, version);
@@ -392,6 +409,9 @@ impl Client {
         if self.only_reads {
             return (Call::Get { urn }, true);
         }
+        if self.sends_workflows && self.rng.permille(300) {
+            return (workflows::any_call(&mut self.rng), false);
+        }
         let call = match self.rng.below(100) {
             0..12 => return (Call::Get { urn }, true),
             12..34 => Call::Delete { urn, if_unmodified_since: if_unmodified_since.filter(|at| at % 2 == 0) },
@@ -440,44 +460,9 @@ impl Client {
     }
 }
 
-fn put(urn: Urn, spec: &Value, if_unmodified_since: Option<u64>) -> Call {
+pub(super) fn put(urn: Urn, spec: &Value, if_unmodified_since: Option<u64>) -> Call {
     let spec = Spec::parse(urn.kind(), spec).unwrap();
     let (labels, annotations, extensions) = (StringMap::new(), StringMap::new(), StringMap::new());
     let body = Box::new(Body { labels, annotations, extensions, spec });
     Call::Put { urn, if_unmodified_since, body }
-}
-
-/// Returns the setup script of a run: a tenant with quotas, a network, a pool of public addresses.
-pub(super) fn script() -> Vec<(Urn, Value, bool)> {
-    let quota =
-        json!({"instances": 4, "vCPU": 6, "volumes": 5, "storageGB": 10, "publicIps": 2, "addresses": 4});
-    let in_workspace = |kind, name| Urn::in_workspace(kind, "t1", "w1", name);
-    let mut script = vec![
-        (Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "quota": quota}), true),
-        (Urn::global(Kind::AddressPool, "p"), json!({"blocks": ["203.0.113.0/30"]}), true),
-        (Urn::in_tenant(Kind::Workspace, "t1", "w1"), json!({}), false),
-        (
-            in_workspace(Kind::Network, "n"),
-            json!({"cidr": {"ipv4": "10.0.0.0/16"}, "skuRef": "seca.n1k"}),
-            false,
-        ),
-        (
-            Urn::in_network(Kind::RouteTable, "t1", "w1", "n", "r"),
-            json!({"routes": [{"destinationCidrBlock": "0.0.0.0/0", "targetRef": "instances/i0"}]}),
-            false,
-        ),
-        (
-            Urn::in_network(Kind::Subnet, "t1", "w1", "n", "s"),
-            json!({"cidr": {"ipv4": "10.0.1.0/28"}, "zone": "a", "routeTableRef": "r"}),
-            false,
-        ),
-    ];
-    for volume in ["v0", "v1", "v2"] {
-        script.push((
-            in_workspace(Kind::BlockStorage, volume),
-            json!({"sizeGB": 1, "skuRef": "seca.le500"}),
-            false,
-        ));
-    }
-    script
 }

@@ -15,6 +15,7 @@ use super::controller::Controller;
 use super::digest;
 use super::hosts::Host;
 use super::ledger::Ledger;
+use super::workflows;
 
 /// Interval, in States, between runs of [`State::check`], which rebuilds every index. The last State is also checked.
 const FULL_CHECK_INTERVAL: u64 = 5;
@@ -177,6 +178,7 @@ impl InvariantChecker {
         }
         check_capacity(state, ledger);
         check_quota(state, ledger);
+        workflows::check_pairs(state, ledger);
     }
 
     /// Compares the hosts' actual state with the state recorded for them in State.
@@ -256,7 +258,7 @@ fn check_tables(id: u64, memory: &MemoryDatabase, ledger: &Ledger) {
     }
 }
 
-/// Checks that each request has one audit row, identical on every replica.
+/// Checks that the audit rows of each request belong to one entry, and are identical on every replica.
 pub(super) fn check_history(memories: &BTreeMap<u64, MemoryDatabase>, ledger: &Ledger) {
     let mut known = BTreeMap::new();
     for (id, memory) in memories {
@@ -264,7 +266,7 @@ pub(super) fn check_history(memories: &BTreeMap<u64, MemoryDatabase>, ledger: &L
         let mut requests = BTreeMap::new();
         for (key, row) in &tables.audit {
             let other = requests.insert(row.request_id, key.0);
-            ledger.check(other.is_none(), || {
+            ledger.check(other.is_none_or(|other| other == key.0), || {
                 format!("replica {id}: request {} took effect at {other:?} and at {}", row.request_id, key.0)
             });
             let first = known.entry(*key).or_insert_with(|| row.clone());

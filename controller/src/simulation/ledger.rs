@@ -119,6 +119,11 @@ impl Ledger {
         }
     }
 
+    /// Returns whether an accepted entry for the request exists.
+    pub(super) fn has_taken_effect(&self, request: Uuid) -> bool {
+        self.data().effects.contains_key(&request)
+    }
+
     /// Records an acknowledgement to a client. Checks that an accepted entry for the request exists.
     pub(super) fn acknowledged(&self, request: Uuid) {
         let mut pages = self.data();

@@ -23,7 +23,9 @@ mod ledger;
 mod machine;
 mod network;
 mod rng;
+mod setup;
 mod tests;
+mod workflows;
 mod world;
 
 use std::collections::BTreeMap;

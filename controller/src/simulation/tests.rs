@@ -23,9 +23,10 @@ const SEEDS_PER_BUG: u64 = 40;
 const TIME_PER_BUG: Duration = Duration::from_secs(600);
 
 /// Events that the fixed seeds together must cover, or they prove nothing.
-const EXERCISED: [&str; 29] = [
+const EXERCISED: [&str; 31] = [
     "acknowledged",
     "asked again",
+    "batch acknowledged",
     "clock jump",
     "controller replaced",
     "crash",
@@ -53,6 +54,7 @@ const EXERCISED: [&str; 29] = [
     "stop",
     "unsynced bytes at a crash",
     "weather",
+    "workflow acknowledged",
 ];
 
 /// Counter names of the faults (`faults.rs`). Every seed must hit at least one.

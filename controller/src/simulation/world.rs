@@ -21,7 +21,7 @@ use tonic::body::Body;
 use crate::raft::simulated::{self, Environment, Pause, PendingResponse, RandomPurpose};
 use crate::store::simulated::MemoryDatabase;
 
-use super::clients::{Client, ClientRequest, script};
+use super::clients::{Client, ClientRequest};
 use super::controller::{Controller, SharedSetup};
 use super::disk::Disks;
 use super::faults::FaultInjector;
@@ -30,6 +30,8 @@ use super::invariants::{InvariantChecker, check_history};
 use super::ledger::Ledger;
 use super::network::{Content, FIRST_CLIENT_ADDRESS, Network, Packet};
 use super::rng::{Rng, hash};
+use super::setup::script;
+use super::workflows;
 
 /// Duration of one step.
 pub(super) const STEP_MS: u64 = 10;
@@ -200,6 +202,13 @@ impl World {
     pub(super) fn run(&mut self) {
         if !self.run_until(SETUP_MS, |world| world.clients.iter().all(Client::is_set_up)) {
             return self.ledger.violated(|| "no client completed its setup".to_owned());
+        }
+        if workflows::are_in_run(self.environment.seed) {
+            self.commands.extend(workflows::upgrades());
+            if !self.run_until(SETUP_MS, |world| world.commands.is_empty()) {
+                return self.ledger.violated(|| "the cluster version was not raised".to_owned());
+            }
+            self.clients.iter_mut().for_each(|client| client.sends_workflows = true);
         }
         self.log_event("set up");
         self.under_load = true;
