@@ -4,6 +4,7 @@
 
 use std::time::{Duration, Instant};
 
+use rempart_api::workflow::{Mode, Resize, Workflow};
 use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, WAIT_TIMEOUT, console, instance, until, until_some, volume};
 use serde_json::{Value, json};
@@ -34,8 +35,10 @@ async fn guests_boot_and_survive_failures() {
     log_step("stopped and deleted", start);
     guest_initiated_poweroff_persists(&mut lab).await;
     log_step("guest off by itself", start);
-    restart_uses_acpi_shutdown(&lab).await;
+    let uid = restart_uses_acpi_shutdown(&lab).await;
     log_step("restarted, also while it booted", start);
+    resize_completes_without_a_client(&lab, &uid).await;
+    log_step("resized", start);
     identical_puts_create_one_domain(&lab).await;
     log_step("ten puts", start);
     concurrent_put_and_delete_leave_nothing(&mut lab).await;
@@ -251,7 +254,8 @@ async fn guest_initiated_poweroff_persists(lab: &mut Lab) {
     lab.delete("moody").await;
 }
 
-async fn restart_uses_acpi_shutdown(lab: &Lab) {
+/// Leaves the instance `again` running, and returns its uid.
+async fn restart_uses_acpi_shutdown(lab: &Lab) -> String {
     let before = lab.domains();
     let urn = lab.create("again", json!({})).await;
     lab.wait_until_active(&urn).await;
@@ -290,6 +294,26 @@ async fn restart_uses_acpi_shutdown(lab: &Lab) {
     let status = lab.wait_for_status(&urn, "to be on in the end", on).await;
     assert!(status["conditions"][0]["reason"].is_null(), "{status}");
     assert_eq!(lab.volumes().len(), 1);
+    uid
+}
+
+async fn resize_completes_without_a_client(lab: &Lab, uid: &str) {
+    let urn = instance("again");
+    let mut resize = Resize::default();
+    resize.sku = "dxs".to_owned();
+    lab.alice.workflow(&urn, &Workflow::Resize(resize), &Mode::Run).await.expect("accepted");
+    // No request follows until the guest runs again. Its kernel keeps a little of the 2 GiB.
+    until_some("the guest to boot with 2 GiB", WAIT_TIMEOUT, || async {
+        let output = console(&lab.agent, uid);
+        let newest = output.rsplit_once(" MiB memory").and_then(|(before, _)| before.rsplit(' ').next());
+        let memory_mib = newest.and_then(|number| number.parse::<u32>().ok());
+        if memory_mib.is_some_and(|mib| (1800..=2048).contains(&mib)) { Ok(()) } else { Err(output) }
+    })
+    .await;
+    lab.wait_for_status(&urn, "to be on", |status| {
+        status["powerState"] == "on" && status["state"] == "active"
+    })
+    .await;
     lab.delete("again").await;
 }
 

@@ -55,4 +55,5 @@ mod upgrade;
 mod upload;
 mod volumes;
 mod web;
+mod workflows;
 mod zones;

@@ -68,7 +68,7 @@ enum AccessClass {
     Workspace,
     /// A resource inside a workspace.
     WorkspaceResource,
-    /// An instance's power actions and console access.
+    /// Actions that an editor may take: power, console access, and workflows other than deletions.
     Power,
 }
 
@@ -110,6 +110,18 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.assistant", false, "mcp", "") => AccessClass::Authenticated,
         // Each write or request is authorised separately.
         ("rempart.dry-run", false, "writes" | "rights", "") => AccessClass::Authenticated,
+        ("rempart.workflow", false, "batches", "") => AccessClass::Authenticated,
+        // A workflow needs the permission to write or delete its target. The planner authorises each further change.
+        (
+            "rempart.workflow",
+            true,
+            "instances",
+            "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic",
+        )
+        | ("rempart.workflow", true, "networks", "/create-network")
+        | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
+        ("rempart.workflow", true, "instances" | "networks", "/delete") => AccessClass::WorkspaceResource,
+        ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         ("rempart.fleet", false, "hosts", "" | "/cordon" | "/uncordon" | "/revoke") => AccessClass::Operators,
         ("rempart.fleet", false, "orphans", "" | "{id}/{repair}") => AccessClass::Operators,
         ("rempart.cluster", false, "replicas", "" | "{id}" | "{id}/lead") => AccessClass::Operators,

@@ -19,10 +19,16 @@ const MISSING: [PathParams; 4] = [
 const PAIRS: usize = 14;
 
 /// Returns the operations restricted to tenants or operators. Watches are excluded because they name resources in the query
-/// (`tests/events.rs`), and sign-in because it is open to everyone.
+/// (`tests/events.rs`), batches because they name them in the body, and sign-in because it is open to everyone.
 fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Operation> {
-    const OTHERS: [&str; 5] =
-        ["/seca.region/", "/rempart.events/", "/rempart.assistant/", "/rempart.dry-run/", "/session/links"];
+    const OTHERS: [&str; 6] = [
+        "/seca.region/",
+        "/rempart.events/",
+        "/rempart.assistant/",
+        "/rempart.dry-run/",
+        "/batches",
+        "/session/links",
+    ];
     let is_restricted = |operation: &&Operation| {
         !operation.is_public && !OTHERS.iter().any(|provider| operation.path.contains(provider))
     };

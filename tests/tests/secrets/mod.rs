@@ -5,8 +5,8 @@
 //! controls too: a tenant's SSH key, which is not secret, must appear wherever user data would, and plaintext that is allowed on a
 //! host must be exactly where it belongs.
 
-mod canary;
-mod search;
+pub(crate) mod canary;
+pub(crate) mod search;
 
 use std::collections::BTreeMap;
 use std::fs::File;

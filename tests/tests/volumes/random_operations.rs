@@ -1,6 +1,7 @@
-//! A guest continuously writes and verifies one volume, while random operations run on its volumes and the agent and libvirtd are
-//! killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run.
+//! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, and the agent and
+//! libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run.
 
+use rempart_api::workflow::{ChangeAction, Mode, Plan};
 use rempart_tests::SeededRng;
 
 use super::backups::{backup, verified};
@@ -24,6 +25,19 @@ const CHECK_INTACT: &str = "n=0; for p in $(seq 100 115); do \
     grep -qF \"$(dd if=$d bs=64k skip=$p count=1 iflag=direct 2>/dev/null | md5sum)\" /run/ever && n=$((n+1)); done; \
     [ $n -ge 15 ] && echo whole-$((1+1))";
 
+/// Stores the writer's checksums on its volume, behind the blocks, where they survive a reboot.
+const SAVE: &str = "(cd /run; tar cf t step enough ever 1[01][0-9]); dd if=/run/t of=$d bs=64k seek=200 conv=fsync 2>/dev/null";
+
+/// Loads the checksums again, and prints the step that saved them.
+const LOAD: &str =
+    "dd if=$d bs=64k skip=200 count=64 2>/dev/null | tar xf - -C /run; echo saved-by-$(cat /run/step).";
+
+/// Prints the guest's memory in GiB, rounded up.
+const MEMORY: &str = "echo gib-$(awk '/^MemTotal/ { print int($2 / 1048576) + 1 }' /proc/meminfo)";
+
+/// Instance SKUs with 1 and 2 GiB of memory.
+const SKUS: [&str; 2] = ["d2xs", "dxs"];
+
 #[derive(Debug, Clone, Copy)]
 enum Step {
     /// Detaches and reattaches the written volume while the writer is stopped.
@@ -35,6 +49,67 @@ enum Step {
     DropSnapshot,
     BackUp,
     Write,
+    /// Gives the running guest the other SKU.
+    Resize,
+    /// Replaces the boot volume of the running guest.
+    Rebuild,
+    /// Backs the whole instance up, restores it beside the original, and deletes the restored one.
+    Restore,
+}
+
+/// The state that a guest must be in after a boot.
+struct Expected<'a> {
+    /// The step that saved the writer's checksums.
+    step: &'a str,
+    memory_gib: usize,
+    /// Number of boots that its boot volume has counted.
+    disk_boots: usize,
+    /// Uid of the written volume. A restored copy has the same serial.
+    busy: &'a str,
+    /// Uid and content of the other volume, if it is attached.
+    quiet: Option<(&'a str, &'a str)>,
+}
+
+impl Expected<'_> {
+    /// Waits until the instance `name` has booted `boots` times, and checks its guest.
+    async fn check(&self, lab: &Lab, name: &str, boots: usize) {
+        let uid = booted(lab, name, boots).await;
+        let console_log = console(&lab.agent, &uid);
+        let newest = console_log.rsplit("tiny: boot ").next().unwrap_or_default();
+        assert!(newest.starts_with(&format!("{} of this disk", self.disk_boots)), "{name}: boot {newest}");
+        let mut shell = Shell::open(lab, &uid);
+        shell.run(self.busy, MEMORY, &format!("gib-{}", self.memory_gib)).await;
+        shell.run(self.busy, LOAD, &format!("saved-by-{}.", self.step)).await;
+        shell.run(self.busy, COMPARE, "same-16").await;
+        if let Some((quiet, word)) = self.quiet {
+            shell.check(quiet, word).await;
+        }
+    }
+}
+
+async fn run_workflow(lab: &Lab, name: &str, workflow: &str, body: Value) -> Plan {
+    let workflow = serde_json::from_value(json!({ "workflow": workflow, "body": body })).expect("a workflow");
+    lab.alice.workflow(&instance(name), &workflow, &Mode::Run).await.expect("accepted")
+}
+
+async fn wait_for_deletions(lab: &Lab, plan: &Plan) {
+    for urn in plan.resources(ChangeAction::Delete) {
+        until_some(&format!("{urn} to be gone"), WAIT_TIMEOUT, || async {
+            match lab.alice.get(urn).await {
+                Err(error) if error.status() == Some(404) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        })
+        .await;
+    }
+}
+
+/// Sets the data volumes of `web`, and keeps the SKU and boot volume that it has by now.
+async fn set_data_volumes(lab: &Lab, volumes: &[&str]) {
+    let mut spec = lab.view(&instance("web")).await.expect("it exists").spec;
+    spec["dataVolumes"] =
+        volumes.iter().map(|name| json!({ "deviceRef": format!("block-storages/{name}") })).collect();
+    lab.alice.put(&instance("web"), &json!({ "spec": spec })).await.expect("accepted");
 }
 
 fn setting(name: &str, usual: u64) -> u64 {
@@ -57,25 +132,35 @@ async fn random_volume_operations_lose_no_data() {
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
     let (mut has_quiet, mut size_gb, mut snapshots, mut deck, mut backed_up) =
         (false, 1, Vec::new(), Vec::new(), None);
-    for number in 0..setting("VOLUME_STEPS", 14) {
+    let (mut memory_gib, mut boots, mut disk_boots) = (1, 1, 1);
+    // Each of these takes a boot, so a deck has only one of them.
+    let mut slow_steps = [Resize, Rebuild, Restore].into_iter().cycle();
+    for number in 0..setting("VOLUME_STEPS", 24) {
         if deck.is_empty() {
             deck = vec![Replug, AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
+            deck.extend(slow_steps.next());
         }
         let (step, name) = (deck.swap_remove(rng.below(deck.len())), format!("n{number}"));
         eprintln!("seed {seed}, step {number}: {step:?}");
         let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
+        if matches!(step, Resize | Rebuild | Restore) {
+            let mut shell = Shell::open(&lab, &uid);
+            shell.run(&busy, END, "right-2").await;
+            shell.run(&busy, &format!("echo {name} >/run/step; {SAVE}"), "").await;
+        }
+        let mut plan = Plan::default();
         let awaited = match step {
             Replug => {
                 Shell::open(&lab, &uid).run(&busy, END, "right-2").await;
                 let all = &["busy", "quiet"][..=usize::from(has_quiet)];
-                attach(&lab, "web", &all[1..]).await;
+                set_data_volumes(&lab, &all[1..]).await;
                 lab.wait_until_active(&instance("web")).await;
-                attach(&lab, "web", all).await;
+                set_data_volumes(&lab, all).await;
                 instance("web")
             }
             AttachOrDetach => {
                 has_quiet = !has_quiet;
-                attach(&lab, "web", &["busy", "quiet"][..=usize::from(has_quiet)]).await;
+                set_data_volumes(&lab, &["busy", "quiet"][..=usize::from(has_quiet)]).await;
                 instance("web")
             }
             Grow if size_gb < 6 => {
@@ -112,6 +197,22 @@ async fn random_volume_operations_lose_no_data() {
                 shell.write(&quiet, &word).await;
                 continue;
             }
+            Resize => {
+                (memory_gib, boots, disk_boots) = (3 - memory_gib, boots + 1, disk_boots + 1);
+                run_workflow(&lab, "web", "resize", json!({ "sku": SKUS[memory_gib - 1] })).await;
+                instance("web")
+            }
+            Rebuild => {
+                (boots, disk_boots) = (boots + 1, 1);
+                plan = run_workflow(&lab, "web", "rebuild", json!({})).await;
+                instance("web")
+            }
+            Restore => {
+                lab.alice.put(&backup(&name), &of_all).await.expect("accepted");
+                lab.wait_until_active(&backup(&name)).await;
+                run_workflow(&lab, "twin", "restore", json!({ "backup": name, "start": true })).await;
+                instance("twin")
+            }
             Grow | DropSnapshot | Write => continue,
         };
         match rng.below(4) {
@@ -127,14 +228,27 @@ async fn random_volume_operations_lose_no_data() {
             _ => {}
         }
         lab.wait_until_active(&awaited).await;
-        if matches!(step, Replug) {
-            let mut shell = Shell::open(&lab, &uid);
-            shell.run(&busy, COMPARE, "same-16").await;
-            shell.run(&busy, WRITER, "").await;
+        let quiet = has_quiet.then_some((quiet.as_str(), word.as_str()));
+        let expected = Expected { step: &name, memory_gib, disk_boots, busy: &busy, quiet };
+        match step {
+            Replug => Shell::open(&lab, &uid).run(&busy, COMPARE, "same-16").await,
+            Resize | Rebuild => expected.check(&lab, "web", boots).await,
+            Restore => {
+                Expected { disk_boots: disk_boots + 1, ..expected }.check(&lab, "twin", 1).await;
+                plan = run_workflow(&lab, "twin", "delete", json!({})).await;
+                assert_eq!(
+                    plan.resources(ChangeAction::Delete).count(),
+                    3 + usize::from(has_quiet),
+                    "{plan:?}"
+                );
+            }
+            _ => continue,
         }
+        Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
+        wait_for_deletions(&lab, &plan).await;
     }
 
-    let (name, expected) = backed_up.expect("seven steps have a backup");
+    let (name, expected) = backed_up.expect("eight steps have a backup");
     // While the guest writes.
     Shell::open(&lab, &uid).run(&busy, "until [ -e /run/enough ]; do sleep 1; done", "").await;
     let of_busy = json!({ "spec": { "blockStorageRef": "block-storages/busy" } });
@@ -150,12 +264,12 @@ async fn random_volume_operations_lose_no_data() {
     let from = json!({ "rempart.storage/snapshot": "rest" });
     let body = json!({ "spec": { "sizeGB": size_gb, "skuRef": "skus/le500" }, "extensions": from });
     lab.alice.put(&volume("copy"), &body).await.expect("a volume");
-    attach(&lab, "web", &["quiet", "quiet-back", "busy-back", "copy"]).await;
+    set_data_volumes(&lab, &["quiet", "quiet-back", "busy-back", "copy"]).await;
     lab.wait_until_active(&instance("web")).await;
     let mut shell = Shell::open(&lab, &uid);
     shell.check(&quiet, &word).await;
     shell.check(&volume_uid(&lab, "quiet-back").await, &expected).await;
     shell.run(&volume_uid(&lab, "busy-back").await, CHECK_INTACT, "whole-2").await;
     shell.run(&volume_uid(&lab, "copy").await, COMPARE, "same-16").await;
-    assert_eq!(lab.boot_count(&uid), 1);
+    assert_eq!(lab.boot_count(&uid), boots);
 }
