@@ -20,6 +20,7 @@ use crate::{Problem, ProblemType, Provider, ResourceView, Urn};
 mod aliases;
 mod auth;
 mod cluster;
+mod codes;
 mod download;
 mod list;
 mod operate;
@@ -53,6 +54,7 @@ pub struct Client {
     token: Arc<dyn Fn() -> String + Send + Sync>,
     patience: Duration,
     for_assistant: bool,
+    error_codes: bool,
 }
 
 impl std::fmt::Debug for Client {
@@ -183,6 +185,7 @@ impl Client {
             token: Arc::new(move || token.clone()),
             patience: Duration::ZERO,
             for_assistant: false,
+            error_codes: false,
         })
     }
 
@@ -470,7 +473,9 @@ impl Client {
                 if let Some(id) = id.filter(|_| status.is_server_error()) {
                     problem.detail.push_str(&format!(" (x-request-id {id})"));
                 }
-                ClientError::Problem(Box::new(problem))
+                ClientError::Problem(Box::new(
+                    self.coded(problem, &serde_json::from_slice(&bytes).unwrap_or_default()),
+                ))
             }
             Err(_) => unexpected(status.as_u16(), url, &String::from_utf8_lossy(&bytes)),
         })

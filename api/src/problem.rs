@@ -49,8 +49,8 @@ impl ProblemType {
 }
 
 /// The body of an error response.
-// A new field would break struct literals in released programs, so the code and its resources are kept in the fragment of `instance`.
-// On the wire they are members of their own.
+// On the wire, the code and its resources are members of their own. A new field here would break struct literals in released programs,
+// so they are kept in the fragment of `instance`, and only for callers that ask: see `Client::with_error_codes`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(from = "WireProblem", into = "WireProblem")]
 #[schemars(with = "WireProblem")]
@@ -76,6 +76,15 @@ impl Problem {
         let mut instance = format!("{}#{}", self.path(), code.name());
         instance.extend(resources.iter().map(|urn| format!(" {urn}")));
         Problem { instance, ..self }
+    }
+
+    /// Adds the code and resources of `sent`, the JSON that this problem was read from.
+    #[must_use]
+    pub fn with_code_of(self, sent: &serde_json::Value) -> Problem {
+        let Some(code) = sent["code"].as_str().and_then(ErrorCode::from_name) else { return self };
+        let resources =
+            sent["resources"].as_array().into_iter().flatten().filter_map(|urn| urn.as_str()?.parse().ok());
+        self.with_code(code, &resources.collect::<Vec<Urn>>())
     }
 
     /// Returns the stable code, if the error has one. Also recognises the errors of releases that predate codes.
@@ -141,13 +150,8 @@ impl From<Problem> for WireProblem {
 
 impl From<WireProblem> for Problem {
     fn from(wire: WireProblem) -> Problem {
-        let WireProblem { class, title, status, detail, instance, sources, code, resources } = wire;
-        let problem = Problem { class, title, status, detail, instance, sources };
-        let resources: Vec<Urn> = resources.iter().filter_map(|urn| urn.parse().ok()).collect();
-        match code.as_deref().and_then(ErrorCode::from_name) {
-            Some(code) => problem.with_code(code, &resources),
-            None => problem,
-        }
+        let WireProblem { class, title, status, detail, instance, sources, .. } = wire;
+        Problem { class, title, status, detail, instance, sources }
     }
 }
 

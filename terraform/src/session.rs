@@ -138,7 +138,8 @@ impl Session {
         });
         let client = Client::with_authority(&server, &token, authority.transpose()?.as_deref());
         let client = client
-            .map_err(|why| at("ca_file", error("Cannot set up HTTPS verification", why.to_string())))?;
+            .map_err(|why| at("ca_file", error("Cannot set up HTTPS verification", why.to_string())))?
+            .with_error_codes();
         let client = match signer {
             Some(signer) => client.with_tokens(move || signer.token()),
             None => client,

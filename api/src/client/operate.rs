@@ -38,8 +38,7 @@ impl Client {
         let url = format!("{}{}", self.base_url(), dry_run::PATH);
         let request = self.request(reqwest::Method::POST, &url).json(&DryRun { writes });
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        let DryRunAnswer { answers } = decode(status, &url, body)?;
-        Ok(answers.into_iter().map(|verdict| verdict.problem).collect())
+        self.problems(status, &url, body)
     }
 
     /// Reads the instance-id, firmware and UEFI variables of an instance.
@@ -58,8 +57,21 @@ impl Client {
         let url = format!("{}{}", self.base_url(), dry_run::RIGHTS);
         let request = self.request(reqwest::Method::POST, &url).json(&query);
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        let DryRunAnswer { answers } = decode(status, &url, body)?;
-        Ok(answers.into_iter().map(|verdict| verdict.problem).collect())
+        self.problems(status, &url, body)
+    }
+
+    fn problems(
+        &self,
+        status: u16,
+        url: &str,
+        body: Option<Value>,
+    ) -> Result<Vec<Option<Problem>>, ClientError> {
+        let DryRunAnswer { answers } = decode(status, url, body.clone())?;
+        let sent = body.unwrap_or_default();
+        let coded = |(at, verdict): (usize, dry_run::Verdict)| {
+            Some(self.coded(verdict.problem?, &sent["answers"][at]["problem"]))
+        };
+        Ok(answers.into_iter().enumerate().map(coded).collect())
     }
 
     /// Creates a single-use link that signs this client's subject in to the web console.

@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::{Client, ClientError, Idempotency, decode};
+use crate::Urn;
 use crate::workflow::{BATCHES, Batch, Mode, PROVIDER, Plan, Workflow};
-use crate::{ErrorCode, Problem, Urn};
 
 impl Client {
     /// Runs or plans a workflow on `urn`.
@@ -47,17 +47,5 @@ impl Client {
         };
         let (status, body) = self.send_with_retries(request, url, idempotency).await?;
         decode(status, url, body)
-    }
-}
-
-impl ClientError {
-    /// Returns the server's error code, if it sent one.
-    pub fn code(&self) -> Option<ErrorCode> {
-        self.problem().and_then(Problem::code)
-    }
-
-    /// Returns whether the call was refused because some controllers are too old to support it.
-    pub fn is_unsupported(&self) -> bool {
-        matches!(self.code(), Some(ErrorCode::UnknownRoute | ErrorCode::ClusterVersion))
     }
 }

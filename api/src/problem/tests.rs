@@ -15,7 +15,9 @@ fn code_and_resources_are_members_on_the_wire() {
     let user = Urn::in_workspace(Kind::Instance, "acme", "prod", "web");
     let mut sent = wire("reworded");
     (sent["code"], sent["resources"]) = (json!("used-by"), json!([user]));
-    let problem: Problem = serde_json::from_value(sent.clone()).unwrap();
+    let plain: Problem = serde_json::from_value(sent.clone()).unwrap();
+    assert_eq!(plain.instance, "/path", "released programs compare it with their request's path");
+    let problem = plain.with_code_of(&sent);
     assert_eq!((problem.code(), problem.resources()), (Some(ErrorCode::UsedBy), vec![user]));
     assert_eq!(serde_json::to_value(&problem).unwrap(), sent);
 }
@@ -24,7 +26,7 @@ fn code_and_resources_are_members_on_the_wire() {
 fn code_of_a_later_release_is_ignored() {
     let mut sent = wire("new cause");
     sent["code"] = json!("invented-later");
-    let problem: Problem = serde_json::from_value(sent).unwrap();
+    let problem = serde_json::from_value::<Problem>(sent.clone()).unwrap().with_code_of(&sent);
     assert_eq!((problem.code(), problem.instance.as_str()), (None, "/path"));
 }
 
