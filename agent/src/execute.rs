@@ -213,9 +213,6 @@ impl Executor {
             Action::MarkFirstBoot { instance, volume } => {
                 self.disks.mark_first_boot(*instance, &format!("volume {volume}"))
             }
-            Action::ReplaceUefiVariables { instance, volume, or_defaults } => {
-                self.replace_uefi_variables(*instance, *volume, *or_defaults)?;
-            }
             Action::Define(guest) => {
                 self.seed_uefi_variables(guest.uuid)?;
                 self.hypervisor.define(guest)?;

@@ -16,7 +16,6 @@
 //!                    LimitDisk                             running, and a disk's I/O limits differ
 //!                    CreateRunDir -> WriteSeed -> Define   off, volumes ready, or created just before; then power (`plan::power`)
 //!                    MarkFirstBoot, before Define          it has a new boot volume, created from an image
-//!                    ReplaceUefiVariables, before Define   it has a new boot volume, and boots with UEFI
 //!           ABSENT   PowerOff -> Undefine -> RemoveSeed -> RemoveRunDir
 //! ```
 //!
@@ -189,15 +188,6 @@ pub enum Action {
         /// Its new boot volume.
         volume: Uuid,
     },
-    /// Replaces a guest's UEFI variables, which belong to its former boot volume, with those saved with the new one.
-    ReplaceUefiVariables {
-        /// The guest.
-        instance: Uuid,
-        /// Its new boot volume.
-        volume: Uuid,
-        /// Whether to use the firmware's defaults if the volume has no variables. Otherwise the guest keeps its own.
-        or_defaults: bool,
-    },
     /// Defines a guest's domain in the hypervisor.
     Define(Guest),
     /// Records a power generation's progress in the ledger.
@@ -270,7 +260,6 @@ impl Action {
             Self::CreateRunDir(_) => "create run directory",
             Self::WriteSeed(..) => "write seed",
             Self::MarkFirstBoot { .. } => "mark first boot",
-            Self::ReplaceUefiVariables { .. } => "replace UEFI variables",
             Self::Define(_) => "define",
             Self::RecordPower(..) => "record power",
             Self::GiveKey(_) => "give key",

@@ -312,13 +312,6 @@ impl Disks for LocalDisks {
         uefi_variables::seed(&run_dir, encoded, &firmware.variables_template).map_err(DiskError::at(&run_dir))
     }
 
-    fn replace_uefi_variables(&self, instance: Uuid, encoded: Option<&str>) -> Result<(), DiskError> {
-        let Some(firmware) = crate::vm::firmware::uefi_of_this_host() else { return Ok(()) };
-        let run_dir = self.data.run_dir(instance);
-        uefi_variables::replace(&run_dir, encoded, &firmware.variables_template)
-            .map_err(DiskError::at(&run_dir))
-    }
-
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
         let path = self.data.run_dir(instance);
         match fs::remove_dir_all(&path) {

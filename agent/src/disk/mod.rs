@@ -116,8 +116,6 @@ pub trait Disks: Send + Sync + 'static {
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
     /// Writes the encoded UEFI variable store into the run directory, unless the guest already has one.
     fn seed_uefi_variables(&self, instance: Uuid, encoded: &str) -> Result<(), DiskError>;
-    /// Overwrites the UEFI variable store of a guest that is off with an encoded one, or else with the firmware's defaults.
-    fn replace_uefi_variables(&self, instance: Uuid, encoded: Option<&str>) -> Result<(), DiskError>;
     /// Deletes the run directory and its contents, if it exists.
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError>;
 

@@ -261,10 +261,6 @@ impl Disks for SimulatedDisks {
         Ok(())
     }
 
-    fn replace_uefi_variables(&self, _: Uuid, _: Option<&str>) -> Result<(), DiskError> {
-        Ok(())
-    }
-
     fn initial_uefi_variables(&self, _: Uuid) -> Result<Option<String>, DiskError> {
         Ok(None)
     }

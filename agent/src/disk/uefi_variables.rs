@@ -66,14 +66,6 @@ pub fn seed(run_dir: &Path, encoded: &str, template: &Path) -> io::Result<()> {
     fitting(&path, encoded, template)?.map_or(Ok(()), |store| durable::replace(&path, &store))
 }
 
-/// Overwrites the store, with the firmware's `template` if there is no store that fits it. Deleting the file instead would let
-/// [`seed`] bring back the variables of an import.
-pub fn replace(run_dir: &Path, encoded: Option<&str>, template: &Path) -> io::Result<()> {
-    let path = run_dir.join(FILE);
-    let store = encoded.map(|encoded| fitting(&path, encoded, template)).transpose()?.flatten();
-    durable::replace(&path, &store.map_or_else(|| fs::read(template), Ok)?)
-}
-
 /// Decodes a store for `path`. Returns `None` if it is damaged or its size differs from the `template`'s: it would keep the guest
 /// from starting.
 fn fitting(path: &Path, encoded: &str, template: &Path) -> io::Result<Option<Vec<u8>>> {
@@ -110,21 +102,6 @@ mod tests {
         fs::write(new.join(FILE), [8; 4096]).unwrap();
         seed(new, &encoded, &template).unwrap();
         assert_eq!(fs::read(new.join(FILE)).unwrap(), [8; 4096], "the guest's own changes stay");
-    }
-
-    #[test]
-    fn replaced_store_is_the_new_one_or_the_template_and_is_not_seeded_again() {
-        let directory = tempfile::tempdir().unwrap();
-        let (run_dir, template) = (directory.path(), directory.path().join("template"));
-        fs::write(&template, [0xff; 64]).unwrap();
-        let [imported, restored, misfit] =
-            [&[1; 64][..], &[2; 64], &[3; 65]].map(|store| encode(store).unwrap());
-        for (encoded, expected) in [(None, 0xff), (Some(&*restored), 2), (Some(&*misfit), 0xff)] {
-            fs::write(run_dir.join(FILE), [7; 64]).unwrap();
-            replace(run_dir, encoded, &template).unwrap();
-            seed(run_dir, &imported, &template).unwrap();
-            assert_eq!(fs::read(run_dir.join(FILE)).unwrap(), [expected; 64]);
-        }
     }
 
     #[test]

@@ -25,19 +25,6 @@ impl Executor {
         }
     }
 
-    /// Replaces the variables of a guest that is off with those of its new boot volume.
-    pub(super) fn replace_uefi_variables(
-        &self,
-        instance: Uuid,
-        volume: Uuid,
-        or_defaults: bool,
-    ) -> Result<(), DiskError> {
-        match self.disks.initial_uefi_variables(volume)? {
-            None if !or_defaults => Ok(()),
-            encoded => self.disks.replace_uefi_variables(instance, encoded.as_deref()),
-        }
-    }
-
     /// Returns the guest whose variable store belongs to `volume`, if any.
     pub(super) fn uefi_guest_of(&self, volume: Uuid) -> Result<Option<Uuid>, HypervisorError> {
         let ledger = self.ledger.lock().snapshot();

@@ -6,8 +6,8 @@ use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, SharedSeed
 use crate::desired::{Nic, Presence, Volume};
 use crate::disk::usage;
 use crate::ledger::InstanceRecord;
+use crate::vm::Domain;
 use crate::vm::definition::target_name;
-use crate::vm::{Domain, Firmware};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -170,16 +170,13 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     if let Some(guest) = super::guest(&input.host.data, input.ledger, record)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
-        if let Some(volume) = domain.and_then(|domain| new_boot_volume(input, record, domain)) {
-            // A copy of a snapshot or backup has booted before.
-            let is_image = volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
-            let (instance, volume) = (uid, volume.uid);
-            if is_image {
-                actions.push(Action::MarkFirstBoot { instance, volume });
-            }
-            if guest.firmware == Firmware::Uefi {
-                actions.push(Action::ReplaceUefiVariables { instance, volume, or_defaults: is_image });
-            }
+        // A copy of a snapshot or backup has booted before.
+        let is_image =
+            |volume: &&Volume| volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
+        if let Some(volume) =
+            domain.and_then(|domain| new_boot_volume(input, record, domain)).filter(is_image)
+        {
+            actions.push(Action::MarkFirstBoot { instance: uid, volume: volume.uid });
         }
         actions.push(Action::Define(guest));
     }

@@ -272,7 +272,7 @@ impl Fixture {
 
     pub(super) fn take(&mut self, action: &Action) {
         match action {
-            Action::AttachNic { .. } | Action::MarkFirstBoot { .. } | Action::ReplaceUefiVariables { .. } => {
+            Action::AttachNic { .. } | Action::MarkFirstBoot { .. } => {
                 self.unobserved.push(action.clone());
             }
             _ => self.unobserved.clear(),
@@ -376,7 +376,7 @@ impl Fixture {
                 }
             }
             Action::CreateRunDir(uid) => _ = self.world.run_dirs.insert(*uid),
-            Action::MarkFirstBoot { .. } | Action::ReplaceUefiVariables { .. } => assert!(!self.is_running()),
+            Action::MarkFirstBoot { .. } => assert!(!self.is_running()),
             Action::WriteSeed(uid, shared) => {
                 assert!(!self.is_running());
                 self.world.seeds.insert(*uid, seed::fingerprint(shared.seed()));

@@ -1,7 +1,6 @@
 //! Resize and rebuild of a running guest. The controllers send the changes together with a power-off, and once the guest is off,
 //! the new boot volume together with a power-on.
 
-use super::rules::check;
 use super::*;
 
 const NEW_VOLUME: Uuid = Uuid::from_u128(0xc);
@@ -55,31 +54,13 @@ fn resize_waits_for_a_graceful_shutdown() {
 }
 
 #[test]
-fn rebuild_shuts_down_gracefully_and_resets_the_uefi_variables() {
+fn rebuild_shuts_down_gracefully() {
     let mut fixture = stopping_for_a_rebuild();
     let stop = ["create volume", "record power", "press power button", "write seed", "record power"];
     assert_eq!(steps_without_failure(&mut fixture), stop);
 
     swap_boot_volume(&mut fixture);
-    let reset = Action::ReplaceUefiVariables { instance: INSTANCE, volume: NEW_VOLUME, or_defaults: true };
-    assert!(fixture.plan()[&Object::Instance(INSTANCE)].actions.contains(&reset));
     let steps = steps_without_failure(&mut fixture);
-    assert_eq!(steps[..4], ["mark first boot", "replace UEFI variables", "define", "delete volume"]);
+    assert_eq!(steps[..3], ["mark first boot", "define", "delete volume"]);
     assert!(fixture.is_running());
-
-    // Later definitions keep the new system's variables.
-    fixture.want_hardware(|hardware| hardware.vcpus = 2);
-    fixture.power(false, 4, false);
-    fixture.drive_for(2);
-    check(&fixture, &["define", "record power"]);
-}
-
-#[test]
-fn restored_boot_volume_never_resets_the_uefi_variables_to_defaults() {
-    let mut fixture = stopping_for_a_rebuild();
-    fixture.add_volume(Volume { uid: NEW_VOLUME, source: None, from_backup: true, ..volume() });
-    fixture.drive();
-    swap_boot_volume(&mut fixture);
-    let replace = Action::ReplaceUefiVariables { instance: INSTANCE, volume: NEW_VOLUME, or_defaults: false };
-    assert_eq!(fixture.next(), Some(replace));
 }
