@@ -339,6 +339,8 @@ pub(crate) struct DeleteArgs {
     #[command(flatten)]
     pub(crate) consent: Consent,
     #[command(flatten)]
+    pub(crate) dry_run: crate::workflow::DryRunOption,
+    #[command(flatten)]
     pub(crate) wait_options: WaitOptions,
 }
 

@@ -162,7 +162,7 @@ impl Delete {
 /// `delete KIND NAME...`
 pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delete) -> Result<()> {
     let (kind, delete) = (delete.kind.0, &delete.args);
-    let DryRunOption { dry_run } = DryRunOption::default();
+    let DryRunOption { dry_run } = delete.dry_run;
     let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
     let has_parts = matches!(kind, Kind::Network | Kind::Workspace);
     if dry_run && !has_parts {

@@ -1,13 +1,14 @@
 //! Legacy `delete`. The server refuses to delete a resource that is in use, so such a NIC, public IP or gateway is kept.
 
 use rempart_api::workflow::{ChangeAction, DEFAULT_NETWORK, DataVolumes, Delete, KeepReason};
-use rempart_api::{ErrorCode, Kind, Scope, Urn};
+use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn};
 
 use super::LegacyRunner;
 use super::network::owner;
 use crate::export::instance_volumes;
-use crate::failure::{Exit, Result};
+use crate::failure::{Exit, Failure, Result};
 use crate::resources::request_deletion;
+use crate::session::referred;
 
 impl LegacyRunner<'_> {
     pub(super) async fn delete(&mut self, urn: &Urn, delete: &Delete) -> Result<()> {
@@ -17,6 +18,7 @@ impl LegacyRunner<'_> {
             _ => [self.workspace_parts(urn).await, vec![urn.clone()]].concat(),
         };
         urns.retain(|part| !delete.keep.contains(part));
+        self.check_no_snapshots(urn, &urns).await?;
         urns.iter().for_each(|part| self.record(ChangeAction::Delete, part));
         if !self.seal()? {
             return Ok(());
@@ -33,6 +35,25 @@ impl LegacyRunner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Fails if a volume has snapshots, which the server would notice only after the instance is gone.
+    async fn check_no_snapshots(&self, urn: &Urn, doomed: &[Urn]) -> Result<()> {
+        if urn.kind() != Kind::Instance {
+            return Ok(());
+        }
+        // An older server has no snapshots, and the caller may lack permission to list them.
+        let all = self.session.list_at(&urn.sibling(Kind::Snapshot, "")).await.unwrap_or_default();
+        let is_in_the_way = |view: &&ResourceView| {
+            let volumes = view.status.iter().flat_map(|status| status["volumes"].as_array()).flatten();
+            let mut volumes = volumes.filter_map(|volume| referred(volume, Kind::BlockStorage, urn));
+            view.metadata.deleted_at.is_none() && volumes.any(|volume| doomed.contains(&volume))
+        };
+        let Some(name) = all.iter().find(is_in_the_way).map(|view| &view.metadata.name) else {
+            return Ok(());
+        };
+        Err(Failure::new(Exit::Refused, format!("nothing was deleted: a volume has snapshots ({name})"))
+            .next(format!("Delete those first: rempart delete snapshot {name} -w {}", urn.workspace())))
     }
 
     /// Returns an instance with its parts, or the parts that it left.
