@@ -71,7 +71,7 @@ pub struct AuditQuery {
     /// Only entries whose subject contains this text.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub subject: Option<String>,
-    /// Maximum number of entries, 1..1000; defaults to 100.
+    /// Maximum number of entries, 1..1000; defaults to 100. A page exceeds it to end with all entries of one batch.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub limit: Option<u32>,
 }

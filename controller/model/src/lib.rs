@@ -81,8 +81,8 @@ pub use object::{
     VolumeBackups, VolumeDetail,
 };
 pub use object::{
-    BackupGeneration, InstanceSettings, Owner, PendingBootVolume, PendingChange, PendingSize, SavedGroup,
-    SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
+    BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange, PendingSize,
+    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
 };
 pub use occupancy::Allocation;
 pub use orphans::orphans;

@@ -33,7 +33,7 @@ pub use instance::{
     PendingChange, PendingSize,
 };
 pub use layout::{Layout, ReadError};
-pub use settings::{InstanceSettings, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
+pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostAssignment, ObservedState, Placement};

@@ -175,7 +175,8 @@ impl State {
     /// Like [`State::sums_of_owners`], for all steps of a batch.
     pub(crate) fn sums_of_steps(&self, steps: &[BatchStep]) -> Vec<(Urn, UsageSums)> {
         let sums: BTreeMap<_, _> = steps.iter().flat_map(|step| self.sums_of_owners(step.urn())).collect();
-        sums.into_iter().collect()
+        // Tenants first, as for a single write.
+        sums.into_iter().rev().collect()
     }
 
     /// Refuses a command that raised a usage above both its earlier value in `had` and its quota.

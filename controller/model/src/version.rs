@@ -26,7 +26,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{BatchStep, Command, ObjectReport, PutCommand};
+use crate::command::{BatchStep, Command, ObjectReport};
 use crate::kinds::Spec;
 
 /// A cluster version. Defaults to the first if absent from stored data.
@@ -168,11 +168,11 @@ impl Command {
     pub fn since(&self) -> ClusterVersion {
         // Exhaustive, so that a new command does not compile without its version.
         match self {
-            Self::Put(put) => put.since(),
-            Self::Create(put) => put.since().max(ClusterVersion::WITH_CREATE),
+            Self::Put(put) => put.spec.since(),
+            Self::Create(put) => put.spec.since().max(ClusterVersion::WITH_CREATE),
             Self::Batch(batch) => {
                 let puts = batch.steps.iter().filter_map(BatchStep::put);
-                puts.map(PutCommand::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+                puts.map(|put| put.spec.since()).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }
             Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
             Self::Adopt(_) => ClusterVersion(3),
@@ -216,15 +216,17 @@ impl Command {
     }
 }
 
-impl PutCommand {
-    fn since(&self) -> ClusterVersion {
-        match &self.spec {
+impl Spec {
+    /// Returns the first cluster version at which this spec may be written.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        match self {
             Spec::Region(_) => ClusterVersion(2),
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
             Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
                 ClusterVersion::WITH_CALENDAR_SCHEDULES
             }
-            _ => ClusterVersion(self.urn.kind().since()),
+            _ => ClusterVersion(self.kind().since()),
         }
     }
 }

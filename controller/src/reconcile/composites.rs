@@ -8,7 +8,7 @@ use crate::raft::Node;
 use crate::replica::{Replica, mint, now, propose_as_system};
 
 /// Proposes a batch for each composite resource whose parts differ from the desired ones, whenever the state has changed.
-pub(super) async fn run(node: &Node, replica: &Replica, secrets: &(impl Secrets + Sync)) {
+pub(super) async fn run(node: &Node, replica: &Replica, secrets: &(dyn Secrets + Send + Sync)) {
     let mut states = replica.watch();
     loop {
         let state = states.borrow_and_update().clone();

@@ -23,10 +23,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use rempart_api::cluster::ReplicaReport;
 use rempart_model::ClusterVersion;
+use rempart_model::workflow::Secrets;
 use tokio::sync::watch;
 
 use crate::fleet::Fleet;
-use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Pressure, Replica};
 
@@ -61,7 +61,7 @@ pub struct Settings {
     /// Highest cluster version to upgrade to.
     pub cluster_version_limit: ClusterVersion,
     /// Seals the secrets of the resources that reconcilers create.
-    pub sealer: Arc<Sealer>,
+    pub secrets: Arc<dyn Secrets + Send + Sync>,
 }
 
 /// Runs all reconcilers whenever this replica leads, until the task is dropped.
@@ -92,7 +92,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
-            () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.sealer)) => return,
+            () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
             () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,
             () = restored::once_resumed(&replica, deadlines::run(&node, &replica, settings.deadline_percent)) => {}

@@ -112,7 +112,7 @@ impl RunningController {
                 deadline_percent: settings.deadline_percent,
                 compare_every: Duration::from_secs(settings.compare_seconds),
                 cluster_version_limit: cluster_version_limit(settings),
-                sealer: keys.sealer.clone(),
+                secrets: keys.sealer.clone(),
             },
         );
         background.spawn("reconciling", reconciling);

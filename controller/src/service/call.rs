@@ -280,7 +280,10 @@ impl Call {
     /// Returns the first cluster version in which every controller supports this call.
     pub(super) fn since(&self) -> ClusterVersion {
         match self {
-            Call::Create { .. } => ClusterVersion::WITH_CREATE,
+            // An older leader would drop the fields that it does not know, and accept the rest.
+            Call::Put { body, .. } => body.spec.since(),
+            Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
+            Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,

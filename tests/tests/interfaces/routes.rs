@@ -120,6 +120,10 @@ impl SchemaWalker<'_> {
             match (side, required.contains(&name)) {
                 (Direction::Request, true) => self.add(format!("{subject} needs {name}")),
                 (Direction::Response, true) => self.add(format!("{subject}.{name} always")),
+                // The server fills in a default, and so always returns the field.
+                (Direction::Response, false) if property.get("default").is_some_and(Value::is_number) => {
+                    self.add(format!("{subject}.{name} always"));
+                }
                 (_, false) => {}
             }
             self.schema(side, &format!("{subject}.{name}"), property);

@@ -1,5 +1,5 @@
 //! Pins text that is an interface: released programs recognise it, or it is stored in the replicated state, whose digest controllers
-//! of different releases compare. A test in `terraform/src/reference.rs` pins "immutable" in field descriptions.
+//! of different releases compare.
 
 use crate::Finding;
 use crate::rust;
@@ -9,12 +9,11 @@ use crate::tree::SourceTree;
 type PinnedPhrase = (&'static str, &'static str, &'static str);
 
 const CLI: &str = "the released CLI matches it";
-const PROVIDER: &str = "the Terraform provider matches it";
+const PROVIDER: &str = "the released Terraform provider matches it";
 const STORED: &str = "apply stores it, so it can change only with the cluster version";
 
 const PINS: &[PinnedPhrase] = &[
     ("no such path", "controller/src/http/", CLI),
-    ("you do not have permission to do this", "controller/src/http/", "the CLI matches it"),
     ("needs cluster version", "controller/model/src/", CLI),
     ("create it before what is in it", "controller/model/src/apply/", CLI),
     ("is not known here", "controller/model/src/apply/", CLI),
@@ -27,7 +26,7 @@ const PINS: &[PinnedPhrase] = &[
     (" overlaps with ", "controller/model/src/", PROVIDER),
     (" has not released ", "controller/model/src/apply/", PROVIDER),
     (" is being copied to ", "controller/model/src/", PROVIDER),
-    ("was revoked", "controller/src/", "agents match it"),
+    ("was revoked", "controller/src/", "released agents match it"),
     ("The host rebooted, which interrupted the guest.", "controller/model/src/apply/hosts.rs", STORED),
     ("{} is bound to host {bound}, and {host} has it", "controller/model/src/apply/compare.rs", STORED),
     ("{host} has {}: its SKU or boot volume has gone", "controller/model/src/apply/compare.rs", STORED),

@@ -113,7 +113,7 @@ async fn instance_survives_export_and_import() {
 
     // A snapshot keeps its volume, so the machine stays as well.
     succeeds(&lab, home, "snapshot create kept --instance again -w back");
-    fails(&lab, home, "remove again -w back --yes", "have snapshots (kept)");
+    fails(&lab, home, "remove again -w back --yes", "has snapshots (kept)");
     assert!(
         lab.view(&in_workspace(Kind::Instance, "again"))
             .await

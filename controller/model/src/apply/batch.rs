@@ -1,4 +1,4 @@
-//! Applies batches. `Tx` rolls all steps back if one is refused, and checks quotas after the last.
+//! Applies batches. All steps are rolled back if one is refused, and quotas are checked after the last.
 
 use rempart_api::action::InstanceAction;
 use rempart_api::{ErrorCode, ProblemSource, Timestamp, Urn};

@@ -195,6 +195,10 @@ impl Tx {
         match &mut changed.detail {
             Detail::Instance(instance) => {
                 instance.power.restart = false;
+                instance.keep_replaced_volumes();
+                if item.going {
+                    instance.stay_off();
+                }
                 if item.running {
                     // A pending resize or rebuild still needs its stop.
                     instance.power.on = instance.pending.is_none();
@@ -252,7 +256,8 @@ impl Tx {
                 self.finish_resize(&mut changed);
             }
             Detail::Instance(instance) if instance.work.is_provisioned() => {
-                instance.power.on = false;
+                instance.stay_off();
+                instance.keep_replaced_volumes();
                 if !object.is_deleting() {
                     self.transition(&mut changed);
                 }

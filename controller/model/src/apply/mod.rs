@@ -106,12 +106,16 @@ impl State {
             };
         }
         let (capacity_changed, core) = (self.capacity_changed, self.core.clone());
+        // A batch can pass an address from one resource to another, which undoing its writes one by one would lose.
+        let before_batch = matches!(envelope.command, Command::Batch(_)).then(|| self.clone());
         let (mut tx, outcome) = Tx::decide(std::mem::take(self), index, envelope, false);
         let now = tx.now;
         let mut changes = Vec::new();
         if outcome.is_ok() {
             changes = tx.changes();
             *self = tx.state;
+        } else if let Some(before) = before_batch {
+            *self = before;
         } else {
             *self = State { capacity_changed, core, ..tx.rolled_back() };
         }

@@ -6,12 +6,13 @@
 //!
 //! Invariants: the request checks and reserves everything that the change needs, so the guest is never stopped for a change that then
 //! fails; until it has stopped, the instance counts with the larger of its two sizes; a start or stop in the meantime only decides
-//! whether it runs afterwards; the old boot volume is deleted only after it has been replaced.
+//! whether it runs afterwards; the old boot volume is deleted only after the host has created the new one.
 
 use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
+use uuid::Uuid;
 
 use super::Tx;
 use crate::command::DeleteCommand;
@@ -104,7 +105,8 @@ impl Tx {
 
     /// Makes the pending change of an instance whose guest is off, and starts it again if it is to run.
     pub(super) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
-        let old_boot = self.state.targets(&object, Kind::BlockStorage).next();
+        let old_boot =
+            self.state.linked(&object, Kind::BlockStorage).next().map(|old| (old.uid, is_pristine(old)));
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -117,6 +119,9 @@ impl Tx {
         if let Some(new) = &change.boot_volume {
             Arc::make_mut(spec).boot_volume.device_ref = Reference::new(new.volume.resource());
             instance.seed_unread = false;
+            instance.replaced.extend(
+                old_boot.filter(|(_, is_pristine)| new.delete_old && !is_pristine).map(|(uid, _)| uid),
+            );
             if let Some(host) = instance.work.placement().map(|placement| placement.host.clone()) {
                 self.bind_devices(&mut object, &host)?;
             }
@@ -125,12 +130,26 @@ impl Tx {
         if change.start && !self.state.is_suspended(object.urn.tenant()) {
             self.set_power((*object).clone(), true, false)?;
         }
-        if let Some(urn) = old_boot.filter(|_| change.boot_volume.is_some_and(|new| new.delete_old)) {
-            // A volume that was protected in the meantime stays.
-            let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
-        }
+        let is_deleted = change.boot_volume.is_some_and(|new| new.delete_old);
+        self.delete_replaced(
+            old_boot.filter(|(_, is_pristine)| is_deleted && *is_pristine).map(|(uid, _)| uid),
+        );
         Ok(())
     }
+
+    /// Deletes former boot volumes. One that was protected, attached or snapshotted in the meantime stays.
+    pub(super) fn delete_replaced(&mut self, volumes: impl IntoIterator<Item = Uuid>) {
+        for uid in volumes {
+            let Some(urn) = self.state.by_uid(uid).map(|volume| volume.urn.clone()) else { continue };
+            let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
+        }
+    }
+}
+
+/// Returns whether a volume holds nothing but its image, because no host has created it yet.
+fn is_pristine(volume: &Object) -> bool {
+    matches!(&volume.spec, Spec::BlockStorage(spec) if spec.source_image_ref.is_some())
+        && volume.work().is_some_and(|work| work.placement().is_none())
 }
 
 impl Object {

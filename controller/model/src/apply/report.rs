@@ -169,12 +169,15 @@ impl Tx {
                 return;
             }
         }
+        let is_ready = !deleting && instance.pending.is_none() && is_converged(instance);
+        let replaced = if is_ready { std::mem::take(&mut instance.replaced) } else { Default::default() };
         if !deleting {
             self.transition(&mut object);
         }
         if object != *before {
             self.write(object);
         }
+        self.delete_replaced(replaced);
     }
 
     /// Records the observed power state. A guest shutdown or crash under the newest power generation becomes the desired state.

@@ -10,11 +10,16 @@ use serde::Serialize;
 
 use crate::apply::effective_cidrs;
 use crate::kinds::{PEERS, ReferenceTarget, Spec, target_of};
-use crate::object::{Detail, InstanceSettings, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
+use crate::object::{
+    Detail, InstanceSettings, InternetAccess, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
+};
 use crate::state::State;
 
 /// Limit of the rules and metadata in one backup, in bytes of JSON. Every controller keeps them in memory.
 const BUDGET_BYTES: usize = 96 << 10;
+
+/// Maximum number of internet routes that are recorded for a NIC.
+const MAX_ROUTES: usize = 32;
 
 /// The bytes that are left of [`BUDGET_BYTES`].
 struct Budget(usize);
@@ -70,47 +75,68 @@ impl State {
     fn saved_nic(&self, nic: &Object, budget: &mut Budget) -> Option<SavedNic> {
         let (Spec::Nic(spec), Detail::Nic(detail)) = (&nic.spec, &nic.detail) else { return None };
         let (subnet, network) = (self.get(&detail.subnet)?, self.get(&detail.subnet.parent()?)?);
-        let mut routes = self.linked(subnet, Kind::RouteTable).flat_map(|table| match &table.spec {
-            Spec::RouteTable(table) => &table.routes[..],
-            _ => &[],
+        let public_ips = self.linked(nic, Kind::PublicIp).filter_map(|public| {
+            let Detail::PublicIp(detail) = &public.detail else { return None };
+            Some(SavedPublicIp {
+                name: public.urn.name().to_owned(),
+                metadata: budget.metadata(public),
+                address: detail.address,
+            })
         });
-        let to_gateway = Ok(ReferenceTarget::Resource(Kind::InternetGateway));
-        let public_ips = self.linked(nic, Kind::PublicIp).filter_map(|public| match &public.detail {
-            Detail::PublicIp(detail) => {
-                Some(SavedPublicIp { name: public.urn.name().to_owned(), address: detail.address })
-            }
-            _ => None,
-        });
+        let public_ips = public_ips.collect();
         Some(SavedNic {
             urn: nic.urn.clone(),
             metadata: budget.metadata(nic),
             subnet: detail.subnet.clone(),
             network_cidr: effective_cidrs(&network.spec, &network.detail).cidr,
             subnet_cidr: effective_cidrs(&subnet.spec, &subnet.detail).cidr,
-            internet: routes
-                .any(|route| route.destination_cidr_block.ends_with("/0") && target_of(route) == to_gateway),
+            internet: self.internet_access(subnet),
             addresses: detail.addresses.clone(),
             mac: detail.mac,
             sku_ref: spec.sku_ref.clone(),
             groups: self.targets(nic, Kind::SecurityGroup).collect(),
-            public_ips: public_ips.collect(),
+            public_ips,
         })
     }
 
-    /// Returns a group's inline and shared rules, with every peer that is a resource as a full URN.
+    pub(crate) fn internet_access(&self, subnet: &Object) -> InternetAccess {
+        let mut access = InternetAccess::default();
+        let Some(table) = self.linked(subnet, Kind::RouteTable).next() else { return access };
+        let Spec::RouteTable(spec) = &table.spec else { return access };
+        let to_gateway = Ok(ReferenceTarget::Resource(Kind::InternetGateway));
+        for route in spec.routes.iter().filter(|route| target_of(route) == to_gateway).take(MAX_ROUTES) {
+            let gateway = self.resolve(&route.target_ref, Kind::InternetGateway, &table.urn).ok();
+            if let Some(Spec::InternetGateway(gateway)) =
+                gateway.and_then(|urn| self.get(&urn)).map(|found| &found.spec)
+            {
+                access.destinations.push(route.destination_cidr_block.clone());
+                access.egress_only |= gateway.egress_only == Some(true);
+            }
+        }
+        access
+    }
+
+    /// Returns a group's inline and shared rules as they are in force, with every peer that is a resource as a full URN.
     pub(crate) fn flattened_rules(&self, group: &Object) -> Vec<SecurityGroupRuleSpec> {
         let absolute = |peer: &Reference, from: &Urn| {
-            let kind = ReferenceTarget::classify(peer, &PEERS).ok().and_then(ReferenceTarget::kind);
-            let target = kind.and_then(|kind| self.resolve(peer, kind, from).ok());
-            target.map_or_else(|| peer.clone(), |urn| Reference::to_urn(&urn))
+            let Some(kind) = ReferenceTarget::classify(peer, &PEERS).ok()?.kind() else {
+                return Some(peer.clone());
+            };
+            // A deleted group or gateway matches nothing.
+            let target = self
+                .resolve(peer, kind, from)
+                .ok()
+                .filter(|urn| kind == Kind::Instance || self.get(urn).is_some());
+            target.as_ref().map(Reference::to_urn)
         };
-        let flatten = |(from, rule): (Urn, &SecurityGroupRuleSpec)| SecurityGroupRuleSpec {
-            source_ref: rule
+        let flatten = |(from, rule): (Urn, &SecurityGroupRuleSpec)| {
+            let peers = rule
                 .source_ref
                 .as_ref()
-                .map(|peers| peers.iter().map(|peer| absolute(peer, &from)).collect()),
-            ..rule.clone()
+                .map(|peers| Vec::from_iter(peers.iter().filter_map(|peer| absolute(peer, &from))));
+            let matches_any = peers.as_ref().is_none_or(|peers| !peers.is_empty());
+            matches_any.then(|| SecurityGroupRuleSpec { source_ref: peers, ..rule.clone() })
         };
-        self.rules_of(group).map(flatten).collect()
+        self.rules_of(group).filter_map(flatten).collect()
     }
 }

@@ -101,6 +101,7 @@ impl SpecRules for InstanceSpec {
             silent: false,
             imported: None,
             pending: None,
+            replaced: ThinVec::new(),
         }))
     }
 }

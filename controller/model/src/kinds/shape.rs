@@ -145,6 +145,12 @@ fn quoted<'a>(text: &'a str, before: &str) -> Option<&'a str> {
 
 /// Rewrites a serde error for clients. Uses only its `expected` suffix, since the text before it may be client input.
 fn client_message(text: &str, field: &str, actual: Option<&Value>) -> String {
+    // The value may be a secret under a misspelt name.
+    if text.starts_with("unknown field") {
+        let known =
+            text.rsplit_once(", expected ").map_or("", |(_, known)| known.trim_start_matches("one of "));
+        return format!("is an unknown field; the fields are {}", known.replace('`', ""));
+    }
     let Some((_, expected)) = text.rsplit_once(", expected ") else {
         return text.chars().take(200).collect();
     };

@@ -46,12 +46,28 @@ pub struct InstanceDetail {
     pub imported: Option<Box<ImportedIdentity>>,
     /// A resize or rebuild that waits for the guest to stop.
     pub pending: Option<Box<PendingChange>>,
+    /// Uids of former boot volumes, which are deleted once the host has the instance ready with its new one.
+    pub replaced: ThinVec<Uuid>,
 }
 
 impl InstanceDetail {
     /// Returns whether the guest should run, once any pending change is made.
     pub(crate) fn is_meant_to_run(&self) -> bool {
         self.pending.as_ref().map_or(self.power.on, |change| change.start)
+    }
+
+    /// Withdraws a rebuild's order to delete the old boot volume, which a restored cluster may hold after the tenant changed their mind.
+    pub(crate) fn keep_replaced_volumes(&mut self) {
+        self.replaced.clear();
+        if let Some(new) = self.pending.as_mut().and_then(|change| change.boot_volume.as_mut()) {
+            new.delete_old = false;
+        }
+    }
+
+    /// Makes the guest stay off, also after a pending change.
+    pub(crate) fn stay_off(&mut self) {
+        self.power.on = false;
+        self.pending.iter_mut().for_each(|change| change.start = false);
     }
 
     /// Returns the instance-id that cloud-init sees in the instance with this uid.
@@ -190,6 +206,8 @@ struct StoredInstance {
     imported: Option<Box<ImportedIdentity>>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pending: Option<Box<PendingChange>>,
+    #[serde(skip_serializing_if = "ThinVec::is_empty", default)]
+    replaced: ThinVec<Uuid>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -212,6 +230,7 @@ impl From<StoredInstance> for InstanceDetail {
             silent: stored.silent,
             imported: stored.imported,
             pending: stored.pending,
+            replaced: stored.replaced,
         }
     }
 }
@@ -239,6 +258,7 @@ impl From<InstanceDetail> for StoredInstance {
             silent: detail.silent,
             imported: detail.imported,
             pending: detail.pending,
+            replaced: detail.replaced,
         }
     }
 }

@@ -64,8 +64,8 @@ pub struct SavedNic {
     pub network_cidr: Cidr,
     /// The blocks of its subnet.
     pub subnet_cidr: Cidr,
-    /// Whether its subnet had a default route to an internet gateway.
-    pub internet: bool,
+    /// Its subnet's routes to the internet.
+    pub internet: InternetAccess,
     /// Its private addresses.
     pub addresses: Vec<IpAddr>,
     /// Its MAC address.
@@ -80,12 +80,33 @@ pub struct SavedNic {
     pub public_ips: Vec<SavedPublicIp>,
 }
 
+/// The routes of a subnet that lead to an internet gateway.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InternetAccess {
+    /// Their destination blocks; the first few if there are many.
+    pub destinations: Vec<String>,
+    /// Whether one of the gateways allows only outbound connections.
+    pub egress_only: bool,
+}
+
+impl InternetAccess {
+    /// Returns whether this allows traffic that `other` does not.
+    pub(crate) fn exceeds(&self, other: &InternetAccess) -> bool {
+        let is_wider =
+            |block: &String| !other.destinations.contains(block) || other.egress_only && !self.egress_only;
+        self.destinations.iter().any(is_wider)
+    }
+}
+
 /// A public IP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SavedPublicIp {
     /// Name of the resource.
     pub name: String,
+    /// Labels, annotations and protection.
+    pub metadata: SavedMetadata,
     /// The address.
     pub address: IpAddr,
 }

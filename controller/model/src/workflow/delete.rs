@@ -1,7 +1,7 @@
 //! The `delete` workflow: an instance, network or workspace with its parts.
 //!
 //! Invariants: a part that is protected, or that another resource uses, is kept; a volume is deleted only if it is attached to the
-//! instance, or is the boot volume that a deleted instance left.
+//! instance, or was its boot volume.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::Planner;
 use super::lookup::workspace_of;
 use super::networks::inside;
 use crate::apply::{MAX_LISTED, list_names};
-use crate::object::Object;
+use crate::object::{Detail, Object};
 use crate::permissions::VerbSet;
 use crate::refusal::Refusal;
 
@@ -39,10 +39,17 @@ impl Planner<'_> {
             Some(_) => attached(Kind::BlockStorage),
             None => own(Kind::BlockStorage, "-boot").into_iter().collect(),
         };
+        // The old boot volumes of a rebuild that has not succeeded yet.
+        let replaced = match instance.map(|instance| &instance.detail) {
+            Some(Detail::Instance(detail)) => &detail.replaced[..],
+            _ => &[],
+        };
+        let former = replaced.iter().filter_map(|uid| state.by_uid(*uid)).map(|volume| &**volume);
         let nics: Vec<_> = attached(Kind::Nic).into_iter().chain(detached(Kind::Nic)).collect();
         let addresses =
             nics.iter().flat_map(|nic| state.linked(nic, Kind::PublicIp)).chain(detached(Kind::PublicIp));
-        let parts: Vec<&Object> = volumes.iter().chain(&nics).copied().chain(addresses).collect();
+        let parts: Vec<&Object> =
+            volumes.into_iter().chain(former).chain(nics.iter().copied()).chain(addresses).collect();
         if instance.is_none() && parts.is_empty() {
             self.existing(&workspace_of(urn))?;
             return Err(Refusal::not_found(urn));
@@ -59,8 +66,8 @@ impl Planner<'_> {
         }
         for (position, part) in parts.into_iter().enumerate().filter(|(_, part)| seen.insert(&part.urn)) {
             let is_volume = part.urn.kind() == Kind::BlockStorage;
-            let is_data_volume = is_volume && position > 0;
-            let is_chosen = is_volume && (position == 0 || request.data_volumes == DataVolumes::All);
+            let is_data_volume = is_volume && position > 0 && !replaced.contains(&part.uid);
+            let is_chosen = is_volume && (!is_data_volume || request.data_volumes == DataVolumes::All);
             let mut users = state.referrers(&part.urn).filter(|user| user.snapshot_volumes().is_empty());
             let reason = match () {
                 () if part.is_deleting() => None,

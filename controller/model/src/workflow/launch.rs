@@ -172,10 +172,13 @@ impl Planner<'_> {
 
     /// Creates the instance or one of its parts, or reuses it if the request allows that.
     fn add(&mut self, mut put: PutCommand, owner: Option<&Urn>, request: &Launch) -> Result<(), Refusal> {
-        if request.deletion_protection && rempart_api::protection::KINDS.contains(&put.urn.kind()) {
+        let urn = put.urn.clone();
+        let protects = request.deletion_protection && rempart_api::protection::KINDS.contains(&urn.kind());
+        if protects {
             protect(&mut put);
         }
-        if request.reuse { self.create_or_reuse(put, owner) } else { self.create(put, owner) }
+        if request.reuse { self.create_or_reuse(put, owner) } else { self.create(put, owner) }?;
+        if protects && !self.existing(&urn)?.is_protected() { self.update(&urn, protect) } else { Ok(()) }
     }
 
     fn boot_source(&mut self, instance: &Urn, request: &Launch) -> Result<BootSource, Refusal> {

@@ -8,15 +8,19 @@ use serde_json::json;
 use super::Planner;
 use super::lookup::{invalid, named, relative, workspace_of};
 use crate::apply::zone_of;
+use crate::object::InternetAccess;
 use crate::refusal::{Refusal, RefusalClass};
 
+/// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
+pub(super) const NOWHERE: &str = "192.0.2.0/32";
+
 /// The layout of a new network, which has one subnet for all zones.
+#[derive(Clone)]
 pub(super) struct NetworkLayout {
     pub(super) cidr: Cidr,
     pub(super) subnet: String,
     pub(super) subnet_cidr: Cidr,
-    /// Whether it gets default routes to its internet gateway.
-    pub(super) internet: bool,
+    pub(super) internet: InternetAccess,
     pub(super) sku: Option<String>,
 }
 
@@ -28,7 +32,10 @@ impl NetworkLayout {
             cidr: cidr("0.0.0.0/16", "::/56"),
             subnet: network.name().to_owned(),
             subnet_cidr: cidr("0.0.0.0/20", "::/64"),
-            internet: true,
+            internet: InternetAccess {
+                destinations: vec!["0.0.0.0/0".to_owned(), "::/0".to_owned()],
+                egress_only: false,
+            },
             sku: None,
         }
     }
@@ -68,15 +75,14 @@ impl Planner<'_> {
         let gateway = network.sibling(Kind::InternetGateway, network.name());
         let table = inside(network, Kind::RouteTable, network.name());
         let subnet = inside(network, Kind::Subnet, &layout.subnet);
-        let route = |block| json!({ "destinationCidrBlock": block, "targetRef": relative(&gateway) });
-        let routes = match layout.internet {
-            true => json!({ "routes": [route("0.0.0.0/0"), route("::/0")] }),
-            // A route table needs a route. This block is reserved for documentation.
-            false => json!({ "routes": [route("192.0.2.0/32")] }),
+        let route = |block: &str| json!({ "destinationCidrBlock": block, "targetRef": relative(&gateway) });
+        let routes = match layout.internet.destinations.as_slice() {
+            [] => json!({ "routes": [route(NOWHERE)] }),
+            blocks => json!({ "routes": Vec::from_iter(blocks.iter().map(|block| route(block))) }),
         };
         let parts = [
             (network, json!({ "cidr": layout.cidr, "skuRef": relative(&sku) })),
-            (&gateway, json!({})),
+            (&gateway, json!({ "egressOnly": layout.internet.egress_only.then_some(true) })),
             (&table, routes),
             (&subnet, json!({ "cidr": layout.subnet_cidr, "routeTableRef": relative(&table), "zone": "" })),
         ];

@@ -78,6 +78,20 @@ impl Planner<'_> {
     fn change_offline(&mut self, instance: &Object, step: BatchStep) -> Result<(), Refusal> {
         let Detail::Instance(detail) = &instance.detail else { return Ok(()) };
         let restarts = is_on(instance) && instance.placement().is_some() && detail.is_meant_to_run();
+        // The change could not be withdrawn, and would take effect whenever the host returned.
+        let host = instance
+            .placement()
+            .and_then(|placement| self.state().get(&Urn::global(Kind::Host, &placement.host)));
+        let is_down = host.is_some_and(
+            |host| matches!(&host.detail, Detail::Host(host) if !host.reachable || host.is_revoked()),
+        );
+        if is_down && (is_on(instance) || matches!(step, BatchStep::ReplaceBootVolume { .. })) {
+            let why = format!(
+                "the host of {} is unavailable, so nothing was changed; try again when it is back",
+                instance.urn
+            );
+            return Err(Refusal::conflict(why));
+        }
         if restarts {
             self.authorise(&instance.urn, VerbSet::STOP, "stop")?;
             self.authorise(&instance.urn, VerbSet::START, "start")?;

@@ -76,9 +76,6 @@ impl Planner<'_> {
 
         let mut groups =
             RestoredGroups::new(instance, &backup.urn, settings.map_or(&[], |settings| &settings.groups));
-        if let Some(group) = settings.and_then(|settings| settings.security_group.as_ref()) {
-            spec["securityGroupRef"] = absolute(&groups.restore(self, group)?);
-        }
         let saved_nics = settings.map_or(&[][..], |settings| &settings.nics);
         let target =
             nics::Target { instance, original: &original.name, zone: &zone, options: &request.network };
@@ -89,6 +86,9 @@ impl Planner<'_> {
             }
             saved => self.restore_nics(&target, saved, &mut groups)?,
         };
+        if let Some(group) = settings.and_then(|settings| settings.security_group.as_ref()) {
+            spec["securityGroupRef"] = absolute(&groups.restore(self, group)?);
+        }
         spec["primaryNicRef"] = json!(nics.first().map(absolute));
         spec["additionalNicRefs"] =
             json!(Some(Vec::from_iter(nics.iter().skip(1).map(absolute))).filter(|more| !more.is_empty()));

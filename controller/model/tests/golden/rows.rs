@@ -515,6 +515,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         silent: false,
         imported: None,
         pending: None,
+        replaced: Default::default(),
         changed_while_on: true,
         leaving: Default::default(),
     }

@@ -45,8 +45,8 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
         "metadata": metadata, "zone": "a", "instanceId": "i-1", "antiAffinityGroup": "db", "securityGroup": group, "volumes": [metadata],
         "nics": [{
             "urn": urn(Kind::Nic), "metadata": {}, "subnet": urn(Kind::Subnet), "networkCidr": {"ipv4": "10.0.0.0/16"},
-            "subnetCidr": {"ipv4": "10.0.0.0/20"}, "internet": true, "addresses": ["10.0.0.2"], "mac": "02:00:5e:00:53:01",
-            "skuRef": "skus/n1k", "groups": [group], "publicIps": [{"name": "x", "address": "203.0.113.8"}],
+            "subnetCidr": {"ipv4": "10.0.0.0/20"}, "internet": {"destinations": ["0.0.0.0/0"], "egressOnly": true}, "addresses": ["10.0.0.2"], "mac": "02:00:5e:00:53:01",
+            "skuRef": "skus/n1k", "groups": [group], "publicIps": [{"name": "x", "metadata": {}, "address": "203.0.113.8"}],
         }],
         "groups": [{"urn": group, "uid": uuid(4), "rules": [{"direction": "egress"}]}],
     });
@@ -58,6 +58,7 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
                     Some(PendingBootVolume { volume: urn(Kind::BlockStorage), delete_old: true });
                 let size = Some(PendingSize { vcpus: 2, memory_mib: 2048 });
                 instance.pending = Some(Box::new(PendingChange { start: true, size, boot_volume }));
+                instance.replaced = [uuid(5)].into();
                 object.owner = Some(Box::new(Owner { urn: urn(Kind::InternetGateway), manages: true }));
             }
             Detail::Backup(backup) => {

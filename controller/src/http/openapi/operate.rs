@@ -49,7 +49,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
         query(
             "limit",
             json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
-            "Maximum number of entries"
+            "Maximum number of entries; exceeded to include all entries of the last batch"
         ),
     ]);
     let summary = "List the audit trail, newest first (operators)";

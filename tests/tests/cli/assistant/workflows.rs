@@ -1,7 +1,5 @@
 //! An assistant runs the server's workflows, with the same results over standard I/O and HTTP.
 
-use std::time::{Duration, Instant};
-
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_model::ClusterVersion;
 use rempart_tests::WAIT_TIMEOUT;
@@ -70,11 +68,8 @@ fn apply(alice: &CliUser, document: &Value) {
 }
 
 async fn wait_until_gone(alice: &CliUser, resource: &str) {
-    let start = Instant::now();
-    while alice.run(&format!("get {resource}")).code != Some(NOT_FOUND) {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "{resource} still exists");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let is_gone = || alice.run(&format!("get {resource}")).code == Some(NOT_FOUND);
+    rempart_lab::wait::until(&format!("the deletion of {resource}"), WAIT_TIMEOUT, is_gone).await;
 }
 
 /// Must make the cluster's first assistant calls, because the journal records only 20 per second.

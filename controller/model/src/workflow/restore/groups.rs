@@ -3,7 +3,7 @@
 //! Invariant: the instance joins its original group, or one that allows at most what the original allowed at the time of the backup.
 //! A group is never chosen by its name alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::network::SecurityGroupRuleSpec;
 use rempart_api::workflow::DEFAULT_NETWORK;
@@ -24,12 +24,14 @@ pub(super) struct RestoredGroups<'a> {
     is_at_home: bool,
     saved: &'a [SavedGroup],
     restored: BTreeMap<Urn, Urn>,
+    /// The groups whose peers are being restored, or have been.
+    started: BTreeSet<Urn>,
 }
 
 impl<'a> RestoredGroups<'a> {
     pub(super) fn new(instance: &'a Urn, backup: &Urn, saved: &'a [SavedGroup]) -> RestoredGroups<'a> {
         let is_at_home = instance.workspace() == backup.workspace();
-        RestoredGroups { instance, is_at_home, saved, restored: BTreeMap::new() }
+        RestoredGroups { instance, is_at_home, saved, restored: BTreeMap::new(), started: BTreeSet::new() }
     }
 
     /// Returns the group that stands for `original`.
@@ -46,11 +48,31 @@ impl<'a> RestoredGroups<'a> {
                 planner.reuse(&same);
                 same.urn.clone()
             }
-            (None, Some(rules)) => self.recreate(planner, original, rules)?,
+            (None, Some(rules)) => {
+                self.restore_peers(planner, original, rules)?;
+                self.recreate(planner, original, rules)?
+            }
             (None, None) => self.closed(planner)?,
         };
         self.restored.insert(original.clone(), group.clone());
         Ok(group)
+    }
+
+    /// Restores the instance's other groups that these rules refer to. Of two groups that refer to each other, one loses that peer.
+    fn restore_peers(
+        &mut self,
+        planner: &mut Planner<'_>,
+        original: &Urn,
+        rules: &[SecurityGroupRuleSpec],
+    ) -> Result<(), Refusal> {
+        self.started.insert(original.clone());
+        let peers = rules.iter().flat_map(|rule| rule.source_ref.iter().flatten());
+        for peer in peers.filter_map(|peer| peer.resource.parse::<Urn>().ok()) {
+            if !self.started.contains(&peer) && self.saved.iter().any(|saved| saved.urn == peer) {
+                self.restore(planner, &peer)?;
+            }
+        }
+        Ok(())
     }
 
     /// Creates a group without rules, for an instance whose rules the backup does not hold.

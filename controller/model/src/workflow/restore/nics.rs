@@ -17,7 +17,7 @@ use crate::refusal::Refusal;
 use crate::workflow::Planner;
 use crate::workflow::launch::asks_for_nic;
 use crate::workflow::lookup::{absolute, workspace_of};
-use crate::workflow::networks::{NetworkLayout, inside};
+use crate::workflow::networks::{NOWHERE, NetworkLayout, inside};
 
 /// The instance that the NICs are for.
 pub(super) struct Target<'a> {
@@ -84,6 +84,13 @@ impl Planner<'_> {
             Some(name) => self.subnet_for(instance, Some(name), zone)?,
             None => self.restore_subnet(target, saved)?,
         };
+        let mut access = self.state().internet_access(&*self.existing(&subnet)?);
+        access.destinations.retain(|block| block != NOWHERE);
+        if options.name.is_none() && access.exceeds(&saved.internet) {
+            self.warn(format!(
+                "{subnet} has more internet access than the original subnet had; check its routes and gateway"
+            ));
+        }
         let groups = match options.security_groups.as_slice() {
             [] => saved.groups.iter().map(|group| groups.restore(self, group)).collect::<Result<_, _>>()?,
             names => self.security_groups(instance, names)?,
@@ -160,20 +167,14 @@ impl Planner<'_> {
             return self.subnet_for(target.instance, Some(network.name()), target.zone);
         }
         let workspace = workspace_of(&network);
-        // The default network is shared with later launches, which expect its gateway.
-        let internet = saved.internet || network.name() == DEFAULT_NETWORK;
-        let automatic = NetworkLayout {
-            subnet: subnet.name().to_owned(),
-            internet,
-            ..NetworkLayout::automatic(&network)
-        };
-        let original = NetworkLayout {
-            cidr: saved.network_cidr.clone(),
-            subnet_cidr: saved.subnet_cidr.clone(),
-            subnet: automatic.subnet.clone(),
-            internet,
-            sku: None,
-        };
+        let mut automatic =
+            NetworkLayout { subnet: subnet.name().to_owned(), ..NetworkLayout::automatic(&network) };
+        // The default network is shared with later launches, which expect its usual routes.
+        if network.name() != DEFAULT_NETWORK {
+            automatic.internet.clone_from(&saved.internet);
+        }
+        let (cidr, subnet_cidr) = (saved.network_cidr.clone(), saved.subnet_cidr.clone());
+        let original = NetworkLayout { cidr, subnet_cidr, ..automatic.clone() };
         self.attempt(|planner| planner.complete_network(&network, &original, Some(&workspace)))
             .or_else(|_| self.complete_network(&network, &automatic, Some(&workspace)))
     }
@@ -205,7 +206,12 @@ impl Planner<'_> {
             return Some(spare.urn.clone());
         }
         let spec = json!({ "version": number_of(saved.address).0, "address": saved.address });
-        let created = self.create_public_ip(instance, &target.rename(&saved.name), &spec).ok();
+        let urn = self.free_name(&instance.sibling(Kind::PublicIp, &target.rename(&saved.name)));
+        let created = self.put(&urn, &spec).and_then(|mut put| {
+            apply_metadata(&mut put, &saved.metadata);
+            self.create(put, Some(instance))
+        });
+        let created = created.ok().map(|()| urn);
         if created.is_none() {
             self.warn(format!(
                 "{instance} does not get the public address {}, which is not available",

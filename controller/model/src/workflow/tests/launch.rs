@@ -125,3 +125,11 @@ fn stored_ssh_keys_are_copied_by_name() {
         world.plan(&instance("other"), "launch", json!({"bootVolume": "x", "sshKeyNames": ["desk"]}));
     assert!(unknown.unwrap_err().detail.ends_with("available: laptop"));
 }
+
+#[test]
+fn repeated_launch_adds_the_requested_protection() {
+    let mut world = World::for_workflows();
+    world.launched("web", json!({}));
+    let web = world.launched("web", json!({"reuse": true, "deletionProtection": true}));
+    assert!(world.get(&web).is_protected() && world.get(&volume("web-boot")).is_protected());
+}

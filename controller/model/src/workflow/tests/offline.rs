@@ -129,3 +129,28 @@ fn rebuild_moves_schedules_and_keeps_a_volume_with_snapshots() {
     );
     assert_eq!(world.get(&web).spec.to_json()["userData"], "#new");
 }
+
+#[test]
+fn old_boot_volume_survives_a_rebuild_that_fails() {
+    let (mut world, web) = rebuilding();
+    world.report("h1");
+    world.report_instance(&web, |report| (report.running, report.failure) = (false, failure("ImageMissing")));
+    assert_eq!(world.status(&web)["state"], "error");
+    assert!(!world.get(&volume("web-boot")).is_deleting());
+    assert!(
+        listed(&world.plan(&web, "delete", json!({})).unwrap())
+            .contains(&"Delete block-storage/web-boot".to_owned())
+    );
+    world.converge();
+    assert!(world.is_gone(&volume("web-boot")));
+}
+
+#[test]
+fn unreachable_host_refuses_a_change_that_could_not_be_withdrawn() {
+    let mut world = World::for_workflows();
+    let web = world.launched("web", json!({}));
+    world.disconnect("h1");
+    for (name, body) in [("rebuild", json!({})), ("resize", json!({"sku": "big"}))] {
+        assert!(world.plan(&web, name, body).unwrap_err().detail.contains("is unavailable"), "{name}");
+    }
+}

@@ -148,3 +148,35 @@ fn backup_without_settings_restores_into_a_closed_group() {
     assert_eq!(rules(&world, &nic("old")), json!([]));
     assert!(planned.warnings[0].contains("allows no traffic"), "{:?}", planned.warnings);
 }
+
+#[test]
+fn restore_opens_nothing_that_was_closed() {
+    let (mut world, db) = backed_up();
+    let gateway = |workspace, name| Urn::in_workspace(Kind::InternetGateway, "t1", workspace, name);
+    world.updated(&gateway("w1", "back"), json!({"egressOnly": true}));
+    world.created(&gateway("w1", "old"), json!({}));
+    world.updated(
+        &group("db"),
+        json!({"rules": [rule("internet-gateways/old"), rule("security-groups/app")]}),
+    );
+    world.deleted(&gateway("w1", "old"));
+    let groups = json!({"subnetRef": "networks/back/subnets/back", "securityGroupRefs": ["db", "app"]});
+    world.updated(&nic("db"), groups);
+    back_up(&mut world, "later", &db);
+
+    world.created(&workspace("w2"), json!({}));
+    world.created(&gateway("w2", "default"), json!({}));
+    let there = |kind, name| Urn::in_workspace(kind, "t1", "w2", name);
+    let planned = world
+        .workflow(
+            &there(Kind::Instance, "db"),
+            "restore",
+            json!({"backup": "later", "backupWorkspace": "w1"}),
+        )
+        .unwrap();
+    assert_eq!(planned.warnings, Vec::<String>::new());
+    assert_eq!(world.get(&gateway("w2", "back")).spec.to_json(), json!({"egressOnly": true}));
+    let rules = rules(&world, &there(Kind::Nic, "db"));
+    assert_eq!(rules.as_array().map(Vec::len), Some(1));
+    assert_eq!(rules[0]["sourceRef"][0]["resource"], json!(there(Kind::SecurityGroup, "app")));
+}
