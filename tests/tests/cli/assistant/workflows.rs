@@ -69,7 +69,7 @@ fn apply(alice: &CliUser, document: &Value) {
 
 async fn wait_until_gone(alice: &CliUser, resource: &str) {
     let is_gone = || alice.run(&format!("get {resource}")).code == Some(NOT_FOUND);
-    rempart_lab::wait::until(&format!("the deletion of {resource}"), WAIT_TIMEOUT, is_gone).await;
+    rempart_tests::until(&format!("the deletion of {resource}"), WAIT_TIMEOUT, is_gone).await;
 }
 
 /// Must make the cluster's first assistant calls, because the journal records only 20 per second.
