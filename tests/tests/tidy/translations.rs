@@ -48,6 +48,7 @@ const NOT_FOR_USERS: &[&str] = &[
     "panic!(",
     "expect(",
     "starts_with(",
+    "trim_start_matches(",
     "quoted(&text,",
     "reason =",
     "_TOKEN: &str =",
