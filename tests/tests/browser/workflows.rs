@@ -86,8 +86,7 @@ pub(super) async fn deletion_follows_the_confirmed_plan(fixture: &Fixture) {
     let browser = &fixture.browser;
     let shows = async |part: &str, effect: &str| {
         let script = format!(
-            "return [...document.querySelectorAll('dialog li')].find((one) => one.querySelector('span').textContent === '{part}')
-                .querySelector('small').textContent === '{effect}'"
+            "return [...document.querySelectorAll('dialog li')].some((one) => one.textContent === '{part}{effect}')"
         );
         browser.wait_until(&format!("{part}: {effect}"), &script).await;
     };

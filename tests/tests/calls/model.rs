@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 19] = [
+const ADVERTISED: [&str; 20] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -39,6 +39,7 @@ const ADVERTISED: [&str; 19] = [
     "rempart.explain",
     "rempart.compute",
     "rempart.audit",
+    "rempart.workflow",
 ];
 
 /// An expected response.

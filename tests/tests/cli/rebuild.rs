@@ -74,7 +74,8 @@ fn rebuild(alice: &CliUser) {
         assert!(output.stderr.contains(expected), "{expected:?} is missing in: {}", output.stderr);
     }
     let new = json_of(alice, "volume web-boot-2");
-    assert_eq!((&new["labels"], &new["annotations"]), (&old["labels"], &old["annotations"]));
+    assert_eq!(new["labels"], old["labels"]);
+    assert_eq!(new["annotations"], json!({ "note": "mine", "rempart.run.made-for": "web" }));
     let volume_refs = json_of(alice, "backup-schedule nightly")["spec"]["blockStorageRefs"].to_string();
     assert!(
         volume_refs.contains("/data")

@@ -50,7 +50,7 @@ impl AppliedEntry<'_> {
             || self.steps(urn).iter().any(|step| matches!(step, BatchStep::Delete(_)))
     }
 
-    /// Returns whether a rebuild gives `volume` up: the old boot volume once it is replaced, or the new one of a deleted instance.
+    /// Returns whether a rebuild gives `volume` up: the old boot volume once its successor is ready, or the new one of a deleted instance.
     fn discards(&self, volume: &Urn) -> bool {
         self.changes.iter().any(|change| {
             let (Some(before), Some(after)) = (change.before.as_deref(), change.after.as_deref()) else {
@@ -62,8 +62,15 @@ impl AppliedEntry<'_> {
             let deletes_old =
                 new.is_some_and(|new| new.delete_old) || self.steps(&change.urn).iter().any(deletes_at_once);
             let boots = |state, instance| boot_volume(state, instance).as_ref() == Some(volume);
-            let is_replaced = deletes_old && boots(self.before, before) && !boots(self.after, after);
-            is_replaced || after.is_deleting() && new.is_some_and(|new| new.volume == *volume)
+            // A volume with data must outlive the creation of its successor.
+            let has_no_data = self.before.get(volume).is_some_and(|old| old.placement().is_none());
+            let is_replaced =
+                deletes_old && has_no_data && boots(self.before, before) && !boots(self.after, after);
+            let is_ready =
+                matches!(self.command, Command::Report(_)) && after.work().is_some_and(|work| work.is_done());
+            let is_released =
+                is_ready && self.before.get(volume).is_some_and(|old| has_replaced(before, old));
+            is_replaced || is_released || after.is_deleting() && new.is_some_and(|new| new.volume == *volume)
         })
     }
 
@@ -229,4 +236,9 @@ fn disks(object: &Object) -> Option<&[HardwareDisk]> {
 fn boot_volume(state: &State, object: &Object) -> Option<Urn> {
     let Spec::Instance(spec) = &object.spec else { return None };
     state.resolve(&spec.boot_volume.device_ref, Kind::BlockStorage, &object.urn).ok()
+}
+
+/// Returns whether `volume` is a former boot volume of `instance` that awaits its deletion.
+pub(crate) fn has_replaced(instance: &Object, volume: &Object) -> bool {
+    matches!(&instance.detail, Detail::Instance(detail) if detail.replaced.contains(&volume.uid))
 }

@@ -294,7 +294,11 @@ impl PlannedWorkflow {
         for change in &self.planned.changes {
             let live = after.get(&change.urn).filter(|object| !object.is_deleting());
             let is_done = match change.action {
-                ChangeAction::Delete => live.is_none() || new_boot_volume.is_some_and(|new| new.delete_old),
+                ChangeAction::Delete => live.is_none_or(|volume| {
+                    let target = after.get(&self.request.urn);
+                    new_boot_volume.is_some_and(|new| new.delete_old)
+                        || target.is_some_and(|target| crate::changes::has_replaced(target, volume))
+                }),
                 ChangeAction::Start | ChangeAction::Restart => {
                     live.is_some_and(|object| is_meant_to_run(object))
                 }
