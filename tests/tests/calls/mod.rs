@@ -27,7 +27,7 @@ use crate::calls::wire::HttpDriver;
 use rempart_tests::SeededRng;
 
 /// The fixed seeds of a normal run, which are followed by a random one.
-const SEEDS: [u64; 2] = [1, 2];
+const SEEDS: [u64; 3] = [1, 2, 3];
 /// Calls per run.
 const CALLS_PER_RUN: usize = 1500;
 /// The number of preceding calls that are printed with a failure.
