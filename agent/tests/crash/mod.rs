@@ -46,7 +46,6 @@ use uuid::Uuid;
 
 const MIB: u64 = 1 << 20;
 const POOL: Uuid = Uuid::from_u128(0x6e_6173);
-const NIC: Uuid = Uuid::from_u128(0x6e69_6331);
 const TENANT_NETWORK: Uuid = Uuid::from_u128(0x6e65_7431);
 
 /// Environment variables that configure the agent process.
@@ -59,13 +58,14 @@ const END_AFTER: &str = "CRASH_END_AFTER";
 const CONTROLLER: &str = "CRASH_CONTROLLER";
 
 /// The desired changes, in order.
-const STAGES: [Phase; 17] = [
+const STAGES: [Phase; 18] = [
     Phase::Create,
     Phase::GrowRunning,
     Phase::Limit,
     Phase::Snapshot,
     Phase::Attach,
     Phase::AttachRestored,
+    Phase::AttachNic,
     Phase::Detach,
     Phase::Stop,
     Phase::Thaw,
@@ -90,6 +90,8 @@ enum Phase {
     Attach,
     /// Attaches an encrypted volume restored from a backup.
     AttachRestored,
+    /// Hot-plugs a second NIC.
+    AttachNic,
     /// The guest has no operating system to acknowledge the hot-unplug, so the disk stays attached until power-off.
     Detach,
     Stop,
@@ -240,13 +242,7 @@ impl DesiredGuest {
             vcpus: 1,
             memory_mib: 64,
             disks: vec![disk(&volumes, 0), disk(&volumes, 1)],
-            nics: vec![Nic {
-                uid: NIC,
-                mac: Mac([2, 0, 0, 0, 0, 1]).to_string(),
-                slot: 4,
-                network: Some(TENANT_NETWORK),
-                mtu: 1450,
-            }],
+            nics: vec![nic(4)],
         };
         let instance = Instance {
             uid: Uuid::now_v7(),
@@ -276,6 +272,10 @@ impl DesiredGuest {
         &mut self.instance.hardware.as_mut().unwrap().disks
     }
 
+    fn nics(&self) -> &[Nic] {
+        &self.instance.hardware.as_ref().unwrap().nics
+    }
+
     /// Updates the desired state for `phase`.
     fn next(&mut self, phase: Phase, upload: &Blob) {
         match phase {
@@ -302,6 +302,7 @@ impl DesiredGuest {
                 let disk = disk(&self.volumes, 3);
                 self.disks().push(disk);
             }
+            Phase::AttachNic => self.instance.hardware.as_mut().unwrap().nics.push(nic(6)),
             Phase::Restore => {
                 let restore = Restore { id: Uuid::now_v7(), snapshot: self.snapshot };
                 self.volumes[0].restore = Some(restore);
@@ -348,13 +349,23 @@ fn disk(volumes: &[Volume], position: usize) -> Disk {
     }
 }
 
+fn nic(slot: u8) -> Nic {
+    Nic {
+        uid: Uuid::from_u128(0x6e69_6300 + u128::from(slot)),
+        mac: Mac([2, 0, 0, 0, 0, slot]).to_string(),
+        slot: slot.into(),
+        network: Some(TENANT_NETWORK),
+        mtu: 1450,
+    }
+}
+
 /// Returns the guest's network.
-fn network() -> Network {
+fn network(nics: &[Nic]) -> Network {
     let blocks = vec!["10.0.0.0/24".parse().unwrap()];
-    let nic = LocalNic {
-        uid: NIC,
-        mac: Mac([2, 0, 0, 0, 0, 1]),
-        addresses: vec!["10.0.0.5".parse().unwrap()],
+    let local = |nic: &Nic| LocalNic {
+        uid: nic.uid,
+        mac: nic.mac.parse().unwrap(),
+        addresses: vec![format!("10.0.0.{}", nic.slot + 1).parse().unwrap()],
         hostname: "torn".into(),
         groups: vec![],
         public_addresses: vec![],
@@ -369,7 +380,7 @@ fn network() -> Network {
         subnets: vec![Subnet { blocks, routes: vec![] }],
         remote_nics: vec![],
         groups: vec![],
-        nics: vec![nic],
+        nics: nics.iter().map(local).collect(),
     };
     spec.try_into().unwrap()
 }
@@ -446,7 +457,7 @@ impl Fixture {
             instances: vec![instance],
             networks: vec![DesiredNetwork {
                 uid: TENANT_NETWORK,
-                network: is_desired.then(|| Arc::new(network())),
+                network: is_desired.then(|| Arc::new(network(wanted.nics()))),
             }],
             invalid: vec![],
             orders: None,
@@ -588,7 +599,11 @@ impl Fixture {
         );
         assert_eq!(processes_of(&uid), usize::from(running), "turn {turn}");
         let taps = self.taps();
-        assert_eq!(taps.contains(&rempart_net::tap(NIC)), running, "turn {turn}: {taps}");
+        for nic in wanted.nics() {
+            assert_eq!(taps.contains(&rempart_net::tap(nic.uid)), running, "turn {turn}: {taps}");
+            assert_eq!(definition.matches(&nic.mac).count(), 1, "turn {turn}: {definition}");
+        }
+        assert!(!definition.contains("<link state='down'"), "turn {turn}: {definition}");
     }
 
     /// Lists the devices in the namespace of the guest's network.
