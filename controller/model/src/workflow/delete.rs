@@ -39,6 +39,7 @@ impl Planner<'_> {
             Some(_) => attached(Kind::BlockStorage),
             None => own(Kind::BlockStorage, "-boot").into_iter().collect(),
         };
+        let data_volumes = 1..volumes.len();
         // The old boot volumes of a rebuild that has not succeeded yet.
         let replaced = match instance.map(|instance| &instance.detail) {
             Some(Detail::Instance(detail)) => &detail.replaced[..],
@@ -66,7 +67,7 @@ impl Planner<'_> {
         }
         for (position, part) in parts.into_iter().enumerate().filter(|(_, part)| seen.insert(&part.urn)) {
             let is_volume = part.urn.kind() == Kind::BlockStorage;
-            let is_data_volume = is_volume && position > 0 && !replaced.contains(&part.uid);
+            let is_data_volume = data_volumes.contains(&position);
             let is_chosen = is_volume && (!is_data_volume || request.data_volumes == DataVolumes::All);
             let mut users = state.referrers(&part.urn).filter(|user| user.snapshot_volumes().is_empty());
             let reason = match () {

@@ -146,6 +146,19 @@ fn old_boot_volume_survives_a_rebuild_that_fails() {
 }
 
 #[test]
+fn reattached_boot_volume_counts_as_a_data_volume() {
+    let (mut world, web) = rebuilding();
+    world.report("h1");
+    world.report_instance(&web, |report| (report.running, report.failure) = (false, failure("ImageMissing")));
+    let mut spec = world.get(&web).spec.to_json();
+    spec["dataVolumes"] = json!([{"deviceRef": "web-boot"}]);
+    world.updated(&web, spec);
+    world.workflow(&web, "delete", json!({"dataVolumes": "none"})).unwrap();
+    world.converge();
+    assert!(world.is_gone(&web) && !world.is_gone(&volume("web-boot")));
+}
+
+#[test]
 fn unreachable_host_refuses_a_change_that_could_not_be_withdrawn() {
     let mut world = World::for_workflows();
     let web = world.launched("web", json!({}));
