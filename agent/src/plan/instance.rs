@@ -170,17 +170,19 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     if let Some(guest) = super::guest(&input.host.data, input.ledger, record)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
-        // A copy of a snapshot or backup has booted before.
-        let is_image =
-            |volume: &&Volume| volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup;
-        if let Some(volume) =
-            domain.and_then(|domain| new_boot_volume(input, record, domain)).filter(is_image)
+        if let Some(volume) = domain.and_then(|domain| new_boot_volume(input, record, domain))
+            && is_from_image(volume)
         {
             actions.push(Action::MarkFirstBoot { instance: uid, volume: volume.uid });
         }
         actions.push(Action::Define(guest));
     }
     actions
+}
+
+/// Returns whether a volume was created from an image. A copy of a snapshot or backup has booted before.
+fn is_from_image(volume: &Volume) -> bool {
+    volume.source.is_some() && volume.copied_from.is_none() && !volume.from_backup
 }
 
 /// Returns the boot volume if `domain` was defined without it.

@@ -106,16 +106,12 @@ impl State {
             };
         }
         let (capacity_changed, core) = (self.capacity_changed, self.core.clone());
-        // A batch can pass an address from one resource to another, which undoing its writes one by one would lose.
-        let before_batch = matches!(envelope.command, Command::Batch(_)).then(|| self.clone());
         let (mut tx, outcome) = Tx::decide(std::mem::take(self), index, envelope, false);
         let now = tx.now;
         let mut changes = Vec::new();
         if outcome.is_ok() {
             changes = tx.changes();
             *self = tx.state;
-        } else if let Some(before) = before_batch {
-            *self = before;
         } else {
             *self = State { capacity_changed, core, ..tx.rolled_back() };
         }
@@ -265,6 +261,12 @@ impl Tx {
 
     /// Rolls back every written object. The indexes follow, since they are derived from the objects.
     fn rolled_back(mut self) -> State {
+        // Release all claims first: an address may have moved between two written objects, and its old owner must reclaim it.
+        for object in self.written.values().filter_map(|versions| versions.after.as_ref()) {
+            for claim in object.claims() {
+                self.state.claims.release(claim, &object.urn);
+            }
+        }
         for (urn, versions) in std::mem::take(&mut self.written) {
             match versions.before {
                 Some(object) => self.state.insert(object),

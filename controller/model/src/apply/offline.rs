@@ -107,6 +107,7 @@ impl Tx {
     pub(super) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
         let old_boot =
             self.state.linked(&object, Kind::BlockStorage).next().map(|old| (old.uid, is_pristine(old)));
+        let mut delete_now = None;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -119,9 +120,9 @@ impl Tx {
         if let Some(new) = &change.boot_volume {
             Arc::make_mut(spec).boot_volume.device_ref = Reference::new(new.volume.resource());
             instance.seed_unread = false;
-            instance.replaced.extend(
-                old_boot.filter(|(_, is_pristine)| new.delete_old && !is_pristine).map(|(uid, _)| uid),
-            );
+            if let Some((uid, is_pristine)) = old_boot.filter(|_| new.delete_old) {
+                if is_pristine { delete_now = Some(uid) } else { instance.replaced.push(uid) }
+            }
             if let Some(host) = instance.work.placement().map(|placement| placement.host.clone()) {
                 self.bind_devices(&mut object, &host)?;
             }
@@ -130,10 +131,7 @@ impl Tx {
         if change.start && !self.state.is_suspended(object.urn.tenant()) {
             self.set_power((*object).clone(), true, false)?;
         }
-        let is_deleted = change.boot_volume.is_some_and(|new| new.delete_old);
-        self.delete_replaced(
-            old_boot.filter(|(_, is_pristine)| is_deleted && *is_pristine).map(|(uid, _)| uid),
-        );
+        self.delete_replaced(delete_now);
         Ok(())
     }
 

@@ -56,7 +56,7 @@ impl InstanceDetail {
         self.pending.as_ref().map_or(self.power.on, |change| change.start)
     }
 
-    /// Withdraws a rebuild's order to delete the old boot volume, which a restored cluster may hold after the tenant changed their mind.
+    /// Cancels a rebuild's deletion of the old boot volume. In a restored cluster, that request may be stale.
     pub(crate) fn keep_replaced_volumes(&mut self) {
         self.replaced.clear();
         if let Some(new) = self.pending.as_mut().and_then(|change| change.boot_volume.as_mut()) {

@@ -50,7 +50,7 @@ pub struct SavedMetadata {
     pub protected: bool,
 }
 
-/// A NIC and its place in its network.
+/// A NIC and its network configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SavedNic {
@@ -58,24 +58,24 @@ pub struct SavedNic {
     pub urn: Urn,
     /// Labels and annotations.
     pub metadata: SavedMetadata,
-    /// Its subnet.
+    /// URN of the subnet.
     pub subnet: Urn,
-    /// The main blocks of its network.
+    /// Primary CIDR blocks of the network.
     pub network_cidr: Cidr,
-    /// The blocks of its subnet.
+    /// CIDR blocks of the subnet.
     pub subnet_cidr: Cidr,
-    /// Its subnet's routes to the internet.
+    /// Internet gateway routes of the subnet.
     pub internet: InternetAccess,
-    /// Its private addresses.
+    /// Private IP addresses.
     pub addresses: Vec<IpAddr>,
-    /// Its MAC address.
+    /// MAC address.
     pub mac: Mac,
-    /// Its own network SKU.
+    /// Network SKU, if the NIC specifies one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sku_ref: Option<Reference>,
-    /// Its security groups.
+    /// URNs of the security groups.
     pub groups: Vec<Urn>,
-    /// Its public addresses.
+    /// Attached public IPs.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub public_ips: Vec<SavedPublicIp>,
 }
@@ -84,9 +84,9 @@ pub struct SavedNic {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InternetAccess {
-    /// Their destination blocks; the first few if there are many.
+    /// Destination CIDR blocks, truncated if there are many.
     pub destinations: Vec<String>,
-    /// Whether one of the gateways allows only outbound connections.
+    /// Whether any of the gateways is egress-only.
     pub egress_only: bool,
 }
 
@@ -119,7 +119,7 @@ pub struct SavedGroup {
     pub urn: Urn,
     /// Uid of the group.
     pub uid: Uuid,
-    /// Its inline and shared rules, with full URNs as peers; `None` if they exceeded the size limit.
+    /// Inline and shared rules, with full URNs as peers; `None` if they exceeded the size limit.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub rules: Option<Vec<SecurityGroupRuleSpec>>,
 }

@@ -57,21 +57,15 @@ impl Planner<'_> {
         let groups: Vec<Value> = groups.iter().map(absolute).collect();
         let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups });
         if options.public_ip {
-            spec["publicIpRefs"] =
-                json!([absolute(&self.create_public_ip(urn, nic.name(), &json!({ "version": "IPv4" }))?)]);
+            spec["publicIpRefs"] = json!([absolute(&self.create_public_ip(urn, nic.name())?)]);
         }
         self.create(self.put(nic, &spec)?, Some(urn))
     }
 
-    /// Creates a public IP for `instance`, called `name` or a free variant of it.
-    pub(super) fn create_public_ip(
-        &mut self,
-        instance: &Urn,
-        name: &str,
-        spec: &Value,
-    ) -> Result<Urn, Refusal> {
+    /// Creates a public IPv4 address for `instance`, called `name` or a free variant of it.
+    pub(super) fn create_public_ip(&mut self, instance: &Urn, name: &str) -> Result<Urn, Refusal> {
         let urn = self.free_name(&instance.sibling(Kind::PublicIp, name));
-        self.create(self.put(&urn, spec)?, Some(instance))?;
+        self.create(self.put(&urn, &json!({ "version": "IPv4" }))?, Some(instance))?;
         Ok(urn)
     }
 
