@@ -32,6 +32,7 @@ async fn web_console_shows_enforced_settings() {
     workflows::instance_is_launched_from_a_kept_volume(&fixture).await;
     workflows::nic_and_public_ip_are_rewired(&fixture).await;
     workflows::instance_is_resized_rebuilt_and_deleted(&fixture).await;
+    workflows::bulk_delete_keeps_data_and_disowned_volumes(&fixture).await;
     workflows::network_deletion_keeps_a_shared_gateway(&fixture).await;
 }
 

@@ -1,7 +1,7 @@
 //! Tests the forms that call the server's workflows, deletion protection and stored SSH keys. The scenarios build on each other.
 
 use rempart_api::protection::{DELETION_PROTECTION, ON};
-use rempart_api::workflow::{CreateNetwork, Mode, Workflow};
+use rempart_api::workflow::{CreateNetwork, Mode, OWNER_ANNOTATION, Workflow};
 use rempart_api::{Kind, Urn};
 use rempart_tests::{WAIT_TIMEOUT, instance, until_some, volume};
 use serde_json::json;
@@ -181,6 +181,33 @@ pub(super) async fn instance_is_resized_rebuilt_and_deleted(fixture: &Fixture) {
     browser.click("Delete").await;
     fixture.wait_until_deleted(&volume(&boot)).await;
     fixture.assert_kept(&volume("data")).await;
+}
+
+pub(super) async fn bulk_delete_keeps_data_and_disowned_volumes(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    let volumes = [("app-boot", ""), ("app-data", "app")];
+    for (name, owner) in volumes {
+        let spec = json!({ "sizeGB": 1, "skuRef": "skus/le500" });
+        let body = json!({ "annotations": { OWNER_ANNOTATION: owner }, "spec": spec });
+        fixture.create(Kind::BlockStorage, "w", name, body).await;
+    }
+    let devices = json!({
+        "bootVolume": { "deviceRef": "block-storages/app-boot" },
+        "dataVolumes": [{ "deviceRef": "block-storages/app-data" }],
+    });
+    fixture.create(Kind::Instance, "w", "app", fixture.lab.instance_body("app", devices)).await;
+
+    fixture.go("/t/acme/w/w/instances").await;
+    browser.sees("d2xs").await;
+    browser.wait_until("all to be chosen", "document.querySelector('th input').click(); return true").await;
+    browser.click("Delete").await;
+    browser.sees("keeps app-boot, app-data").await;
+    browser.fill("This cannot be undone", "delete").await;
+    browser.click("Delete").await;
+    fixture.wait_until_deleted(&instance("app")).await;
+    for (name, _) in volumes {
+        fixture.assert_kept(&volume(name)).await;
+    }
 }
 
 pub(super) async fn network_deletion_keeps_a_shared_gateway(fixture: &Fixture) {

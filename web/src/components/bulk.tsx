@@ -39,6 +39,18 @@ interface Props<R> {
 /** The maximum number of concurrent requests. */
 const CONCURRENCY = 6;
 
+/** Maps `items` in order, with at most `CONCURRENCY` tasks in flight. */
+async function mapLimited<T, U>(items: readonly T[], task: (item: T) => Promise<U>): Promise<U[]> {
+  const results: U[] = [];
+  // The workers share one iterator, so each item is taken once.
+  const queue = items.entries();
+  const work = async () => {
+    for (const [at, item] of queue) results[at] = await task(item);
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return results;
+}
+
 const mergeSnippets = (all: Snippets[]): Snippets => ({
   rempart: all.flatMap((item) => item.rempart ?? []).join("\n"),
   requests: all.flatMap((item) => item.requests),
@@ -57,7 +69,7 @@ export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
     if (!chosen) return;
     const { disabledReason, prepare } = chosen.action;
     const entry = async (row: R) => [row, disabledReason(row) ?? (await prepare(row, option).catch(errorMessage))] as const;
-    void Promise.all(chosen.rows.map(entry)).then((all) => stale || setPrepared(new Map(all)));
+    void mapLimited(chosen.rows, entry).then((all) => stale || setPrepared(new Map(all)));
     return () => void (stale = true);
   }, [chosen, option]);
   const begin = (action: BulkAction<R>) => {
@@ -68,15 +80,10 @@ export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
   };
   const run = async () => {
     if (!prepared || results.size) return;
-    const waiting = [...prepared];
     const note = (row: R, result: string | true) => setResults((known) => new Map(known).set(nameOf(row), result));
-    const work = async () => {
-      for (let next = waiting.shift(); next; next = waiting.shift()) {
-        const [row, action] = next;
-        note(row, typeof action === "string" ? action : await action.task().then(() => true as const, errorMessage));
-      }
-    };
-    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    await mapLimited([...prepared], async ([row, action]) =>
+      note(row, typeof action === "string" ? action : await action.task().then(() => true as const, errorMessage)),
+    );
   };
   // Keep the results visible after their rows have been deleted.
   if (!rows.length && !chosen) return null;

@@ -3,7 +3,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { createRequest, type Request } from "../api/call";
-import { deletePermission } from "../api/dry-run";
 import { apiPath, metadataOf, nameOf } from "../api/path";
 import type { Body, ResourceWrite } from "../api/resource";
 import { t } from "../locales";
@@ -76,16 +75,12 @@ const typeOf = (kind: string) => kind.replace("routing-", "route-").replaceAll("
 export const terraformDestroy = (...all: { kind: string; name: string }[]) =>
   command("terraform", "destroy", ...all.map(({ kind, name }) => `-target=rempart_${typeOf(kind)}.${label(name)}`));
 
-/** Returns the snippets that delete these resources in order. */
-export const deleteSnippets = (...refs: string[]): Required<Snippets> => ({
+/** Returns the commands that delete these resources of a workspace in order. */
+export const deleteCommands = (...refs: string[]): Omit<Snippets, "requests"> => ({
   rempart: refs
     .map(metadataOf)
-    .map(({ kind, name, tenant, workspace, network }) => {
-      const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace], network && ["--network", network]];
-      return command("rempart", "delete", kind, name, ...scope.flatMap((item) => item || []));
-    })
+    .map((metadata) => command("rempart", "delete", metadata.kind, metadata.name, ...scopeFlags(metadata)))
     .join("\n"),
-  requests: refs.map(deletePermission),
   terraform: terraformDestroy(...refs.map(metadataOf)),
 });
 

@@ -35,14 +35,14 @@ export const deletionBlocker = (view: Resource<unknown, unknown>) =>
   view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : undefined;
 
 interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "onDone">> {
-  view: { metadata: Resource["metadata"] };
+  view: Resource<unknown, unknown>;
   /** The kind as the CLI names it. */
   kind: string;
   /** A description of the consequences. */
   children: ComponentChildren;
 }
 
-export function DeleteButton({ view, kind, children, ...props }: DeleteButton) {
+export function DeleteButton({ view, kind, blocked, children, ...props }: DeleteButton) {
   const { name, ref, tenant, workspace } = view.metadata;
   const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace]].flatMap((item) => item || []);
   return (
@@ -50,6 +50,7 @@ export function DeleteButton({ view, kind, children, ...props }: DeleteButton) {
       label={t.delete}
       kind="quiet"
       danger
+      blocked={deletionBlocker(view) ?? blocked}
       title={t.deleteTitle(name)}
       confirm={t.delete}
       snippets={{

@@ -47,7 +47,7 @@ const columns: () => Column<Backup>[] = () => [
         {view.status?.volumes?.map((volumeBackup) => (
           <Restore key={volumeBackup.name} view={view} volumeBackup={volumeBackup} />
         ))}
-        <DeleteButton view={view} kind="backup" blocked={view.metadata.deletedAt ? t.errors.deleting : false}>
+        <DeleteButton view={view} kind="backup">
           {t.deleteBackupHint}
         </DeleteButton>
       </div>

@@ -10,7 +10,7 @@ import { useTask, errorMessage } from "../components/dialog";
 import { Button, ErrorNotice } from "../components/button";
 import { Commands, CopyButton, CodeDisclosure, createSnippets, writeSnippets, type Snippets } from "../components/commands";
 import { Editor, type LineMark } from "../components/editor";
-import { DeleteButton, deletionBlocker } from "../components/resource";
+import { DeleteButton } from "../components/resource";
 import { useUrl } from "../components/router";
 import { Explanation } from "../components/state";
 import { t } from "../locales";
@@ -112,7 +112,6 @@ export function Document() {
                 <DeleteButton
                   view={current}
                   kind={current.metadata.kind}
-                  blocked={deletionBlocker(current)}
                   typed={current.metadata.name}
                   onDone={() => history.back()}
                 >

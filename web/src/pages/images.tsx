@@ -206,7 +206,7 @@ export function Upload({ tenant }: { tenant: string }) {
 
 function Delete({ view }: { view: Image }) {
   return (
-    <DeleteButton view={view} kind="image" blocked={view.metadata.deletedAt ? t.errors.deleting : false}>
+    <DeleteButton view={view} kind="image">
       {t.deleteImageHint}
     </DeleteButton>
   );

@@ -179,7 +179,7 @@ function Copy({ view }: { view: Snapshot }) {
 
 function Delete({ view }: { view: Snapshot }) {
   return (
-    <DeleteButton view={view} kind="snapshot" blocked={view.metadata.deletedAt ? t.errors.deleting : false}>
+    <DeleteButton view={view} kind="snapshot">
       {t.deleteSnapshotHint}
     </DeleteButton>
   );

@@ -8,7 +8,7 @@ import { asText } from "../components/draft";
 import { NameField, TextArea } from "../components/field";
 import { ago } from "../components/format";
 import { Listing, type Column } from "../components/listing";
-import { DeleteButton, ResourceLink, deletionBlocker } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import type { Params } from "../components/router";
 import { t } from "../locales/tenant";
 import { privateKeyError } from "./instances/keys";
@@ -20,7 +20,7 @@ const columns: () => Column<SshKey>[] = () => [
   {
     title: "",
     cell: (view) => (
-      <DeleteButton view={view} kind="ssh-key" blocked={deletionBlocker(view)}>
+      <DeleteButton view={view} kind="ssh-key">
         {t.deleteSshKeyHint}
       </DeleteButton>
     ),

@@ -13,7 +13,7 @@ import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { DeleteButton, NameWithExplanation, deletionBlocker } from "../components/resource";
+import { DeleteButton, NameWithExplanation } from "../components/resource";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { TakeBackup, RelativeTime } from "./backups";
@@ -160,7 +160,7 @@ function Extend({ view }: { view: Volume }) {
 function Delete({ view }: { view: Volume }) {
   const { name, tenant = "", workspace } = view.metadata;
   const user = resolve(view.status?.attachedTo, { tenant, workspace });
-  const blocked = deletionBlocker(view) ?? (user && t.errors.volumeAttached(nameOf(user)));
+  const blocked = user && t.errors.volumeAttached(nameOf(user));
   return (
     <DeleteButton view={view} kind="volume" blocked={blocked} typed={name}>
       {t.deleteVolumeHint}

@@ -2,11 +2,13 @@
 
 import { post, find } from "../../api/call";
 import { createPermission, type RequiredPermission } from "../../api/dry-run";
-import { collection, actionPath, nameOf, resolve, type Scope } from "../../api/path";
+import { collection, actionPath, resolve, type Scope } from "../../api/path";
 import type { Instance, Plan, Volume } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
-import { command, deleteSnippets, scopeFlags, type Snippets } from "../../components/commands";
+import { command, deleteCommands, scopeFlags, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
+
+const OWNER_ANNOTATION = "rempart.run.made-for";
 
 export type PowerAction = "start" | "stop" | "restart";
 
@@ -45,21 +47,28 @@ export const volumesOf = ({ spec, metadata: { tenant = "", workspace } }: Instan
     ({ deviceRef }) => resolve(deviceRef, { tenant, workspace }, "block-storages") ?? [],
   );
 
+/** Returns the NICs of an instance, primary NIC first. */
+export const nicsOf = ({ spec, metadata: { tenant = "", workspace } }: Instance) =>
+  [spec.primaryNicRef, ...(spec.additionalNicRefs ?? [])].flatMap((nic) => resolve(nic, { tenant, workspace }, "nics") ?? []);
+
 /** Returns the attached volumes that the instance does not own. They are kept unless the user selects them. */
 export async function separateVolumes(view: Instance): Promise<string[]> {
   const refs = volumesOf(view);
   const volumes = await Promise.all(refs.map((ref) => find<Volume>(ref)));
-  const isOwned = (volume: Volume | undefined) => volume && "owner" in volume.status && volume.status.owner === view.metadata.ref;
-  // Earlier releases recorded no owner on a boot volume, but named it after the instance.
-  return refs.filter((ref, at) => !isOwned(volumes[at]) && (at > 0 || nameOf(ref) !== `${view.metadata.name}-boot`));
+  const isOwned = (volume: Volume, isBoot: boolean) => {
+    if ("owner" in volume.status && volume.status.owner) return volume.status.owner === view.metadata.ref;
+    // Earlier releases recorded no owner on a boot volume, but named it after the instance. An empty annotation disowns it.
+    return isBoot && volume.metadata.name === `${view.metadata.name}-boot` && volume.annotations?.[OWNER_ANNOTATION] === undefined;
+  };
+  return refs.filter((_, at) => !volumes[at] || !isOwned(volumes[at], at === 0));
 }
 
-/** Builds the request that deletes an instance with all its volumes and its own network resources, except for `keep`. */
-export const deleteRequest = (view: Instance, keep: string[]) =>
-  workflowRequest(view.metadata.ref, "delete", { dataVolumes: "all", ...(keep.length > 0 && { keep }) });
+/** Builds the request that deletes an instance with its volumes and its own network resources, except for `keep`. */
+export const deleteRequest = (view: Instance, keep: string[], dataVolumes: "all" | "none" = "all") =>
+  workflowRequest(view.metadata.ref, "delete", { dataVolumes, ...(keep.length > 0 && { keep }) });
 
 /** Returns the CLI and Terraform commands that delete the same resources as a plan. */
 export function deleteEquivalents(view: Instance, plan: Plan | undefined): Omit<Snippets, "requests"> {
   const parts = plan?.changes.filter(({ action }) => action === "delete").map(({ ref }) => ref) ?? [];
-  return deleteSnippets(...new Set([view.metadata.ref, ...parts]));
+  return deleteCommands(...new Set([view.metadata.ref, ...parts]));
 }

@@ -8,7 +8,7 @@ import { useTask } from "../../components/dialog";
 import { deletionBlocker } from "../../components/resource";
 import { ResourceName, WorkflowButton, effectOf, type Preview } from "../../components/workflow";
 import { t } from "../../locales/tenant";
-import { deleteEquivalents, deleteRequest, separateVolumes, volumesOf } from "./actions";
+import { deleteEquivalents, deleteRequest, nicsOf, separateVolumes, volumesOf } from "./actions";
 
 export function Delete({ view, onDone }: { view: Instance; onDone: () => void }) {
   const { name, ref } = view.metadata;
@@ -29,16 +29,18 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
   const isTicked = (part: string) => ticks[part] ?? !isSeparate(part);
   const keep = [...new Set([...volumes, ...Object.keys(ticks)])].filter((part) => !isTicked(part));
 
-  const renderPart = (part: string, change: PlannedChange | undefined) => {
-    const isForced = change?.action === "keep" && change.reason !== "requested";
+  const renderPart = (part: string, change: PlannedChange | undefined, isLoading: boolean) => {
+    const mustKeep = change?.action === "keep" && change.reason !== "requested";
+    // The server deletes the new boot volume of an unfinished rebuild even if asked to keep it.
+    const mustDelete = !isLoading && change?.action === "delete" && !isTicked(part);
     const shown = change?.reason === "requested" && isSeparate(part) ? { ...change, reason: "not-owned" as const } : change;
     return (
       <li key={part}>
         <label class="check">
           <input
             type="checkbox"
-            checked={isTicked(part) && !isForced}
-            disabled={isForced}
+            checked={mustDelete || (isTicked(part) && !mustKeep)}
+            disabled={mustKeep || mustDelete}
             onChange={() => setTicks({ ...ticks, [part]: !isTicked(part) })}
           />
           <ResourceName urn={part} />
@@ -47,10 +49,10 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
       </li>
     );
   };
-  const renderPlan = ({ plan }: Preview) => {
+  const renderPlan = ({ plan, isLoading }: Preview) => {
     const changes = plan?.changes.filter((change) => change.ref !== ref && ["delete", "keep"].includes(change.action));
-    // Without a plan, list the volumes and earlier choices: changing them may resolve the refusal.
-    const parts = new Set([...volumes, ...(changes?.map((change) => change.ref) ?? Object.keys(ticks))]);
+    // Without a plan, list the volumes, NICs and earlier choices: changing them may resolve the refusal.
+    const parts = new Set([...volumes, ...(changes?.map((change) => change.ref) ?? [...nicsOf(view), ...Object.keys(ticks)])]);
     return (
       <ul class="plain" aria-label={t.plannedChanges}>
         {owned &&
@@ -58,6 +60,7 @@ export function Delete({ view, onDone }: { view: Instance; onDone: () => void })
             renderPart(
               part,
               changes?.find((change) => change.ref === part),
+              isLoading,
             ),
           )}
       </ul>

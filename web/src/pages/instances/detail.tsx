@@ -21,7 +21,7 @@ import { TakeBackup } from "../backups";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { ProtectionButton } from "../protection";
 import { TakeSnapshot } from "../snapshots";
-import { powerSnippets, consolePermission } from "./actions";
+import { powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
 import { Delete } from "./delete";
 import { GroupsOf } from "./groups";
 import { launchWarnings } from "./launch";
@@ -37,12 +37,8 @@ export function InstanceDetail({ params }: { params: Params }) {
   const [parts, setParts] = useState<string[]>([]);
   const { items, current, problem } = useWatch([ref, ...parts]);
   const view = items.get(ref) as unknown as Instance | undefined;
-  const nicRefs = [view?.spec.primaryNicRef, ...(view?.spec.additionalNicRefs ?? [])].flatMap(
-    (item) => resolve(item, scope, "nics") ?? [],
-  );
-  const volumeRefs = [view?.spec.bootVolume, ...(view?.spec.dataVolumes ?? [])].flatMap(
-    (item) => resolve(item?.deviceRef, scope, "block-storages") ?? [],
-  );
+  const nicRefs = view ? nicsOf(view) : [];
+  const volumeRefs = view ? volumesOf(view) : [];
   const nics = nicRefs.flatMap((item) => (items.get(item) as unknown as Nic) ?? []);
   const addressRefs = nics.flatMap((nic) =>
     (nic.spec.publicIpRefs ?? []).flatMap((item) => resolve(item, scope, "public-ips") ?? []),

@@ -40,7 +40,7 @@ function Addresses({ view, known, scope }: { view: Instance; known: Known; scope
 }
 
 async function prepareDeletion(view: Instance, withAllVolumes: boolean): Promise<PreparedAction> {
-  const request = deleteRequest(view, withAllVolumes ? [] : await separateVolumes(view));
+  const request = withAllVolumes ? deleteRequest(view, []) : deleteRequest(view, await separateVolumes(view), "none");
   const plan = await planWorkflow(request);
   const volumes = plan.changes.filter(({ ref }) => metadataOf(ref).kind === "block-storage");
   const [deleted, kept] = ["delete", "keep"].map((wanted) =>

@@ -14,7 +14,7 @@ import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
-import { DeleteButton, ResourceLink, deletionBlocker } from "../../components/resource";
+import { DeleteButton, ResourceLink } from "../../components/resource";
 import { ResourcePicker } from "../../components/resource-picker";
 import { t } from "../../locales/tenant";
 import { ProtectionButton } from "../protection";
@@ -154,7 +154,7 @@ function Detach({ view }: { view: PublicIp }) {
 
 function Delete({ view }: { view: PublicIp }) {
   const { name } = view.metadata;
-  const blocked = deletionBlocker(view) ?? (view.status.attachedTo && t.errors.addressAttached);
+  const blocked = view.status.attachedTo && t.errors.addressAttached;
   return (
     <DeleteButton view={view} kind="public-ip" blocked={blocked} title={t.deleteTitle(view.status?.ipAddress ?? name)}>
       {t.deletePublicIpHint}
