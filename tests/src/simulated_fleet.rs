@@ -47,6 +47,8 @@ pub struct InventoryTotals {
     pub files: usize,
 }
 
+const PROGRAM: &str = "rempart-simulated-fleet";
+
 impl SimulatedFleet {
     /// Starts hosts `h<first>`, `h<first+1>`, ..., which join the cluster and connect to `controllers`. `more` holds extra
     /// command-line flags. All their files are in `dir`, which should be a short path on a tmpfs, because each host fsyncs its
@@ -64,7 +66,9 @@ impl SimulatedFleet {
         std::fs::create_dir_all(dir)?;
         let tokens = dir.join("tokens");
         write_secret(&tokens, &create_join_tokens(layout, hosts.clone())?)?;
-        let mut command = Command::new(binary("rempart-simulated-fleet")?);
+        // Hosts come from the same build as the controllers.
+        let released = layout.program.as_ref().map(|controller| controller.with_file_name(PROGRAM));
+        let mut command = Command::new(released.map_or_else(|| binary(PROGRAM), Ok)?);
         command.args(["--controllers", controllers]).args(more);
         command.arg("--dir").arg(dir).arg("--tokens").arg(&tokens);
         let (daemon, input, output) =

@@ -12,6 +12,7 @@
 #![allow(clippy::print_stdout)] // figures
 
 mod apply;
+mod baseline;
 mod burst;
 mod create;
 mod growth;
@@ -38,7 +39,8 @@ fn number(name: &str, default: usize) -> usize {
 
 /// `BENCH_WHAT` selects benchmarks by prefix: placement, apply, one, create, growth-vms, growth-hosts, growth-page, leader, burst,
 /// memory, idle, start, restart. Sizes are set by `BENCH_REPLICAS` (1,3), `BENCH_AGENTS` (10,1000), `BENCH_INSTANCES` (2000 per
-/// round), `BENCH_ROUNDS` (3), `BENCH_CLIENTS` (32), and each benchmark's own variables.
+/// round), `BENCH_ROUNDS` (3), `BENCH_CLIENTS` (32), and each benchmark's own variables. `BENCH_BASELINE` names the binaries
+/// of another build, and enables the benchmark `baseline`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
 async fn fleet() {
@@ -76,6 +78,11 @@ async fn fleet() {
                 create::benchmark(&plane, rounds, &mut table).await;
             }
             plane.close();
+        }
+    }
+    if let Some(programs) = std::env::var_os("BENCH_BASELINE").filter(|_| wanted("baseline")) {
+        for replicas in &replica_counts {
+            baseline::benchmark(programs.as_ref(), *replicas, rounds, &mut table).await;
         }
     }
     if wanted("growth-vms") {

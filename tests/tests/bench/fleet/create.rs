@@ -15,7 +15,8 @@ const MAX_CREATE_COST_IN_GETS: f64 = 15.0;
 /// The label of that ratio in the results.
 const COST_IN_GETS_LABEL: &str = "in GETs";
 
-pub(crate) async fn benchmark(plane: &ControlPlane, rounds: usize, table: &mut Table) {
+/// Adds the figures of creates and deletes to `table`, and returns the median number of creates per second.
+pub(crate) async fn benchmark(plane: &ControlPlane, rounds: usize, table: &mut Table) -> f64 {
     let (count, clients) = (number("BENCH_INSTANCES", 2000), number("BENCH_CLIENTS", 32));
     let (mut creates, mut deletes) = (Vec::new(), Vec::new());
     for round in 0..rounds {
@@ -32,12 +33,14 @@ pub(crate) async fn benchmark(plane: &ControlPlane, rounds: usize, table: &mut T
     }
     let size = format!("{}, {clients} clients, {count} instances", plane.size());
     let medians = table.add("create: PUT instance to active", &size, &creates);
-    let in_gets = medians.iter().find(|(name, _)| *name == COST_IN_GETS_LABEL).map_or(0.0, |(_, gets)| *gets);
+    let median = |label| medians.iter().find(|(name, _)| *name == label).map_or(0.0, |(_, value)| *value);
+    let in_gets = median(COST_IN_GETS_LABEL);
     assert!(
         in_gets <= MAX_CREATE_COST_IN_GETS,
         "a create takes the controllers as much CPU as {in_gets:.1} GETs, and may take {MAX_CREATE_COST_IN_GETS}"
     );
     table.add("delete: DELETE instance to gone", &size, &deletes);
+    median("/s")
 }
 
 /// Runs a job and waits until its results are in Postgres.

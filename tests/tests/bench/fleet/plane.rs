@@ -1,11 +1,12 @@
 //! A control plane with its fleet, and requests to it.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Cluster, SimulatedFleet, fleet_directory, instance, volume};
+use rempart_tests::{Cluster, Layout, SimulatedFleet, fleet_directory, instance, volume};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -49,6 +50,11 @@ pub(crate) struct IdleCpu {
 impl ControlPlane {
     /// Starts controllers with log filter `BENCH_LOG` and no hosts, and creates tenant `acme` with workspace `w` and no quotas.
     pub(crate) async fn open(replicas: usize) -> ControlPlane {
+        ControlPlane::open_with(replicas, None).await
+    }
+
+    /// Like [`ControlPlane::open`], with the binaries in `programs` instead of the current build.
+    pub(crate) async fn open_with(replicas: usize, programs: Option<&Path>) -> ControlPlane {
         let dir = tempfile::Builder::new().prefix("rb").tempdir_in("/tmp").expect("a temporary directory");
         let log = std::env::var("BENCH_LOG").unwrap_or_else(|_| "warn".to_owned());
         let settings = [
@@ -56,8 +62,10 @@ impl ControlPlane {
             ("REMPART_HTTP_CONNECTIONS", "16000"),
             ("REMPART_COMPARE_SECONDS", "60"),
         ];
-        let cluster =
-            Cluster::start_with(&dir.path().join("c"), replicas, &settings).await.expect("a cluster");
+        let mut layout = Layout::new(&dir.path().join("c"), replicas).expect("ports");
+        layout.program = programs.map(|programs| programs.join("rempart-controller"));
+        let cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
+        cluster.settled_version().await;
         let operators: Vec<Client> =
             (1..=replicas).map(|id| cluster.client(id, "operator").expect("a client")).collect();
         let tenant = json!({ "spec": { "owners": ["alice"] } });
