@@ -33,7 +33,11 @@ pub const MAX_WRITES: usize = 1000;
 pub const DEFAULT_NETWORK: &str = "default";
 
 /// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
-pub const OWNER_ANNOTATION: &str = "rempart.run.made-for";
+pub const OWNER_ANNOTATION: &str = "rempart.part-of";
+
+/// Like [`OWNER_ANNOTATION`], which takes precedence, for network resources. Released CLIs delete every resource that has this key
+/// along with its workspace, whatever the value, so it must never be on a volume or a disowned part.
+pub const NETWORK_OWNER_ANNOTATION: &str = "rempart.run.made-for";
 
 /// A workflow with its request body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

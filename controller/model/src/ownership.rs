@@ -6,18 +6,29 @@
 
 use std::sync::Arc;
 
-use rempart_api::workflow::OWNER_ANNOTATION;
-use rempart_api::{Kind, Urn};
+use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
+use rempart_api::{Kind, Provider, StringMap, Urn};
 
 use crate::object::Object;
 use crate::state::State;
+
+/// Replaces the owner in the annotations of a resource of `kind`. An empty name disowns it.
+pub(crate) fn annotate(annotations: &mut StringMap, kind: Kind, owner: Option<&str>) {
+    annotations.remove(OWNER_ANNOTATION);
+    annotations.remove(NETWORK_OWNER_ANNOTATION);
+    let Some(owner) = owner else { return };
+    let is_network_part = kind.info().provider == Provider::Network && !owner.is_empty();
+    let key = if is_network_part { NETWORK_OWNER_ANNOTATION } else { OWNER_ANNOTATION };
+    annotations.insert(key.to_owned(), owner.to_owned());
+}
 
 impl Object {
     /// Returns the resource that this one is a part of.
     ///
     /// The annotation takes precedence: it is all that released clients and imports leave, and users empty it to keep a part.
     pub(crate) fn owner(&self) -> Option<Urn> {
-        let annotated = self.annotations.get(OWNER_ANNOTATION);
+        let annotated =
+            self.annotations.get(OWNER_ANNOTATION).or_else(|| self.annotations.get(NETWORK_OWNER_ANNOTATION));
         let Some(name) = annotated.filter(|_| self.manager().is_none() && !self.urn.workspace().is_empty())
         else {
             return self.owner.as_ref().map(|owner| owner.urn.clone());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rempart_api::compute::InstanceSpec;
-use rempart_api::workflow::{AttachNic, DetachNic, MoveAddress, NetworkOptions, OWNER_ANNOTATION};
+use rempart_api::workflow::{AttachNic, DetachNic, MoveAddress, NetworkOptions};
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
@@ -13,6 +13,7 @@ use super::lookup::{absolute, invalid, named};
 use crate::apply::zone_of;
 use crate::kinds::Spec;
 use crate::object::Object;
+use crate::ownership;
 use crate::refusal::Refusal;
 
 impl Planner<'_> {
@@ -124,7 +125,7 @@ impl Planner<'_> {
         if part.owner().is_none() {
             return Ok(());
         }
-        self.update(&part.urn, |put| _ = put.annotations.insert(OWNER_ANNOTATION.to_owned(), String::new()))
+        self.update(&part.urn, |put| ownership::annotate(&mut put.annotations, part.urn.kind(), Some("")))
     }
 
     fn update_instance(&mut self, urn: &Urn, edit: impl FnOnce(&mut InstanceSpec)) -> Result<(), Refusal> {

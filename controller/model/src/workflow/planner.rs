@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rempart_api::workflow::{Change, ChangeAction, KeepReason, OWNER_ANNOTATION};
+use rempart_api::workflow::{Change, ChangeAction, KeepReason};
 use rempart_api::{ErrorCode, Kind, StringMap, Urn};
 use serde_json::Value;
 use uuid::Uuid;
@@ -15,6 +15,7 @@ use super::PlanContext;
 use crate::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand};
 use crate::kinds::{Spec, check_references, check_ssh_keys};
 use crate::object::{Detail, Object};
+use crate::ownership;
 use crate::permissions::VerbSet;
 use crate::placement;
 use crate::refusal::{FieldError, Refusal, RefusalClass};
@@ -184,10 +185,8 @@ impl<'a> Planner<'a> {
         let urn = put.urn.clone();
         self.authorise(&urn, VerbSet::PUT, "create")?;
         self.check_free(&urn)?;
-        put.annotations.remove(OWNER_ANNOTATION);
-        if let Some(owner) = owner.filter(|owner| matches!(owner.kind(), Kind::Instance | Kind::Workspace)) {
-            put.annotations.insert(OWNER_ANNOTATION.to_owned(), owner.name().to_owned());
-        }
+        let annotated = owner.filter(|owner| matches!(owner.kind(), Kind::Instance | Kind::Workspace));
+        ownership::annotate(&mut put.annotations, urn.kind(), annotated.map(Urn::name));
         let mut check = || {
             self.check_request(&put)?;
             self.seal(&urn, &mut put.spec)
@@ -197,7 +196,7 @@ impl<'a> Planner<'a> {
             .map_err(|refusal| refusal.about(&urn))
     }
 
-    /// Like [`Planner::create`], but reuses an existing resource that has the same spec and source.
+    /// Like [`Planner::create`], but reuses an existing resource that has the same spec and source, and the requested labels.
     pub(super) fn create_or_reuse(&mut self, put: PutCommand, owner: Option<&Urn>) -> Result<(), Refusal> {
         let Some(existing) = self.live(&put.urn) else { return self.create(put, owner) };
         self.authorise(&put.urn, VerbSet::GET, "read")?;
@@ -205,9 +204,9 @@ impl<'a> Planner<'a> {
         let source = [rempart_api::snapshot::COPIED_FROM, rempart_api::backup::RESTORED_FROM]
             .into_iter()
             .find(|source| put.extensions.get(*source) != existing.extensions.get(*source));
-        if let Some(field) =
-            first_difference(&self.state, &put.urn, &put.spec, &spec).or(source.map(str::to_owned))
-        {
+        let lacks_label = put.labels.iter().any(|(key, value)| existing.labels.get(key) != Some(value));
+        let metadata = source.or(lacks_label.then_some("labels")).map(str::to_owned);
+        if let Some(field) = first_difference(&self.state, &put.urn, &put.spec, &spec).or(metadata) {
             let why = format!(
                 "{} already exists and differs from the request in {field}; choose another name, or delete it first",
                 put.urn

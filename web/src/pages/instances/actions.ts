@@ -8,7 +8,7 @@ import { workflowRequest } from "../../api/workflow";
 import { command, deleteCommands, scopeFlags, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
 
-const OWNER_ANNOTATION = "rempart.run.made-for";
+const OWNER_ANNOTATION = "rempart.part-of";
 
 export type PowerAction = "start" | "stop" | "restart";
 

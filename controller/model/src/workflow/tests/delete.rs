@@ -55,6 +55,18 @@ fn snapshots_stop_the_whole_deletion() {
 }
 
 #[test]
+fn volumes_and_disowned_parts_lack_the_mark_by_which_released_clis_delete() {
+    let (mut world, web) = with_parts();
+    world.workflow(&public_ip("web"), "move", json!({})).unwrap();
+    let is_marked = |urn| world.get(&urn).annotations.get("rempart.run.made-for").is_some();
+    assert_eq!(
+        [nic("web"), volume("web-boot"), volume("own"), public_ip("web")].map(is_marked),
+        [true, false, false, false]
+    );
+    assert_eq!([volume("own"), public_ip("web")].map(|urn| world.get(&urn).owner()), [Some(web), None]);
+}
+
+#[test]
 fn parts_of_the_released_cli_are_recognised() {
     let mut world = World::for_workflows();
     world.workflow(&network("net"), "create-network", json!({})).unwrap();

@@ -70,6 +70,8 @@ fn repeated_launch_reuses_only_what_matches() {
     let again = listed(&world.workflow(&web, "launch", body.clone()).unwrap());
     assert_eq!(again[..3], ["Reuse block-storage/web-boot", "Reuse public-ip/web", "Reuse nic/web"]);
 
+    body["labels"] = json!({"tier": "db"});
+    assert!(world.plan(&web, "launch", body.clone()).unwrap_err().detail.contains("request in labels"));
     body["userData"] = json!("#other");
     assert!(
         world.plan(&web, "launch", body).unwrap_err().detail.contains("differs from the request in userData")
