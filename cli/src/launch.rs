@@ -1,6 +1,6 @@
 //! `rempart run`: creates an instance with the server's `launch` workflow, and waits for it.
 //!
-//! The command is idempotent: matching resources are reused. An existing resource that differs is never modified.
+//! The command is idempotent: matching resources are reused. An existing resource that differs is refused; only `--protect` changes one.
 
 mod catalogue;
 mod guest_files;
@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{
-    ChangeAction, DataVolume, DataVolumes, Delete, Launch, Mode, OWNER_ANNOTATION, Plan, Workflow,
+    ChangeAction, DataVolume, DataVolumes, Delete, Launch, Mode, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
 };
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
@@ -21,6 +21,7 @@ use crate::addresses;
 use crate::args::WaitOptions;
 use crate::argument::{self, Parsed};
 use crate::failure::{Exit, Failure, Result};
+use crate::legacy::LegacyOptions;
 pub(crate) use crate::legacy::connect;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name, referred};
@@ -136,7 +137,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files:
     session
         .screen
         .if_interrupted("Interrupted; the instance may have been created. It is safe to repeat the command.");
-    let plan = workflow::execute(session, &instance, &launch, &Mode::Run).await?;
+    let options = LegacyOptions { timeout: None, rolls_back: run.rm_on_failure };
+    let plan = workflow::execute_with(session, &instance, &launch, &Mode::Run, options).await?;
     let is_new = plan.resources(ChangeAction::Create).any(|urn| *urn == instance);
     if !run.wait_options.no_wait {
         workflow::note_if_interrupted(session, "launch", &instance);
@@ -210,7 +212,7 @@ pub(crate) fn missing_workspace(workspace: &Urn) -> Failure {
 
 /// Changes the owner in a part's annotation from workspace `from` to `to`.
 pub(crate) fn move_mark(body: &mut Value, from: &str, to: &str) {
-    let mark = body.get_mut("annotations").and_then(|all| all.get_mut(OWNER_ANNOTATION));
+    let mark = body.get_mut("annotations").and_then(|all| all.get_mut(NETWORK_OWNER_ANNOTATION));
     if let Some(mark) = mark.filter(|mark| *mark == from) {
         *mark = json!(to);
     }

@@ -1,7 +1,7 @@
 //! The released workflows as single requests, for clusters before version 4, which have no workflows.
 //!
-//! This keeps commands working during an upgrade, and no more: nothing is validated in advance or rolled back, and options that were
-//! added later are refused. Do not add features here.
+//! This keeps commands working during an upgrade, and no more: a workflow is not atomic, and options that were added later are
+//! refused. Do not add features here.
 
 mod change;
 mod delete;
@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
 use crate::failure::{Exit, Failure, Result};
+use crate::resources::request_deletion;
 use crate::session::{Session, full_name};
-pub(crate) use network::{connect, keep_owner};
+pub(crate) use network::connect;
 
 /// Prefix of the ids of legacy plans.
 const PLAN_PREFIX: &str = "legacy:";
@@ -27,16 +28,25 @@ pub(crate) fn is_own_plan(mode: &Mode) -> bool {
     matches!(mode, Mode::Confirmed(id) if id.starts_with(PLAN_PREFIX))
 }
 
-/// Runs or plans a workflow as the server would. `timeout` limits each wait for a guest.
+/// The command-line options that only matter without the server's workflows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct LegacyOptions {
+    /// The limit of each wait for a guest, in seconds.
+    pub(crate) timeout: Option<u64>,
+    /// Whether to delete the resources that were created before a step failed.
+    pub(crate) rolls_back: bool,
+}
+
+/// Runs or plans a workflow as the server would.
 pub(crate) async fn run(
     session: &Session<'_>,
     urn: &Urn,
     workflow: &Workflow,
     mode: &Mode,
-    timeout: Option<u64>,
+    options: LegacyOptions,
 ) -> Result<Plan> {
     let mut runner = LegacyRunner::new(session, mode.clone());
-    runner.wait_options.timeout = timeout;
+    runner.wait_options.timeout = options.timeout;
     let result = match workflow {
         Workflow::Delete(delete) => runner.delete(urn, delete).await,
         Workflow::Resize(resize) => runner.resize(urn, resize).await,
@@ -49,11 +59,20 @@ pub(crate) async fn run(
         Workflow::CreateNetwork(create) => runner.create_network(urn, create).await,
         _ => Err(unsupported("this command")),
     };
-    match result {
-        Ok(()) => Ok(runner.plan),
-        Err(failure) if runner.created.is_empty() => Err(failure),
-        Err(failure) => Err(failure.next(format!("Already created and kept: {}", runner.created.join(", ")))),
+    let Err(failure) = result else { return Ok(runner.plan) };
+    // The server refuses to delete the new boot volume of a rebuild once the instance uses it.
+    let rolls_back = options.rolls_back || matches!(workflow, Workflow::Rebuild(_));
+    let mut kept = Vec::new();
+    for urn in runner.created.iter().rev() {
+        if !rolls_back || request_deletion(session, urn).await.is_err() {
+            kept.insert(0, full_name(urn));
+        }
     }
+    Err(if kept.is_empty() {
+        failure
+    } else {
+        failure.next(format!("Already created and kept: {}", kept.join(", ")))
+    })
 }
 
 /// Returns the failure for a command or option that needs the server's workflows.
@@ -74,8 +93,8 @@ struct LegacyRunner<'a> {
     mode: Mode,
     wait_options: WaitOptions,
     plan: Plan,
-    /// Full names of the resources that a failure leaves behind.
-    created: Vec<String>,
+    /// The resources created so far, in order.
+    created: Vec<Urn>,
 }
 
 impl<'a> LegacyRunner<'a> {
@@ -90,7 +109,7 @@ impl<'a> LegacyRunner<'a> {
 
     fn record_created(&mut self, urn: &Urn) {
         self.record(ChangeAction::Create, urn);
-        self.created.push(full_name(urn));
+        self.created.push(urn.clone());
     }
 
     /// Records that a resource is kept instead of deleted.
@@ -112,15 +131,11 @@ impl<'a> LegacyRunner<'a> {
         Ok(self.mode != Mode::DryRun)
     }
 
-    /// Creates a resource, or returns the existing one. Empty lists in the spec are not sent.
+    /// Creates a resource, or returns the existing one.
     async fn create_or_find(&mut self, urn: &Urn, body: &Value) -> Result<Option<ResourceView>> {
-        let mut body = body.clone();
-        if let Some(spec) = body["spec"].as_object_mut() {
-            spec.retain(|_, value| !value.is_null() && *value != json!([]));
-        }
         // The caller may lack the permission to write a resource that exists.
         let existing = match self.session.find(urn).await? {
-            None => self.session.create_or_find(urn, &body).await?,
+            None => self.session.create_or_find(urn, &without_empty_fields(body)).await?,
             found => found,
         };
         match &existing {
@@ -145,6 +160,15 @@ impl<'a> LegacyRunner<'a> {
         let why = format!("{} already exists and differs from the request in {field}", full_name(urn));
         Err(Failure::new(Exit::Refused, why).next("Choose another name, or delete it first"))
     }
+}
+
+/// Returns a body whose spec has no nulls or empty lists.
+fn without_empty_fields(body: &Value) -> Value {
+    let mut body = body.clone();
+    if let Some(spec) = body["spec"].as_object_mut() {
+        spec.retain(|_, value| !value.is_null() && *value != json!([]));
+    }
+    body
 }
 
 /// Returns whether `actual` has the `wanted` value. It may have extra fields, and may omit an empty list. Null accepts any value.

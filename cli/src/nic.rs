@@ -28,7 +28,7 @@ guest gets the NIC by hot-plug, and must configure it, usually with DHCP.")]
         /// Name of the NIC (default: a new NIC that is named after the instance)
         #[arg(value_parser = argument::name)]
         nic: Option<String>,
-        /// Security group of a new NIC; may be repeated (default: "default")
+        /// Security group of a new NIC; may be repeated (default: those of the first NIC)
         #[arg(long = "security-group", value_name = "NAME", value_parser = argument::name)]
         security_groups: Vec<String>,
         /// Allocate a public IPv4 address for a new NIC

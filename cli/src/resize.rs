@@ -1,12 +1,11 @@
 //! `rempart resize`: changes an instance's SKU with the server's `resize` workflow.
 
-use rempart_api::compute::PowerState;
 use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
 use rempart_api::{Kind, Urn};
 
 use crate::args::{Consent, WaitOptions};
 use crate::argument;
-use crate::failure::Result;
+use crate::failure::{Failure, Result};
 use crate::output::Format;
 use crate::session::{Session, full_name};
 use crate::terminal::confirm;
@@ -60,7 +59,7 @@ pub(crate) fn restarts(plan: &Plan) -> bool {
     plan.resources(ChangeAction::Restart).next().is_some()
 }
 
-/// Waits until a resize or rebuild is complete, and a guest that was running runs again.
+/// Waits until a resize or rebuild is complete. Fails if a guest that was running is off by then.
 pub(crate) async fn wait_for_change(
     session: &Session<'_>,
     instance: &Urn,
@@ -69,6 +68,12 @@ pub(crate) async fn wait_for_change(
     timeout: Option<u64>,
 ) -> Result<()> {
     workflow::note_if_interrupted(session, operation, instance);
-    let goal = if restarts(plan) { Goal::Power(PowerState::On) } else { Goal::Active };
-    wait::until(session, instance, goal, WaitOptions { no_wait: false, timeout }).await.map(drop)
+    // Waiting for the power state instead would never end if somebody stops the instance meanwhile.
+    let view = wait::until(session, instance, Goal::Active, WaitOptions { no_wait: false, timeout }).await?;
+    let is_on = view.and_then(|view| view.status).is_some_and(|status| status["powerState"] == "on");
+    if is_on || !restarts(plan) {
+        return Ok(());
+    }
+    let why = format!("the {operation} is complete, but {} was stopped or has crashed", full_name(instance));
+    Err(Failure::failed(why).next(format!("To see why: rempart explain instance {}", instance.name())))
 }

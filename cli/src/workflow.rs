@@ -11,6 +11,7 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use crate::args::Consent;
 use crate::failure::{Exit, Failure, Result};
 use crate::kinds::word;
+use crate::legacy::LegacyOptions;
 use crate::output::{self, Format};
 use crate::screen::sanitise;
 use crate::session::{Session, full_name};
@@ -28,7 +29,7 @@ pub(crate) struct DryRunOption {
 
 /// Returns the changes that a workflow would make. Prints nothing.
 pub(crate) async fn plan(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<Plan> {
-    call(session, urn, workflow, &Mode::DryRun, None).await
+    call(session, urn, workflow, &Mode::DryRun, LegacyOptions::default()).await
 }
 
 /// Starts a workflow, and notes its changes and warnings on standard error. Does not wait for completion.
@@ -38,7 +39,18 @@ pub(crate) async fn execute(
     workflow: &Workflow,
     mode: &Mode,
 ) -> Result<Plan> {
-    let plan = call(session, urn, workflow, mode, None).await?;
+    execute_with(session, urn, workflow, mode, LegacyOptions::default()).await
+}
+
+/// Like [`execute`], with options for a cluster that has no workflows.
+pub(crate) async fn execute_with(
+    session: &Session<'_>,
+    urn: &Urn,
+    workflow: &Workflow,
+    mode: &Mode,
+    options: LegacyOptions,
+) -> Result<Plan> {
+    let plan = call(session, urn, workflow, mode, options).await?;
     note_changes(session, &plan);
     note_caveats(session, &plan, &Plan::default());
     Ok(plan)
@@ -78,7 +90,8 @@ impl PendingWorkflow {
         consent: Consent,
         timeout: Option<u64>,
     ) -> Result<Plan> {
-        let run = async |mode| call(session, &self.urn, &self.workflow, &mode, timeout).await;
+        let options = LegacyOptions { timeout, rolls_back: false };
+        let run = async |mode| call(session, &self.urn, &self.workflow, &mode, options).await;
         let plan = match run(Mode::Confirmed(self.plan.id.clone())).await {
             // `--yes` confirms the command, not a particular plan.
             Err(failure) if consent.yes && failure.code == Some(ErrorCode::PlanChanged) => {
@@ -99,7 +112,7 @@ async fn call(
     urn: &Urn,
     workflow: &Workflow,
     mode: &Mode,
-    timeout: Option<u64>,
+    options: LegacyOptions,
 ) -> Result<Plan> {
     if !legacy::is_own_plan(mode) {
         match session.client.workflow(urn, workflow, mode).await {
@@ -108,7 +121,7 @@ async fn call(
             Err(error) => return Err(Box::pin(refusal::explain(session, urn, workflow, &error)).await),
         }
     }
-    Box::pin(legacy::run(session, urn, workflow, mode, timeout)).await
+    Box::pin(legacy::run(session, urn, workflow, mode, options)).await
 }
 
 /// Returns the name that a workflow's body uses for an argument, which may be a path. The resource must be in the scope of `subject`.

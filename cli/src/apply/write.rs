@@ -1,11 +1,12 @@
 //! Writes one resource from a file as desired state.
 
+use rempart_api::protection::{self, DELETION_PROTECTION};
+use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, Provider, ResourceView, Urn};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::DesiredResource;
 use crate::failure::Result;
-use crate::legacy::keep_owner;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name};
 
@@ -32,14 +33,32 @@ pub(super) async fn prepare(
     create_only: bool,
 ) -> Result<(Value, Option<ResourceView>)> {
     let mut body = wanted.body.clone();
-    if !create_only && wanted.urn.kind().info().provider == Provider::Network {
-        keep_owner(session, &wanted.urn, &mut body).await;
+    let kind = wanted.urn.kind();
+    if create_only || !(protection::KINDS.contains(&kind) || kind.info().provider == Provider::Network) {
+        return Ok((body, None));
     }
-    let before = match wanted.urn.kind() {
-        Kind::Instance if !create_only => session.find(&wanted.urn).await?,
-        _ => None,
+    let existing = match session.find(&wanted.urn).await {
+        Err(failure) if failure.forbidden => None,
+        found => found?,
     };
-    Ok((body, before))
+    existing.iter().for_each(|existing| keep_owner_and_protection(existing, &mut body));
+    Ok((body, existing.filter(|_| kind == Kind::Instance)))
+}
+
+/// Copies the owner and the deletion protection of a resource into the body that replaces it, unless that sets them.
+fn keep_owner_and_protection(existing: &ResourceView, body: &mut Value) {
+    for (field, map, key) in [
+        ("annotations", &existing.annotations, OWNER_ANNOTATION),
+        ("annotations", &existing.annotations, NETWORK_OWNER_ANNOTATION),
+        ("extensions", &existing.extensions, DELETION_PROTECTION),
+    ] {
+        if let Some(value) = map.as_ref().and_then(|map| map.get(key))
+            && (body[field].is_null() || body[field].is_object())
+            && body[field].get(key).is_none()
+        {
+            body[field][key] = json!(value);
+        }
+    }
 }
 
 /// Prints the outcome of a write, given the resource before and after it where known.

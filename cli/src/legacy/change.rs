@@ -2,6 +2,7 @@
 
 use rempart_api::action::{self, InstanceAction};
 use rempart_api::compute::PowerState;
+use rempart_api::tenancy::{Countable, Usage};
 use rempart_api::workflow::{ChangeAction, KeepReason, Rebuild, Resize};
 use rempart_api::{Kind, Reference, ResourceView, Urn, login};
 use serde_json::{Value, json};
@@ -13,19 +14,54 @@ use crate::launch::{find_sku, missing_ssh_key};
 use crate::power::request_action;
 use crate::resources::request_deletion;
 use crate::session::{full_name, referred};
+use crate::usage;
 use crate::wait::{self, Goal};
 
 impl LegacyRunner<'_> {
     pub(super) async fn resize(&mut self, instance: &Urn, resize: &Resize) -> Result<()> {
         let session = self.session;
         let sku = find_sku(session, Kind::InstanceSku, Some(&resize.sku)).await?;
-        self.record_update(instance, &session.get(instance).await?);
+        let view = session.get(instance).await?;
+        self.check_quotas(instance, &view, &sku).await?;
+        self.record_update(instance, &view);
         if !self.seal()? {
             return Ok(());
         }
         let action =
             InstanceAction::Resize(action::Resize { sku_ref: Reference::new(format!("skus/{sku}")) });
         self.while_off(instance, request_action(session, instance, &action)).await
+    }
+
+    /// Fails if `sku` would exceed a quota that the caller can see. The server would notice only after the guest is shut down.
+    async fn check_quotas(&self, instance: &Urn, view: &ResourceView, sku: &str) -> Result<()> {
+        let find = async |urn: Urn| self.session.client.get(&urn).await.ok();
+        let Some(old) = referred(&view.spec["skuRef"], Kind::InstanceSku, instance) else { return Ok(()) };
+        let (Some(old), Some(new)) = (find(old).await, find(instance.sibling(Kind::InstanceSku, sku)).await)
+        else {
+            return Ok(());
+        };
+        let (tenant, workspace) = (instance.tenant(), instance.workspace());
+        for (holder, quota) in [
+            (format!("tenant {tenant}"), Urn::global(Kind::Tenant, tenant)),
+            (format!("workspace {workspace}"), Urn::in_tenant(Kind::WorkspaceQuota, tenant, workspace)),
+        ] {
+            let Some(quota) = find(quota).await else { continue };
+            for (countable, field) in [(Countable::Vcpu, "vCPU"), (Countable::RamGb, "ram")] {
+                let [old, new] = [&old, &new].map(|sku| sku.spec[field].as_u64().unwrap_or(0));
+                if let Some(Usage { used, limit: Some(limit) }) = usage::amount(&quota, countable)
+                    && new > old
+                    && used + new - old > limit
+                {
+                    let why = format!("{holder} is limited to {limit} {}", countable.noun());
+                    return Err(Failure::new(
+                        Exit::Refused,
+                        format!("cannot resize {}: {why}", full_name(instance)),
+                    )
+                    .next("Nothing was changed. Choose a smaller SKU, or ask for a higher quota"));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the old boot volume only after the instance has switched to the new one.
@@ -63,7 +99,7 @@ impl LegacyRunner<'_> {
         }
 
         session.create(&new, &json!({ "labels": labels, "annotations": annotations, "spec": spec })).await?;
-        self.created.push(full_name(&new));
+        self.created.push(new.clone());
         let switch = |body: &mut Value| {
             body["spec"]["bootVolume"]["deviceRef"] = local_reference(Kind::BlockStorage, new.name());
             if !rebuild.ssh_keys.is_empty() {

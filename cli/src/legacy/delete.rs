@@ -1,7 +1,8 @@
-//! Legacy `delete`. The server refuses to delete a resource that is in use, so such a NIC, public IP or gateway is kept.
+//! Legacy `delete`. A NIC, public IP or gateway that another resource uses is kept.
 
 use rempart_api::workflow::{ChangeAction, DEFAULT_NETWORK, DataVolumes, Delete, KeepReason};
-use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn};
+use rempart_api::{Kind, Provider, ResourceView, Scope, Urn};
+use serde_json::Value;
 
 use super::LegacyRunner;
 use super::network::owner;
@@ -19,22 +20,59 @@ impl LegacyRunner<'_> {
         };
         urns.retain(|part| !delete.keep.contains(part));
         self.check_no_snapshots(urn, &urns).await?;
-        urns.iter().for_each(|part| self.record(ChangeAction::Delete, part));
+        let mut doomed = Vec::new();
+        for part in urns {
+            if self.has_other_user(&part, &doomed).await? {
+                self.record_kept(&part, KeepReason::InUse);
+            } else {
+                self.record(ChangeAction::Delete, &part);
+                doomed.push(part);
+            }
+        }
         if !self.seal()? {
             return Ok(());
         }
         // The server defers the deletion of a part until its instance is gone.
-        for part in &urns {
-            let may_be_shared = matches!(part.kind(), Kind::Nic | Kind::PublicIp | Kind::InternetGateway);
+        for part in &doomed {
             match request_deletion(self.session, part).await {
-                Err(failure) if may_be_shared && failure.code == Some(ErrorCode::UsedBy) => {
-                    self.record_kept(part, KeepReason::InUse);
-                }
                 Err(failure) if failure.exit == Exit::NotFound && part != urn => {}
                 result => result?,
             }
         }
         Ok(())
+    }
+
+    /// Returns whether a resource other than those in `doomed` refers to a NIC, public IP or gateway.
+    async fn has_other_user(&self, part: &Urn, doomed: &[Urn]) -> Result<bool> {
+        let collections = match part.kind() {
+            Kind::Nic => vec![part.sibling(Kind::Instance, "")],
+            Kind::PublicIp => vec![part.sibling(Kind::Nic, "")],
+            Kind::InternetGateway => {
+                let tables = |network: &ResourceView| {
+                    Urn::in_network(
+                        Kind::RouteTable,
+                        part.tenant(),
+                        part.workspace(),
+                        &network.metadata.name,
+                        "",
+                    )
+                };
+                self.session.list_at(&part.sibling(Kind::Network, "")).await?.iter().map(tables).collect()
+            }
+            _ => Vec::new(),
+        };
+        for collection in collections {
+            let uses_part = |user: &ResourceView| {
+                user.metadata.deleted_at.is_none()
+                    && !doomed.contains(&collection.with_name(&user.metadata.name))
+                    && network_references(user)
+                        .any(|one| referred(one, part.kind(), part).as_ref() == Some(part))
+            };
+            if self.session.list_at(&collection).await?.iter().any(uses_part) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Fails if a volume has snapshots, which the server would notice only after the instance is gone.
@@ -108,7 +146,7 @@ impl LegacyRunner<'_> {
                 Err(_) => return Vec::new(),
             };
             for view in views.iter().filter(|view| view.metadata.deleted_at.is_none()) {
-                if owner(view).is_none() {
+                if owner(view).is_none() || row.provider != Provider::Network {
                     return Vec::new();
                 }
                 parts.push(collection.with_name(&view.metadata.name));
@@ -122,4 +160,11 @@ impl LegacyRunner<'_> {
         });
         parts
     }
+}
+
+/// Returns the NICs of an instance, the public IPs of a NIC, or the targets of a route table.
+fn network_references(view: &ResourceView) -> impl Iterator<Item = &Value> {
+    let list = |field: &str| view.spec[field].as_array().into_iter().flatten();
+    let targets = list("routes").map(|route| &route["targetRef"]);
+    list("additionalNicRefs").chain(list("publicIpRefs")).chain(targets).chain(view.spec.get("primaryNicRef"))
 }

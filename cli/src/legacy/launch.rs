@@ -5,12 +5,13 @@ use rempart_api::workflow::{ChangeAction, Launch, Restore};
 use rempart_api::{Kind, Urn, login};
 use serde_json::{Value, json};
 
-use super::network::{is_explicit, owned_by};
-use super::{LegacyRunner, image_source, local_reference, refuse_options};
+use super::network::{is_explicit, owned_by, public_ip};
+use super::{LegacyRunner, image_source, local_reference, refuse_options, without_empty_fields};
 use crate::backup::{ready_status, restore_volume};
 use crate::failure::{Exit, Failure, Result};
 use crate::launch::{check_workspace, find_sku, missing_ssh_key, storage_sku};
 use crate::power::request_action;
+use crate::preflight::check_writes;
 use crate::session::full_name;
 
 impl LegacyRunner<'_> {
@@ -44,38 +45,44 @@ impl LegacyRunner<'_> {
             None => self.first_zone().await?,
         };
 
+        let mut writes = Vec::new();
         if launch.create_workspace {
-            self.ensure(&instance.sibling(Kind::Workspace, instance.workspace()), &json!({ "spec": {} }))
-                .await?;
+            writes.push((instance.sibling(Kind::Workspace, instance.workspace()), json!({ "spec": {} })));
         }
         let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
         let spec = json!({ "sizeGB": size_gb, "skuRef": volume_sku, "sourceImageRef": image });
-        self.ensure(&boot, &json!({ "spec": spec })).await?;
+        writes.push((boot.clone(), json!({ "spec": spec })));
         for data in &launch.data_volumes {
             let urn = boot.with_name(&data.name);
             match data.size_gb {
-                Some(size) => {
-                    self.ensure(&urn, &json!({ "spec": { "sizeGB": size, "skuRef": volume_sku } })).await?
-                }
+                Some(size) => writes.push((urn, json!({ "spec": { "sizeGB": size, "skuRef": volume_sku } }))),
                 None => drop(session.get(&urn).await?),
             }
         }
-        // An existing instance keeps its network unless the command names one.
-        let keeps_network = !is_explicit(&launch.network) && session.find(instance).await?.is_some();
-        let nic = if keeps_network { None } else { self.connect(instance, &zone, &launch.network).await? };
+        if launch.network.public_ip {
+            writes.push(public_ip(instance));
+        }
         let data: Vec<_> = launch.data_volumes.iter().map(|data| device(&data.name)).collect();
         let spec = json!({
             "skuRef": local_reference(Kind::InstanceSku, &sku),
             "zone": zone,
             "bootVolume": device(boot.name()),
             "dataVolumes": (!data.is_empty()).then_some(data),
-            "primaryNicRef": nic.map(|nic| json!({ "resource": nic.to_string() })),
             "sshKeys": (!launch.ssh_keys.is_empty()).then_some(&launch.ssh_keys),
             "userData": launch.user_data,
             "antiAffinityGroup": launch.anti_affinity_group,
         });
-        self.ensure(instance, &json!({ "annotations": { login::ANNOTATION: login_name }, "spec": spec }))
-            .await?;
+        let mut body = json!({ "annotations": { login::ANNOTATION: login_name }, "spec": spec });
+        self.check_creations([&writes[..], &[(instance.clone(), body.clone())]].concat()).await?;
+
+        for (urn, body) in &writes {
+            self.ensure(urn, body).await?;
+        }
+        // An existing instance keeps its network unless the command names one.
+        let keeps_network = !is_explicit(&launch.network) && session.find(instance).await?.is_some();
+        let nic = if keeps_network { None } else { self.connect(instance, &zone, &launch.network).await? };
+        body["spec"]["primaryNicRef"] = json!(nic.map(|nic| json!({ "resource": nic.to_string() })));
+        self.ensure(instance, &body).await?;
         if !launch.stopped {
             request_action(session, instance, &InstanceAction::Start).await?;
             self.record(ChangeAction::Start, instance);
@@ -138,6 +145,17 @@ impl LegacyRunner<'_> {
         let annotations =
             login::annotated(&original.annotations).map(|name| json!({ login::ANNOTATION: name }));
         self.ensure(instance, &json!({ "annotations": annotations.unwrap_or(json!({})), "spec": spec })).await
+    }
+
+    /// Fails if the server would refuse to create one of the resources that do not exist yet.
+    async fn check_creations(&self, writes: Vec<(Urn, Value)>) -> Result<()> {
+        let mut missing = Vec::new();
+        for (urn, body) in writes {
+            if self.session.find(&urn).await?.is_none() {
+                missing.push((urn, without_empty_fields(&body)));
+            }
+        }
+        check_writes(self.session, "create", &missing).await
     }
 
     async fn first_zone(&self) -> Result<String> {

@@ -1,6 +1,6 @@
 //! Legacy `create-network`, and the NIC and default network of a new instance. An annotation marks the owner of each part.
 
-use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK, Mode, NetworkOptions, OWNER_ANNOTATION};
+use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK, Mode, NETWORK_OWNER_ANNOTATION, NetworkOptions};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ pub(crate) async fn connect(session: &Session<'_>, instance: &Urn, zone: &str) -
     }
     let mut runner = LegacyRunner::new(session, Mode::Run);
     let nic = runner.create_nic(instance, zone, &NetworkOptions::default()).await;
-    runner.created.iter().for_each(|name| session.screen.note(&format!("Created {name}.")));
+    runner.created.iter().for_each(|urn| session.screen.note(&format!("Created {}.", full_name(urn))));
     match nic {
         Err(failure) if failure.forbidden => {
             session.screen.note(&format!("warning: {}", without_network(instance, &failure)));
@@ -30,26 +30,22 @@ fn without_network(instance: &Urn, failure: &Failure) -> String {
     format!("{} is created without a network: {}", full_name(instance), failure.text)
 }
 
-/// Copies the owner annotation from the resource that `body` replaces, so that an edited NIC is still deleted with its instance.
-pub(crate) async fn keep_owner(session: &Session<'_>, urn: &Urn, body: &mut Value) {
-    let Ok(Some(existing)) = session.find(urn).await else { return };
-    let annotations = &mut body["annotations"];
-    if let Some(owner) = owner(&existing)
-        && (annotations.is_null() || annotations.is_object())
-        && annotations.get(OWNER_ANNOTATION).is_none()
-    {
-        annotations[OWNER_ANNOTATION] = json!(owner);
-    }
-}
-
 /// Returns the name of the instance or workspace that a resource was created for.
 pub(super) fn owner(view: &ResourceView) -> Option<&str> {
-    view.annotations.as_ref()?.get(OWNER_ANNOTATION).map(String::as_str)
+    view.annotations.as_ref()?.get(NETWORK_OWNER_ANNOTATION).map(String::as_str)
 }
 
 /// Returns the body of a part.
 pub(super) fn owned_by(owner: &str, spec: Value) -> Value {
-    json!({ "annotations": { OWNER_ANNOTATION: owner }, "spec": spec })
+    json!({ "annotations": { NETWORK_OWNER_ANNOTATION: owner }, "spec": spec })
+}
+
+/// Returns the URN and body of an instance's own public IP.
+pub(super) fn public_ip(instance: &Urn) -> (Urn, Value) {
+    (
+        instance.sibling(Kind::PublicIp, instance.name()),
+        owned_by(instance.name(), json!({ "version": "IPv4" })),
+    )
 }
 
 /// Returns whether the options ask for a NIC.
@@ -87,7 +83,7 @@ impl LegacyRunner<'_> {
         Ok(())
     }
 
-    /// Creates the NIC of an instance. If no option asks for one, a refusal is only a warning.
+    /// Creates the NIC of an instance. If no option asks for one and none is left from an earlier instance, a refusal is only a warning.
     pub(super) async fn connect(
         &mut self,
         instance: &Urn,
@@ -97,8 +93,10 @@ impl LegacyRunner<'_> {
         if options.none {
             return Ok(None);
         }
+        let own_nic = instance.sibling(Kind::Nic, instance.name());
+        let is_optional = !is_explicit(options) && self.session.get(&own_nic).await.is_err();
         match self.create_nic(instance, zone, options).await {
-            Err(failure) if !failure.is_transient() && !is_explicit(options) => {
+            Err(failure) if !failure.is_transient() && is_optional => {
                 self.plan.warnings.push(without_network(instance, &failure));
                 Ok(None)
             }
@@ -129,8 +127,10 @@ impl LegacyRunner<'_> {
         }
         let mut addresses = Vec::new();
         if options.public_ip {
-            let address = instance.sibling(Kind::PublicIp, instance.name());
-            self.ensure(&address, &owned_by(instance.name(), json!({ "version": "IPv4" }))).await?;
+            let (address, body) = public_ip(instance);
+            if !self.plan.changes.iter().any(|change| change.urn == address) {
+                self.ensure(&address, &body).await?;
+            }
             addresses.push(reference(&address));
         }
         let nic = instance.sibling(Kind::Nic, instance.name());

@@ -204,6 +204,7 @@ fn deletion_protection(alice: &CliUser) {
     notes(alice, "unprotect volume data", "already off");
     let protected = json_of(alice, "volume protect data");
     assert_eq!(protected["extensions"], json!({ SERIAL: digits, DELETION_PROTECTION: "on" }));
+    apply(alice, &volume.to_string());
     notes(alice, "protect volume data", "already on");
 
     for (noun, name) in [("volume", "data"), ("public-ip", "www"), ("instance", "two")] {

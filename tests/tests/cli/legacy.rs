@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::networks::json_of;
+use super::rebuild::apply;
 use super::{Fixture, NOT_FOUND, REFUSED, UNREACHABLE, USAGE, check_failure};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,12 +24,30 @@ async fn released_commands_work_at_cluster_version_3() {
     check_failure(&atomic, REFUSED, "apply --atomic", &["--atomic requires cluster version 4"]);
     alice.fails(NOT_FOUND, "get workspace demo", &[]);
 
+    let operator = fixture.user("operator");
+    let quota = |quota: &str| {
+        apply(
+            &operator,
+            &format!("metadata: {{kind: tenant, name: acme}}\nspec: {{owners: [alice], quota: {quota}}}"),
+        );
+    };
+    quota("{vCPU: 0}");
+    alice.fails(REFUSED, run, &["vCPU", "Nothing was changed"]);
+    alice.fails(NOT_FOUND, "get workspace demo", &[]);
+    quota("{vCPU: 1}");
+
     assert!(!json_of(&alice, run)["spec"]["primaryNicRef"].is_null());
     let again = alice.run(run);
     assert!(again.code == Some(0) && !again.stderr.contains("Creating "), "{again:?}");
     alice.fails(REFUSED, &format!("{run} --size-gb 9"), &["volume \"web-boot\"", "sizeGB"]);
     // No host has joined, so the instance never becomes ready.
     alice.succeeds("stop web --no-wait");
+    alice.fails(
+        REFUSED,
+        "resize web --sku dxl",
+        &["tenant acme is limited to 1 vCPU", "Nothing was changed"],
+    );
+    quota("{}");
     alice.fails(UNREACHABLE, "resize web --sku dxl --timeout 0", &["is not ready yet"]);
     assert_eq!(json_of(&alice, "get vm web")["spec"]["skuRef"], json!({ "resource": "skus/dxl" }));
     alice.fails(USAGE, "rebuild web", &["Delete volume \"web-boot\"", "--yes"]);
@@ -40,8 +59,23 @@ async fn released_commands_work_at_cluster_version_3() {
         "the instance, its boot volume and its NIC: {deleted}"
     );
     alice.fails(NOT_FOUND, "remove web --yes", &["instance \"web\""]);
+    alice.fails(NOT_FOUND, "run db --image disk --security-group none --rm-on-failure", &["\"none\""]);
+    alice.fails(NOT_FOUND, "get volume db-boot", &[]);
+    // A NIC that an earlier instance left is never replaced by no network at all.
+    apply(&alice, "metadata: {kind: nic, name: db}\nspec: {subnetRef: networks/default/subnets/default}");
+    alice.fails(REFUSED, "run db --image disk --rm-on-failure", &["NIC \"db\"", "differs"]);
+    alice.succeeds("delete nic db --yes");
     alice.succeeds("create network back --cidr 10.20.0.0/16");
     assert!(alice.succeeds("list subnets --network back").contains("10.20.0.0/20"));
+    alice.succeeds("create network front");
+    apply(
+        &alice,
+        "metadata: {kind: route-table, name: more, network: back}\n\
+         spec: {routes: [{destinationCidrBlock: 0.0.0.0/0, targetRef: internet-gateways/front}]}",
+    );
+    alice.succeeds("delete network front --yes");
+    alice.succeeds("delete route-table more --network back --yes");
+    alice.succeeds("delete gateway front --yes");
     assert_eq!(json_of(&alice, "delete network back --yes").as_array().map(Vec::len), Some(4));
     alice.fails(REFUSED, "delete workspace demo --yes", &["still contains", "web-data"]);
     alice.succeeds("get network default");

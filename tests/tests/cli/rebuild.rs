@@ -11,7 +11,7 @@ fn json_of(user: &CliUser, resource: &str) -> Value {
     serde_json::from_str(&user.succeeds(&format!("get {resource} -o json"))).expect("pure JSON")
 }
 
-fn apply(user: &CliUser, text: &str) {
+pub(super) fn apply(user: &CliUser, text: &str) {
     let output = user.pipes(text, "apply -f -");
     assert_eq!(output.code, Some(0), "{text}: {output:?}");
 }
@@ -75,7 +75,7 @@ fn rebuild(alice: &CliUser) {
     }
     let new = json_of(alice, "volume web-boot-2");
     assert_eq!(new["labels"], old["labels"]);
-    assert_eq!(new["annotations"], json!({ "note": "mine", "rempart.run.made-for": "web" }));
+    assert_eq!(new["annotations"], json!({ "note": "mine", "rempart.part-of": "web" }));
     let volume_refs = json_of(alice, "backup-schedule nightly")["spec"]["blockStorageRefs"].to_string();
     assert!(
         volume_refs.contains("/data")
