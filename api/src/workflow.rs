@@ -39,6 +39,9 @@ pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 /// along with its workspace, whatever the value, so it must never be on a volume or a disowned part.
 pub const NETWORK_OWNER_ANNOTATION: &str = "rempart.run.made-for";
 
+/// Annotation of a restored volume: the image that the original was created from, as `TENANT/NAME`. A rebuild uses it by default.
+pub const ORIGINAL_IMAGE_ANNOTATION: &str = "rempart.original-image";
+
 /// A workflow with its request body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "workflow", content = "body", rename_all = "kebab-case")]

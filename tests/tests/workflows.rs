@@ -190,7 +190,7 @@ async fn concurrent_first_launches_share_one_network(alice: &Caller) {
     let mut creators = 0;
     for response in launches.join_all().await {
         let response = response.assert_status(202);
-        assert!(response.body["warnings"].is_null(), "{response:?}");
+        assert!(!response.body["warnings"].to_string().contains("without a network"), "{response:?}");
         creators += usize::from(response.changes().contains(&("create", &network)));
     }
     assert_eq!(creators, 1);

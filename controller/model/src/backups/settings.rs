@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use rempart_api::network::SecurityGroupRuleSpec;
+use rempart_api::workflow::ORIGINAL_IMAGE_ANNOTATION;
 use rempart_api::{Kind, Reference, StringMap, Urn};
 use serde::Serialize;
 
@@ -66,10 +67,20 @@ impl State {
             security_group: self.targets(instance, Kind::SecurityGroup).next(),
             volumes: self
                 .linked(instance, Kind::BlockStorage)
-                .map(|volume| budget.metadata(volume))
+                .map(|volume| self.saved_volume(volume, &mut budget))
                 .collect(),
             nics: nics().filter_map(|nic| self.saved_nic(nic, &mut budget)).collect(),
         })
+    }
+
+    fn saved_volume(&self, volume: &Object, budget: &mut Budget) -> SavedMetadata {
+        let mut saved = budget.metadata(volume);
+        if let Some(image) = self.targets(volume, Kind::Image).next() {
+            saved
+                .annotations
+                .insert(ORIGINAL_IMAGE_ANNOTATION.to_owned(), format!("{}/{}", image.tenant(), image.name()));
+        }
+        saved
     }
 
     fn saved_nic(&self, nic: &Object, budget: &mut Budget) -> Option<SavedNic> {

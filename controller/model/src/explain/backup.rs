@@ -1,5 +1,7 @@
 //! Explains backups, backup targets and schedules that are pending or failing.
 
+use rempart_api::Kind;
+
 use super::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::backups::{BackupTask, backup_task, overdue_volumes};
 use crate::kinds::Spec;
@@ -71,11 +73,12 @@ pub(super) fn explain_target(target: &TargetDetail) -> Option<Explanation> {
     Some(Explanation::new(reason, message.clone(), message))
 }
 
-/// Explains a schedule whose volumes lack a recent backup. Their backups show the cause, unless none could be created.
+/// Explains a schedule whose volumes lack a recent backup, or that lists a source that does not exist. The backups show why they are
+/// late, unless none could be created.
 pub(super) fn explain_schedule(state: &State, object: &Object) -> Option<Explanation> {
     let Spec::BackupSchedule(spec) = &object.spec else { return None };
     let behind = overdue_volumes(state, object, spec);
-    let first = behind.first()?;
+    let Some(first) = behind.first() else { return explain_missing_source(state, object) };
     let more =
         if behind.len() > 1 { format!(" and {} more volumes", behind.len() - 1) } else { String::new() };
     let message = format!(
@@ -84,4 +87,13 @@ pub(super) fn explain_schedule(state: &State, object: &Object) -> Option<Explana
         spec.every_hours
     );
     Some(Explanation::new("BackupsMissing", message.clone(), message))
+}
+
+fn explain_missing_source(state: &State, schedule: &Object) -> Option<Explanation> {
+    let mut sources =
+        state.targets(schedule, Kind::Instance).chain(state.targets(schedule, Kind::BlockStorage));
+    let missing = sources.find(|source| state.get(source).is_none())?;
+    let message =
+        format!("The schedule lists {missing}, which does not exist. Replace or remove that entry.");
+    Some(Explanation::new("SourceMissing", message.clone(), message))
 }

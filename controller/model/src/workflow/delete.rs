@@ -112,9 +112,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let names = list_names(snapshots.iter().map(|snapshot| snapshot.name().to_owned()));
-        let why = format!(
-            "nothing was deleted: {volume} has snapshots ({names}); delete those first, or keep the volume"
-        );
+        let why = format!("{volume} has snapshots ({names}); delete those first, or keep the volume");
         Err(Refusal::conflict(why).with_code(ErrorCode::HasSnapshots, snapshots))
     }
 

@@ -17,6 +17,7 @@ use crate::command::PutCommand;
 use crate::kinds::Spec;
 use crate::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::permissions::VerbSet;
+use crate::placement;
 use crate::refusal::Refusal;
 
 /// A volume in a snapshot or backup.
@@ -167,7 +168,18 @@ impl Planner<'_> {
             create(self, false)?;
             self.warn(format!("{instance} is created without a network: {}", refusal.detail));
         }
+        self.warn_if_unplaceable(instance);
         if request.stopped { Ok(()) } else { self.start(instance) }
+    }
+
+    /// Warns if no host could take a new instance. That is no refusal, because capacity changes and the instance waits for it.
+    pub(super) fn warn_if_unplaceable(&mut self, urn: &Urn) {
+        let is_unplaceable = |instance: &Object| {
+            instance.placement().is_none() && placement::choose(self.state(), instance).is_none()
+        };
+        if self.live(urn).is_some_and(|instance| is_unplaceable(&instance)) {
+            self.warn(format!("no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"));
+        }
     }
 
     /// Creates the instance or one of its parts, or reuses it if the request allows that.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::workflow::{ChangeAction, KeepReason, Rebuild, Resize};
+use rempart_api::workflow::{ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, Rebuild, Resize};
 use rempart_api::{Kind, Reference, Urn, login};
 
 use super::Planner;
@@ -45,10 +45,11 @@ impl Planner<'_> {
         old.check_not_protected()?;
         self.authorise(&old.urn, VerbSet::DELETE, "delete")?;
         self.depend_on(&old);
-        let image = match (&request.image, self.state().targets(&old, Kind::Image).next()) {
-            (Some(name), _) => self.image(urn, name)?,
-            (None, Some(image)) => self.read(&image)?,
-            (None, None) => {
+        let source = self.state().targets(&old, Kind::Image).next();
+        let image = match (&request.image, source, old.annotations.get(ORIGINAL_IMAGE_ANNOTATION)) {
+            (Some(name), ..) | (None, None, Some(name)) => self.image(urn, name)?,
+            (None, Some(image), _) => self.read(&image)?,
+            (None, None, None) => {
                 return Err(invalid(
                     "/image",
                     format!("is required, because {} was not created from an image", old.urn),
@@ -117,6 +118,7 @@ impl Planner<'_> {
             annotations: (*old.annotations).clone(),
             ..self.put_spec(&urn, old.spec.clone())
         };
+        put.annotations.remove(ORIGINAL_IMAGE_ANNOTATION);
         if let Spec::BlockStorage(spec) = &mut put.spec {
             let spec = Arc::make_mut(spec);
             spec.size_gb = spec.size_gb.max(image_size_gb(image));

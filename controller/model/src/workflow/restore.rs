@@ -107,6 +107,7 @@ impl Planner<'_> {
             }
         }
         self.create(put, None)?;
+        self.warn_if_unplaceable(instance);
         if request.start { self.start(instance) } else { Ok(()) }
     }
 

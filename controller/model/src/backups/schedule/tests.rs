@@ -183,3 +183,14 @@ fn simultaneous_backups_get_distinct_names() {
     assert_eq!(run_at(&mut world, "01-16 02:00"), ["+vm-2027-01-16-0200", "+vm-2027-01-16-0200-3"]);
     assert!(run_at(&mut world, "01-16 02:01").is_empty(), "each schedule has its own series");
 }
+
+#[test]
+fn schedule_names_a_source_that_does_not_exist() {
+    let mut world = world();
+    world.created(&volume("data"), volume_spec(1));
+    world.created(&schedule(), json!({ "blockStorageRefs": ["data"] }));
+    let status = |world: &World| world.status(&schedule()).to_string();
+    assert!(!status(&world).contains("SourceMissing"));
+    world.deleted(&volume("data"));
+    assert!(status(&world).contains("SourceMissing") && status(&world).contains("block-storages/data"));
+}

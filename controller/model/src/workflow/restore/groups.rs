@@ -10,6 +10,7 @@ use rempart_api::workflow::DEFAULT_NETWORK;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
+use crate::apply::list_names;
 use crate::kinds::MAX_RULES;
 use crate::object::SavedGroup;
 use crate::permissions::VerbSet;
@@ -114,26 +115,32 @@ impl<'a> RestoredGroups<'a> {
         let is_reused = planner.attempt(reuse).is_ok();
         let group =
             if is_reused || is_free { namesake } else { planner.free_name(&self.own(original.name())) };
-        let (rules, is_complete) = self.translate(planner, original, &group, saved);
+        let (rules, missing) = self.translate(planner, original, &group, saved);
         if !is_reused {
             planner.create(planner.put(&group, &json!({ "rules": rules }))?, Some(&workspace_of(&group)))?;
         }
-        if !is_complete {
+        if !missing.is_empty() {
+            let names = list_names(missing.into_iter());
             planner.warn(format!(
-                "{group} omits rules of the original, whose peers do not exist here; check its rules"
+                "{group} omits rules for peers that do not exist here ({names}); check its rules"
+            ));
+        }
+        if saved.len() > MAX_RULES {
+            planner.warn(format!(
+                "{group} has only the first {MAX_RULES} rules of the original; check its rules"
             ));
         }
         Ok(group)
     }
 
-    /// Rewrites the rules of `original` for `group`, and returns whether none was narrowed or dropped.
+    /// Rewrites the rules of `original` for `group`, and returns them with the names of the peers that were dropped.
     fn translate(
         &self,
         planner: &Planner<'_>,
         original: &Urn,
         group: &Urn,
         saved: &[SecurityGroupRuleSpec],
-    ) -> (Vec<SecurityGroupRuleSpec>, bool) {
+    ) -> (Vec<SecurityGroupRuleSpec>, BTreeSet<String>) {
         let usable = |urn: Urn| {
             let is_near = urn.workspace() == group.workspace() || planner.may(&urn, VerbSet::GET);
             (is_near && planner.live(&urn).is_some()).then_some(urn)
@@ -152,14 +159,15 @@ impl<'a> RestoredGroups<'a> {
             };
             here.as_ref().map(Reference::to_urn)
         };
-        let mut is_complete = saved.len() <= MAX_RULES;
+        let mut missing = BTreeSet::new();
         let rules = saved.iter().take(MAX_RULES).filter_map(|rule| {
             let Some(peers) = &rule.source_ref else { return Some(rule.clone()) };
             let kept: Vec<Reference> = peers.iter().filter_map(peer).collect();
-            is_complete &= kept.len() == peers.len();
+            let dropped = peers.iter().filter(|one| peer(one).is_none());
+            missing.extend(dropped.filter_map(|one| Some(one.resource.rsplit('/').next()?.to_owned())));
             // A rule without peers would match every address.
             (!kept.is_empty()).then(|| SecurityGroupRuleSpec { source_ref: Some(kept), ..rule.clone() })
         });
-        (rules.collect(), is_complete)
+        (rules.collect(), missing)
     }
 }

@@ -57,6 +57,17 @@ fn refused_launch_names_the_cause() {
 }
 
 #[test]
+fn launch_warns_if_no_host_can_run_the_instance() {
+    let mut world = World::for_workflows();
+    world.created(&Urn::in_tenant(Kind::InstanceSku, "public", "huge"), json!({"vCPU": 2, "ram": 4000}));
+    let mut warnings = |sku| {
+        world.plan(&instance("web"), "launch", json!({"image": "debian-12", "sku": sku})).unwrap().warnings
+    };
+    assert!(warnings("huge")[0].contains("no host can currently run"));
+    assert_eq!(warnings("big"), [""; 0]);
+}
+
+#[test]
 fn repeated_launch_reuses_only_what_matches() {
     let mut world = World::for_workflows();
     let mut body = json!({"image": "debian-12", "userData": "#cloud-config", "network": {"publicIp": true}, "reuse": true});

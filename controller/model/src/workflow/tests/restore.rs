@@ -40,6 +40,15 @@ fn rules(world: &World, nic: &Urn) -> Value {
 }
 
 #[test]
+fn restored_instance_is_rebuilt_from_the_original_image() {
+    let (mut world, _) = backed_up();
+    let copy = instance("copy");
+    world.workflow(&copy, "restore", json!({"backup": "b"})).unwrap();
+    world.workflow(&copy, "rebuild", json!({})).unwrap();
+    assert_eq!(names(&world, &volume("copy-boot-2"), Kind::Image), ["debian-12"]);
+}
+
+#[test]
 fn restored_instance_is_the_same_instance() {
     let (mut world, db) = backed_up();
     let (before, address) = (identity(&world, &db), world.status(&public_ip("db"))["ipAddress"].clone());
@@ -70,8 +79,9 @@ fn copy_beside_the_original_gets_its_own_addresses_and_instance_id() {
     let (original, copy) = (identity(&world, &db), identity(&world, &instance("copy")));
     assert!(["addresses", "macs", "instanceId"].iter().all(|field| original[field] != copy[field]));
     assert_eq!(original["serials"], copy["serials"]);
+    // The third warning is for the anti-affinity group, because the original occupies the only host.
     assert!(
-        names(&world, &nic("copy"), Kind::PublicIp).is_empty() && planned.warnings.len() == 2,
+        names(&world, &nic("copy"), Kind::PublicIp).is_empty() && planned.warnings.len() == 3,
         "{:?}",
         planned.warnings
     );
@@ -112,7 +122,7 @@ fn other_workspace_gets_the_network_and_no_wider_rules() {
         peers,
         [json!([{"resource": "10.9.0.0/16"}]), json!([{"resource": there(Kind::SecurityGroup, "db")}])]
     );
-    assert!(planned.warnings[0].contains("omits rules"), "{:?}", planned.warnings);
+    assert!(planned.warnings[0].contains("do not exist here (app)"), "{:?}", planned.warnings);
     assert!(world.delete(&in_workspace(Kind::Backup, "b")).unwrap_err().detail.contains("will be restored"));
 }
 
