@@ -72,15 +72,18 @@ const ChangeList = ({ plan }: Preview) => (
   </ul>
 );
 
-export const Warnings = ({ warnings }: { warnings: readonly string[] | undefined }) => (
-  <>
-    {warnings?.map((warning) => (
-      <p key={warning} class="notice busy" role="status">
-        <ApiMessage>{warning}</ApiMessage>
-      </p>
-    ))}
-  </>
-);
+export const Warnings = ({ warnings }: { warnings: readonly string[] | undefined }) =>
+  warnings?.length ? (
+    <div class="notice busy" role="status">
+      <ul class="plain">
+        {warnings.map((warning) => (
+          <li key={warning}>
+            <ApiMessage>{warning}</ApiMessage>
+          </li>
+        ))}
+      </ul>
+    </div>
+  ) : null;
 
 type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "requires" | "onClosed"> & {
   /** The workflow's request, or `undefined` while the form is incomplete. */

@@ -3,6 +3,7 @@
 import { useState } from "preact/hooks";
 import { collection } from "../api/path";
 import type { SshKey } from "../api/resource";
+import { ErrorNotice } from "../components/button";
 import { CreateButton } from "../components/create-button";
 import { asText } from "../components/draft";
 import { NameField, TextArea } from "../components/field";
@@ -62,6 +63,7 @@ function AddKey({ keys }: { keys: string }) {
         placeholder="ssh-ed25519 AAAA…"
         hint={t.publicKeyHint}
       />
+      <ErrorNotice>{privateKeyError(publicKey)}</ErrorNotice>
     </CreateButton>
   );
 }

@@ -2,6 +2,7 @@
 
 import { collection } from "../../api/path";
 import type { Launch } from "../../api/resource";
+import { ErrorNotice } from "../../components/button";
 import { NameChoices } from "../../components/choices";
 import { TextArea } from "../../components/field";
 import { t } from "../../locales/tenant";
@@ -57,6 +58,7 @@ export function KeyFields({ tenant, value, onValue, hint = t.sshKeysHint }: Prop
         placeholder="ssh-ed25519 AAAA…"
         hint={hint}
       />
+      <ErrorNotice>{privateKeyError(value.pasted)}</ErrorNotice>
     </>
   );
 }
