@@ -63,7 +63,7 @@ Example: rempart grow data 40
 
 A running guest sees the new size immediately. Grow the file system inside the guest (growpart, resize2fs).")]
 pub(crate) struct Grow {
-    /// Name of the volume; an instance's boot volume is named NAME-boot
+    /// Name of the volume; rempart list volumes shows the instance of each
     #[arg(value_parser = argument::target)]
     name: String,
     /// New size, 1 to 1000000

@@ -254,7 +254,7 @@ async fn undo(session: &Session<'_>, instance: &Urn, launched: &Plan, failure: F
         Ok::<(), Failure>(())
     };
     match deletion.await {
-        Ok(()) => failure.next("The resources that this command created were deleted"),
+        Ok(()) => wait::cancelled(failure).next("The resources that this command created were deleted"),
         Err(why) => failure.next(format!("Some created resources could not be deleted: {}", why.text)),
     }
 }

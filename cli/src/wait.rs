@@ -10,6 +10,14 @@ use crate::args::WaitOptions;
 use crate::failure::{Exit, Failure, Result};
 use crate::session::{Session, full_name};
 
+const CONTINUES: &str = "The operation continues in the background";
+
+/// Removes the advice to follow an operation, for a caller that cancels it after a timeout.
+pub(crate) fn cancelled(mut failure: Failure) -> Failure {
+    failure.text.truncate(failure.text.rfind(&format!(". {CONTINUES}")).unwrap_or(failure.text.len()));
+    failure
+}
+
 /// Waits for `goal`, and returns the resource unless it is gone.
 pub(crate) async fn until(
     session: &Session<'_>,
@@ -28,10 +36,8 @@ pub(crate) async fn until(
             let message =
                 format!("{} is not {wanted} yet after {} s: {progress}", full_name(urn), waited.as_secs());
             let kind = crate::kinds::word(urn.kind());
-            Failure::new(Exit::Unreachable, message).next(format!(
-                "The operation continues in the background; check progress with rempart explain {kind} {}",
-                urn.name()
-            ))
+            Failure::new(Exit::Unreachable, message)
+                .next(format!("{CONTINUES}; check progress with rempart explain {kind} {}", urn.name()))
         }
         other => Failure::failed(other.to_string()),
     })

@@ -6,6 +6,7 @@ use rempart_api::{Problem, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::DesiredResource;
+use super::write::keep_owner_and_protection;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{self, Format};
 use crate::preflight::{self, NOTHING_CHANGED};
@@ -44,7 +45,9 @@ pub(super) async fn run(
             ));
             continue;
         };
-        let changes = changes(&existing, &one.body);
+        let mut body = one.body.clone();
+        keep_owner_and_protection(&existing, &mut body);
+        let changes = changes(&existing, &body);
         let action = if changes.is_empty() { "none" } else { "replace" };
         let line = match &changes[..] {
             [] => format!("{name} would stay as it is"),

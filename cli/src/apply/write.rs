@@ -46,7 +46,7 @@ pub(super) async fn prepare(
 }
 
 /// Copies the owner and the deletion protection of a resource into the body that replaces it, unless that sets them.
-fn keep_owner_and_protection(existing: &ResourceView, body: &mut Value) {
+pub(super) fn keep_owner_and_protection(existing: &ResourceView, body: &mut Value) {
     for (field, map, key) in [
         ("annotations", &existing.annotations, OWNER_ANNOTATION),
         ("annotations", &existing.annotations, NETWORK_OWNER_ANNOTATION),

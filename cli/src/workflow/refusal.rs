@@ -43,7 +43,7 @@ pub(super) async fn explain(
         }
         (Some(ErrorCode::NoPublicAddress), _) => failure.next(unchanged).next(ADDRESS_POOL_HINT),
         (Some(ErrorCode::HasSnapshots), Some(snapshot)) if urn.kind() == Kind::Instance => {
-            failure.next(format!(
+            failure.next("Nothing was deleted").next(format!(
                 "To delete a snapshot: rempart delete snapshot {} -w {}. To keep volumes and snapshots: rempart delete instance {}",
                 snapshot.name(),
                 snapshot.workspace(),

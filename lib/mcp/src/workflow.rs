@@ -115,6 +115,9 @@ pub(crate) fn describe(urn: &Urn, workflow: &Workflow, dry_run: &api::Plan) -> S
         options.retain(|_, value| *value != json!({}));
         text.extend(contents(&Value::Object(options)).iter().map(|option| format!("; {option}")));
     }
+    if matches!(workflow, Workflow::Move(to) if to.instance.is_none() && to.nic.is_none()) {
+        text.push_str("; detaches the address, so that it reaches no instance");
+    }
     text.push('.');
     text.extend(dry_run.changes.iter().map(|change| format!("\n- {}", describe_change(change))));
     if !has_effect(dry_run) {

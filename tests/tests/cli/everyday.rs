@@ -204,6 +204,8 @@ fn deletion_protection(alice: &CliUser) {
     notes(alice, "unprotect volume data", "already off");
     let protected = json_of(alice, "volume protect data");
     assert_eq!(protected["extensions"], json!({ SERIAL: digits, DELETION_PROTECTION: "on" }));
+    let dry_run = alice.pipes(&volume.to_string(), "apply -f - --dry-run");
+    assert!(dry_run.stdout.contains("would stay as it is"), "{dry_run:?}");
     apply(alice, &volume.to_string());
     notes(alice, "protect volume data", "already on");
 

@@ -63,6 +63,18 @@ fn invalid_requests_are_refused_without_their_user_data() {
 }
 
 #[test]
+fn move_without_a_target_says_that_it_detaches() {
+    let text = |options| {
+        describe(
+            &urn(Kind::PublicIp, "www"),
+            &Workflow::Move(serde_json::from_value(options).unwrap()),
+            &dry_run(&[]),
+        )
+    };
+    assert!(text(json!({})).contains("detaches") && !text(json!({ "instance": "web" })).contains("detaches"));
+}
+
+#[test]
 fn rebuild_shows_data_loss_restart_and_warnings_but_no_user_data() {
     let workflow = parsed("rebuild", &json!({ "sshKeyNames": ["laptop"], "userData": "hunter2" })).unwrap();
     let mut plan = dry_run(&[
