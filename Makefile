@@ -29,7 +29,8 @@ test: as-root setup lint deny-if-present test-programs ## Run format checks, lin
 
 # The parts are defined in tests/suites.toml. A part named release-COMMIT first builds that release.
 .PHONY: soak
-soak: as-root setup test-programs ## Run one part of the slow tests, for at most 30 minutes: PART=NAME; lists the parts without it
+soak: as-root setup test-programs ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
+	$(if $(filter terraform,$(PART)),scripts/test-tools)
 	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
 	@$(RUNNER) $(PART:%=soak.%)
 
@@ -94,9 +95,9 @@ go-client: new-enough-go as-root setup build ## Test SECA's released Go client a
 	    echo "tests/go-client: these files need gofmt:" $$others >&2; exit 1; }
 	GO=$(GO) GOTOOLCHAIN=local $(CARGO) test --locked -p rempart-tests --test e2e go_client:: -- --ignored --nocapture --test-threads=1
 
-# Not part of `make test`: guests in emulated servers take an hour.
+# Not part of `make test`: guests in emulated servers take half an hour.
 .PHONY: installed
-installed: as-root setup build ## Install the packages on emulated stock Debian servers, and start a guest there (an hour)
+installed: as-root setup build ## Install the packages on emulated stock Debian servers, and start a guest there (half an hour)
 	scripts/packages $(TARGET)/debug $(TARGET)/packages-debug
 	REMPART_PACKAGES=$(abspath $(TARGET)/packages-debug) \
 	    $(CARGO) test --locked -p rempart-tests --test e2e installed:: -- --ignored --nocapture --test-threads=1

@@ -42,7 +42,7 @@ struct Profile {
 /// Builds the workspace if necessary, and returns all its tests.
 pub(crate) fn all_tests() -> anyhow::Result<Vec<Test>> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--workspace", "--all-targets", "--locked", "--quiet"]);
+    cargo.args(["build", "--workspace", "--all-targets", "--locked"]);
     cargo.arg("--message-format=json-render-diagnostics").current_dir(env!("CARGO_MANIFEST_DIR"));
     let messages = stdout(&mut cargo)?;
     let artifacts = messages.lines().filter_map(|line| serde_json::from_str::<Artifact>(line).ok());

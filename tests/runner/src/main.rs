@@ -55,10 +55,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         return Ok(true);
     };
     let mut suite = suites.get(name)?.clone();
-    let mut tests = suites.select(&suite, discovery::all_tests()?)?;
-    if !arguments.prefixes.is_empty() {
-        tests.retain(|test| arguments.prefixes.iter().any(|prefix| test.id.starts_with(prefix)));
-    }
+    let tests = suite::narrow(suites.select(&suite, discovery::all_tests()?)?, &arguments.prefixes)?;
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = arguments.jobs.map_or(2 * cores, NonZero::get);
     println!("{name}: {} tests, {jobs} at a time", tests.len());
@@ -73,7 +70,8 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
 
     let start = Instant::now();
     let results = execution::run_all(&tests, &suite, jobs);
-    let times = std::env::current_exe()?.with_file_name(format!("times-{}.tsv", name.replace('.', "-")));
+    let run = if arguments.prefixes.is_empty() { name.replace('.', "-") } else { "selection".to_owned() };
+    let times = std::env::current_exe()?.with_file_name(format!("times-{run}.tsv"));
     write(&times, &report::times(&results))?;
     println!(
         "\nFinished in {} s. The time of each test is in {}",

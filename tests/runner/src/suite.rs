@@ -83,6 +83,19 @@ impl Suite {
     }
 }
 
+/// Returns the tests that start with one of `prefixes`, or all if there are none. Fails if a prefix matches no test.
+pub(crate) fn narrow(mut tests: Vec<Test>, prefixes: &[String]) -> anyhow::Result<Vec<Test>> {
+    if let Some(prefix) =
+        prefixes.iter().find(|prefix| !tests.iter().any(|test| test.id.starts_with(*prefix)))
+    {
+        bail!(
+            "no test of this suite starts with {prefix:?}: check the name, or find its soak part in tests/suites.toml"
+        );
+    }
+    tests.retain(|test| prefixes.is_empty() || longest_match(prefixes, &test.id).is_some());
+    Ok(tests)
+}
+
 fn longest_match<'a>(prefixes: &'a [String], id: &str) -> Option<(usize, &'a String)> {
     prefixes
         .iter()
@@ -94,6 +107,16 @@ fn longest_match<'a>(prefixes: &'a [String], id: &str) -> Option<(usize, &'a Str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_prefix_of_a_selection_must_match() {
+        let tests = ["a::x", "b::x"].map(|id| Test { id: id.to_owned(), ..Test::default() });
+        let count = |prefixes: &[String]| narrow(tests.to_vec(), prefixes).map(|tests| tests.len()).ok();
+        assert_eq!(
+            [count(&[]), count(&["a::".into()]), count(&["a::".into(), "c::".into()])],
+            [Some(2), Some(1), None]
+        );
+    }
 
     fn select(soak: &str) -> anyhow::Result<Vec<String>> {
         let text = format!(
