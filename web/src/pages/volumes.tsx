@@ -104,7 +104,14 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
     setSku(asTarget(spec.skuRef));
   });
   return (
-    <DialogButton label={t.createVolume} kind="main" title={t.createVolume} confirm={t.create} {...volume}>
+    <DialogButton
+      label={t.createVolume}
+      kind="main"
+      title={t.createVolume}
+      confirm={t.create}
+      disabledReason={sku ? undefined : t.loading}
+      {...volume}
+    >
       <NameField label={t.name} value={name} onValue={setName} />
       <TextField label={t.sizeGB} type="number" min={1} max={1_000_000} required value={size} onValue={setSize} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} />
