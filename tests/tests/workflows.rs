@@ -190,7 +190,12 @@ async fn concurrent_first_launches_share_one_network(alice: &Caller) {
     let mut creators = 0;
     for response in launches.join_all().await {
         let response = response.assert_status(202);
-        assert!(!response.body["warnings"].to_string().contains("without a network"), "{response:?}");
+        // No host has joined, which is the only thing to warn of.
+        let warnings = response.body["warnings"].as_array().map(Vec::as_slice);
+        assert!(
+            matches!(warnings, Some([only]) if only.to_string().contains("no host can currently run")),
+            "{response:?}"
+        );
         creators += usize::from(response.changes().contains(&("create", &network)));
     }
     assert_eq!(creators, 1);
