@@ -2,7 +2,7 @@
 
 use rempart_api::backup::{BackedUpVolume, BackupStatus, RESTORED_FROM};
 use rempart_api::compute::PowerState;
-use rempart_api::workflow::{self as api, Mode, Workflow};
+use rempart_api::workflow::{self as api, Workflow};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -218,7 +218,7 @@ async fn restore_instance(
     if restore.dry_run.dry_run {
         return workflow::print_plan(session, format, &workflow::plan(session, &to, &request).await?);
     }
-    workflow::execute(session, &to, &request, &Mode::Run).await?;
+    workflow::execute(session, &to, &request).await?;
     let name = full_name(&to);
     if !restore.start {
         let start = format!("rempart start {} -w {}", to.name(), to.workspace());

@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use rempart_api::network::IpVersion;
-use rempart_api::workflow::{CreateNetwork, Mode, Workflow};
+use rempart_api::workflow::{CreateNetwork, Workflow};
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
@@ -204,7 +204,7 @@ async fn network(session: &Session<'_>, format: Format, new: &NewNetwork) -> Res
     if new.dry_run.dry_run {
         return workflow::print_plan(session, format, &workflow::plan(session, &network, &request).await?);
     }
-    workflow::execute(session, &network, &request, &Mode::Run).await?;
+    workflow::execute(session, &network, &request).await?;
     wait_and_print(session, format, &network).await?;
     session.screen.note(&format!("To use it: rempart run NAME --image IMAGE --network {}", network.name()));
     Ok(())

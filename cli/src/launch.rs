@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{
-    ChangeAction, DataVolume, DataVolumes, Delete, Launch, Mode, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
+    ChangeAction, DataVolume, DataVolumes, Delete, Launch, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
 };
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
@@ -138,7 +138,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, run: &Run, files:
         .screen
         .if_interrupted("Interrupted; the instance may have been created. It is safe to repeat the command.");
     let options = LegacyOptions { timeout: None, rolls_back: run.rm_on_failure };
-    let plan = workflow::execute_with(session, &instance, &launch, &Mode::Run, options).await?;
+    let plan = workflow::execute_with(session, &instance, &launch, options).await?;
     let is_new = plan.resources(ChangeAction::Create).any(|urn| *urn == instance);
     if !run.wait_options.no_wait {
         workflow::note_if_interrupted(session, "launch", &instance);
@@ -245,7 +245,7 @@ async fn undo(session: &Session<'_>, instance: &Urn, launched: &Plan, failure: F
                 delete.keep =
                     all.resources(ChangeAction::Delete).filter(|urn| !is_created(urn)).cloned().collect();
             }
-            let plan = workflow::execute(session, subject, &Workflow::Delete(delete), &Mode::Run).await?;
+            let plan = workflow::execute(session, subject, &Workflow::Delete(delete)).await?;
             for urn in plan.resources(ChangeAction::Delete) {
                 wait::until(session, urn, Goal::Gone, WaitOptions { no_wait: false, timeout: Some(120) })
                     .await?;

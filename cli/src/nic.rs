@@ -1,7 +1,7 @@
 //! `nic attach` and `nic detach`.
 
 use rempart_api::Kind;
-use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Mode, Workflow};
+use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 
 use crate::args::WaitOptions;
 use crate::argument;
@@ -80,7 +80,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     if args.dry_run.dry_run {
         return workflow::print_plan(session, format, &workflow::plan(session, &instance, &request).await?);
     }
-    let plan = workflow::execute(session, &instance, &request, &Mode::Run).await?;
+    let plan = workflow::execute(session, &instance, &request).await?;
     let created = plan.resources(ChangeAction::Create).find(|urn| urn.kind() == Kind::Nic).cloned();
     let nic = created.or_else(|| nic.map(|name| instance.sibling(Kind::Nic, name)));
     let nic = nic.map_or_else(|| "The NIC".to_owned(), |nic| full_name(&nic));

@@ -3,7 +3,7 @@
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{ChangeAction, DataVolumes, Delete};
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, ResourceView, Urn};
 
 use crate::args::{Consent, WaitOptions};
 use crate::argument;
@@ -66,7 +66,7 @@ pub(crate) async fn request_action(session: &Session<'_>, urn: &Urn, action: &In
         return Err(session.failure(verb(action), urn, &error));
     }
     let view = wait::until(session, urn, Goal::Active, WaitOptions { no_wait: false, timeout: None }).await?;
-    let on = view.and_then(|view| view.status).is_some_and(|status| status["powerState"] == "on");
+    let on = view.as_ref().is_some_and(is_on);
     let name = match action {
         InstanceAction::Start if on => return Ok(()),
         InstanceAction::Stop if !on => return Ok(()),
@@ -169,4 +169,9 @@ pub(crate) async fn remove(session: &Session<'_>, format: Format, remove: &Remov
     let deleted = confirm_deletions(session, &pending, remove.consent).await?;
     wait_for_deletions(session, &deleted, remove.wait_options).await?;
     output::deleted(session.screen, format, &deleted, !remove.wait_options.no_wait)
+}
+
+/// Returns whether an instance is running.
+pub(crate) fn is_on(view: &ResourceView) -> bool {
+    view.status.as_ref().is_some_and(|status| status["powerState"] == "on")
 }

@@ -1,6 +1,6 @@
 //! `public-ip move` and `public-ip detach`. The server changes both NICs in one step.
 
-use rempart_api::workflow::{Mode, MoveAddress, Workflow};
+use rempart_api::workflow::{MoveAddress, Workflow};
 use rempart_api::{Kind, Urn};
 
 use crate::argument;
@@ -72,7 +72,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     if args.dry_run.dry_run {
         return workflow::print_plan(session, format, &workflow::plan(session, &address, &request).await?);
     }
-    workflow::execute(session, &address, &request, &Mode::Run).await?;
+    workflow::execute(session, &address, &request).await?;
     session.screen.note(&format!("{} is {outcome}.", full_name(&address)));
     output::one(session.screen, format, Kind::PublicIp, &session.get(&address).await?)
 }

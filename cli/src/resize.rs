@@ -7,6 +7,7 @@ use crate::args::{Consent, WaitOptions};
 use crate::argument;
 use crate::failure::{Failure, Result};
 use crate::output::Format;
+use crate::power::is_on;
 use crate::session::{Session, full_name};
 use crate::terminal::confirm;
 use crate::wait::{self, Goal};
@@ -70,8 +71,7 @@ pub(crate) async fn wait_for_change(
     workflow::note_if_interrupted(session, operation, instance);
     // Waiting for the power state instead would never end if somebody stops the instance meanwhile.
     let view = wait::until(session, instance, Goal::Active, WaitOptions { no_wait: false, timeout }).await?;
-    let is_on = view.and_then(|view| view.status).is_some_and(|status| status["powerState"] == "on");
-    if is_on || !restarts(plan) {
+    if view.as_ref().is_some_and(is_on) || !restarts(plan) {
         return Ok(());
     }
     let why = format!("the {operation} is complete, but {} was stopped or has crashed", full_name(instance));

@@ -33,13 +33,8 @@ pub(crate) async fn plan(session: &Session<'_>, urn: &Urn, workflow: &Workflow) 
 }
 
 /// Starts a workflow, and notes its changes and warnings on standard error. Does not wait for completion.
-pub(crate) async fn execute(
-    session: &Session<'_>,
-    urn: &Urn,
-    workflow: &Workflow,
-    mode: &Mode,
-) -> Result<Plan> {
-    execute_with(session, urn, workflow, mode, LegacyOptions::default()).await
+pub(crate) async fn execute(session: &Session<'_>, urn: &Urn, workflow: &Workflow) -> Result<Plan> {
+    execute_with(session, urn, workflow, LegacyOptions::default()).await
 }
 
 /// Like [`execute`], with options for a cluster that has no workflows.
@@ -47,10 +42,9 @@ pub(crate) async fn execute_with(
     session: &Session<'_>,
     urn: &Urn,
     workflow: &Workflow,
-    mode: &Mode,
     options: LegacyOptions,
 ) -> Result<Plan> {
-    let plan = call(session, urn, workflow, mode, options).await?;
+    let plan = call(session, urn, workflow, &Mode::Run, options).await?;
     note_changes(session, &plan);
     note_caveats(session, &plan, &Plan::default());
     Ok(plan)

@@ -11,7 +11,7 @@ use super::{LegacyRunner, image_source, local_reference};
 use crate::change::modify;
 use crate::failure::{Exit, Failure, Result};
 use crate::launch::{find_sku, missing_ssh_key};
-use crate::power::request_action;
+use crate::power::{is_on, request_action};
 use crate::resources::request_deletion;
 use crate::session::{full_name, referred};
 use crate::usage;
@@ -155,7 +155,7 @@ impl LegacyRunner<'_> {
 
     fn record_update(&mut self, instance: &Urn, view: &ResourceView) {
         self.record(ChangeAction::Update, instance);
-        if view.status.as_ref().is_some_and(|status| status["powerState"] == "on") {
+        if is_on(view) {
             self.record(ChangeAction::Restart, instance);
         }
     }

@@ -22,7 +22,8 @@ impl LegacyRunner<'_> {
         self.check_no_snapshots(urn, &urns).await?;
         let mut doomed = Vec::new();
         for part in urns {
-            if self.has_other_user(&part, &doomed).await? {
+            // A workspace's parts are listed only if it contains nothing else.
+            if urn.kind() != Kind::Workspace && self.has_other_user(&part, &doomed).await? {
                 self.record_kept(&part, KeepReason::InUse);
             } else {
                 self.record(ChangeAction::Delete, &part);

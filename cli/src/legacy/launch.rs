@@ -59,9 +59,6 @@ impl LegacyRunner<'_> {
                 None => drop(session.get(&urn).await?),
             }
         }
-        if launch.network.public_ip {
-            writes.push(public_ip(instance));
-        }
         let data: Vec<_> = launch.data_volumes.iter().map(|data| device(&data.name)).collect();
         let spec = json!({
             "skuRef": local_reference(Kind::InstanceSku, &sku),
@@ -73,7 +70,9 @@ impl LegacyRunner<'_> {
             "antiAffinityGroup": launch.anti_affinity_group,
         });
         let mut body = json!({ "annotations": { login::ANNOTATION: login_name }, "spec": spec });
-        self.check_creations([&writes[..], &[(instance.clone(), body.clone())]].concat()).await?;
+        let address = launch.network.public_ip.then(|| public_ip(instance));
+        let checked = writes.iter().cloned().chain(address).chain([(instance.clone(), body.clone())]);
+        self.check_creations(checked.collect()).await?;
 
         for (urn, body) in &writes {
             self.ensure(urn, body).await?;

@@ -128,9 +128,7 @@ impl LegacyRunner<'_> {
         let mut addresses = Vec::new();
         if options.public_ip {
             let (address, body) = public_ip(instance);
-            if !self.plan.changes.iter().any(|change| change.urn == address) {
-                self.ensure(&address, &body).await?;
-            }
+            self.ensure(&address, &body).await?;
             addresses.push(reference(&address));
         }
         let nic = instance.sibling(Kind::Nic, instance.name());

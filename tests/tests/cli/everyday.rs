@@ -7,6 +7,7 @@ use rempart_model::ClusterVersion;
 use serde_json::{Value, json};
 
 use super::networks::{cell, json_of};
+use super::rebuild::apply;
 use super::{CliUser, Fixture, NOT_FOUND, REFUSED, USAGE, check_failure};
 
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEYwoPhjPYv0GMhyOWGcTzhYQnAT8jdvyYmNV7bpKcjM a@b";
@@ -35,11 +36,6 @@ async fn everyday_commands_change_resources() {
     deletion_protection(&alice);
     ssh_keys(&alice);
     backup_schedules(&alice);
-}
-
-fn apply(user: &CliUser, yaml: &str) {
-    let output = user.pipes(yaml, "apply -f -");
-    assert_eq!(output.code, Some(0), "{output:?}");
 }
 
 /// Asserts that a command succeeds with `expected` on standard error.

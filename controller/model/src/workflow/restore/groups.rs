@@ -162,9 +162,13 @@ impl<'a> RestoredGroups<'a> {
         let mut missing = BTreeSet::new();
         let rules = saved.iter().take(MAX_RULES).filter_map(|rule| {
             let Some(peers) = &rule.source_ref else { return Some(rule.clone()) };
-            let kept: Vec<Reference> = peers.iter().filter_map(peer).collect();
-            let dropped = peers.iter().filter(|one| peer(one).is_none());
-            missing.extend(dropped.filter_map(|one| Some(one.resource.rsplit('/').next()?.to_owned())));
+            let mut kept = Vec::new();
+            for one in peers {
+                match peer(one) {
+                    Some(here) => kept.push(here),
+                    None => missing.extend(one.resource.rsplit('/').next().map(str::to_owned)),
+                }
+            }
             // A rule without peers would match every address.
             (!kept.is_empty()).then(|| SecurityGroupRuleSpec { source_ref: Some(kept), ..rule.clone() })
         });
