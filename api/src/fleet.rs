@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::Timestamp;
+use crate::migration::{DrainStatus, MigrationSupport};
 
 mod last_desired;
 mod placement;
@@ -131,6 +132,9 @@ pub struct HostStatus {
     /// Time at which the host's identity was revoked.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub revoked_at: Option<Timestamp>,
+    /// Progress of the host's drain; absent unless it is being drained.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub drain: Option<DrainStatus>,
 }
 
 /// A host's report about itself.
@@ -168,6 +172,9 @@ pub struct HostReport {
     /// The storage pools configured on the host.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub pools: Vec<HostPool>,
+    /// The agent's support for migrations; absent if it has none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub migration: Option<MigrationSupport>,
 }
 
 /// A host's connectivity to other hosts and to the external network.

@@ -21,7 +21,9 @@ mod provider;
 use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
-use crate::{Status, backup, compute, effective_rules, network, snapshot, ssh_key, storage, workspace};
+use crate::{
+    Status, backup, compute, effective_rules, migration, network, snapshot, ssh_key, storage, workspace,
+};
 use declare::kinds;
 use info::Declaration;
 pub use info::{Export, KindInfo, MetadataVariant, Scope, Verbs};
@@ -160,7 +162,7 @@ kinds! {
         words: ["host", "hosts"],
         provider: Fleet, scope: Global, metadata: Global, since: 1, export: No,
         spec: fleet::HostSpec, status: Some(Status),
-        with: [short_name, actions(&["cordon", "uncordon", "revoke"])],
+        with: [short_name, actions(&["cordon", "uncordon", "revoke", "drain"])],
     }
     ServiceAccount {
         name: "service-account", collection: "service-accounts", noun: "service account",
@@ -226,6 +228,13 @@ kinds! {
         provider: Identity, scope: Tenant, metadata: GlobalTenant, since: 4, export: Imported(60),
         spec: ssh_key::SshKeySpec, status: Some(ssh_key::SshKeyStatus),
         with: [readable_by_members],
+    }
+    Migration {
+        name: "migration", collection: "migrations", noun: "migration",
+        words: ["migration", "migrations"],
+        provider: Fleet, scope: Global, metadata: Global, since: 4, export: No,
+        spec: migration::MigrationSpec, status: Some(migration::MigrationStatus),
+        with: [short_name, actions(&["cancel"])],
     }
 }
 

@@ -29,6 +29,7 @@ pub mod json;
 mod kind;
 pub mod login;
 mod metadata;
+pub mod migration;
 mod name;
 pub mod network;
 pub mod portability;

@@ -68,6 +68,10 @@ codes! {
     Managed = "managed",
     /// The workflow would no longer do what its dry run listed.
     PlanChanged = "plan-changed",
+    /// The resource is being moved to another host. This ends without another request. Resources: the one that moves.
+    Migrating = "migrating",
+    /// The resource cannot leave its host, or no host can take it. Resources: the one to move.
+    CannotMigrate = "cannot-migrate",
 }
 
 impl ErrorCode {

@@ -213,7 +213,8 @@ impl State {
                 }))
             }
             (Spec::Instance(spec), Detail::Instance(instance)) => {
-                let hardware = instance.hardware.clone()?;
+                let mut hardware = instance.hardware.clone()?;
+                hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
                 Some(DesiredObject::Instance(Box::new(DesiredInstance {
                     uid: object.uid,
                     generation: instance.work.generation(),

@@ -6,6 +6,7 @@ mod backup;
 mod dangling;
 pub(crate) mod deadline;
 mod host;
+mod migration;
 mod network;
 mod snapshot;
 mod waiting;
@@ -60,6 +61,7 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
         Detail::Instance(instance) => explain_instance(state, object, instance, verdicts),
         Detail::Volume(volume) => explain_volume(state, object, volume),
         Detail::Host(host) => host::explain(state, object, host),
+        Detail::Migration(detail) => migration::explain(state, detail),
         Detail::Snapshot(detail) => snapshot::explain(state, object, detail),
         Detail::Backup(detail) => backup::explain(state, object, detail),
         Detail::BackupTarget(detail) if !object.is_deleting() => backup::explain_target(detail),
@@ -128,6 +130,9 @@ fn explain_instance(
         // This failure's own message already gives the next step.
         let suffix = if failure.reason == PAUSED_FOR_SPACE { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
+    }
+    if let Some(migrating) = migration::explain_member(state, object) {
+        return Some(migrating);
     }
     let step = |reason, message: &str| {
         Some(Explanation::new(
@@ -210,6 +215,9 @@ fn explain_volume(
     if let Some(failure) = volume.work.observed().obstacle() {
         let suffix = if volume.gone { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
+    }
+    if let Some(migrating) = migration::explain_member(state, object) {
+        return Some(migrating);
     }
     if !object.is_deleting() {
         if let Some(user) = state.referrers(&object.urn).find(|user| user.is_letting_go(&object.urn)) {

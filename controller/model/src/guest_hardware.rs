@@ -51,6 +51,23 @@ impl HostCapabilities<'_> {
 }
 
 impl State {
+    /// Names a part of a guest's hardware that `host` cannot provide. An emulated CPU is the same everywhere.
+    pub(crate) fn missing_hardware(&self, host: &str, guest: &crate::object::Hardware) -> Option<String> {
+        let virtualization = &self.host_detail(host)?.report.virtualization;
+        let offer = HostCapabilities { hardware: virtualization.guest_hardware.as_deref(), newest_cpu: None };
+        if !offer.supports_machine_type(guest.machine) {
+            return Some(format!("machine type {}", guest.machine.name()));
+        }
+        if virtualization.acceleration == Acceleration::Emulation {
+            return None;
+        }
+        if !offer.supports_cpu(guest.cpu_model) {
+            return Some(format!("CPU model {}", guest.cpu_model.name()));
+        }
+        let is_missing = |flag: &&str| offer.features().names().all(|offered| offered != *flag);
+        guest.cpu_features.names().find(is_missing).map(|flag| format!("CPU flag {flag}"))
+    }
+
     /// Returns the hardware for a guest placed now on a host in `zone` with the self-report `report`.
     pub(crate) fn newest_hardware(&self, zone: &str, report: Option<&HostReport>) -> BaseHardware {
         let acceleration =

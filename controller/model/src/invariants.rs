@@ -29,6 +29,7 @@ impl State {
                 self.check_instance(object, instance);
             }
             self.check_capture(object);
+            self.check_migration(object);
         }
     }
 
@@ -53,6 +54,7 @@ impl State {
         assert_eq!(rebuilt.permissions, self.permissions, "index of roles");
         assert_eq!(rebuilt.children, self.children, "children");
         assert_eq!(rebuilt.parts, self.parts, "index of parts");
+        assert_eq!(rebuilt.migrations, self.migrations, "index of unfinished migrations");
         assert_eq!(rebuilt.composites, self.composites, "index of composite resources");
         assert_eq!(rebuilt.usage, self.usage, "sums of tenants and workspaces");
         assert_eq!(rebuilt.claims, self.claims, "claims of addresses");
@@ -117,6 +119,13 @@ impl State {
     fn check_step(&self, object: &Object) {
         let urn = &object.urn;
         let step = current_step(self, object).map(|current| current.step);
+        if let Some(migration) = object.migration() {
+            return assert_eq!(
+                step.is_some(),
+                object.status.state == Phase::Creating,
+                "{urn}: {migration:?}"
+            );
+        }
         // A target that fails its probe waits for its owner, without a deadline.
         if matches!(&object.detail, Detail::BackupTarget(target) if target.failure.is_some())
             && step.is_none()
@@ -186,6 +195,9 @@ impl State {
             }
             if target.urn.kind() == Kind::BlockStorage
                 && let Some(placement) = object.placement()
+                && !matches!(&object.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&target.uid))
+                // Inventories rebind moved volumes one host at a time.
+                && self.read_only().is_none()
             {
                 let target_host = target.placement().map(|there| &*there.host);
                 assert_eq!(
@@ -195,6 +207,38 @@ impl State {
                     target.urn
                 );
             }
+        }
+    }
+
+    /// Checks that exactly the members of undecided migrations have an incoming placement, and that they are still on the source.
+    fn check_migration(&self, object: &Object) {
+        let urn = &object.urn;
+        if let Some(incoming) = object.incoming() {
+            let detail = self.by_uid(incoming.migration).and_then(|migration| migration.migration());
+            let detail = detail.unwrap_or_else(|| panic!("{urn} has lost its migration"));
+            assert_eq!(detail.progress.outcome, None, "{urn} is held by a decided migration");
+            assert_eq!(*incoming.placement.host, detail.progress.target, "{urn}");
+            assert!(
+                object.placement().is_none_or(|at| *at.host == detail.progress.source),
+                "{urn} has left the source"
+            );
+        }
+        if let Some(detail) = object.migration().filter(|detail| detail.progress.outcome.is_none()) {
+            for member in self.members_of(detail) {
+                assert_eq!(
+                    member.incoming().map(|incoming| incoming.migration),
+                    Some(object.uid),
+                    "{}",
+                    member.urn
+                );
+            }
+        }
+        if let Detail::Instance(instance) = &object.detail {
+            let is_held = instance.is_stopped_for_migration();
+            assert!(
+                !is_held || object.incoming().is_some(),
+                "{urn} is stopped for a migration that has ended"
+            );
         }
     }
 

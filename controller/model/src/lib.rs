@@ -25,6 +25,7 @@ mod guest_hardware;
 mod invariants;
 mod kinds;
 mod limits;
+mod migration;
 mod object;
 mod occupancy;
 mod orphans;
@@ -61,6 +62,7 @@ pub use command::{
     ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
     SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
+pub use command::{MigrationCommand, MigrationEvent, MigrationReport, MovedVolume};
 pub use composite::reconcile;
 pub use desired::{
     DesiredGroup, DesiredInstance, DesiredNetwork, DesiredNic, DesiredObject, DesiredRule, DesiredSnapshot,
@@ -71,6 +73,12 @@ pub use explain::{Explanation, explain};
 pub use kinds::{
     Link, LinkStrength, Mutability, SEALED_PREFIX, Spec, SpecError, SpecErrorKind, check_references,
     check_ssh_keys, read_shape,
+};
+pub use migration::{
+    DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
+};
+pub use object::{
+    AbortRequest, AwaitedChanges, DrainDetail, IncomingPlacement, MigrationDetail, MigrationMember,
 };
 pub use object::{
     BackupDetail, BackupDisk, BlocksDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,
@@ -91,7 +99,9 @@ pub use permissions::{VerbSet, Visibility, system_roles};
 pub use planted::plant;
 pub use planted::planted;
 pub use refusal::{FieldError, Refusal, RefusalClass};
-pub use restored::{InventoryComparison, LocationConflict, RestoreState, ResumeBlockers, UnknownObject};
+pub use restored::{
+    InventoryComparison, LocationConflict, RestoreState, ResumeBlockers, UnknownObject, is_epoch_of_a_move,
+};
 pub use standing::{Audience, scaled, standing};
 pub use state::{CoreState, RedeemedTokens, Replicas, SHARED_TENANT, State, canonical_tenant, is_shared};
 pub use transition::{

@@ -20,6 +20,7 @@ mod cpu;
 mod hardware;
 mod instance;
 mod layout;
+mod migration;
 mod settings;
 mod snapshot;
 mod volume;
@@ -33,6 +34,9 @@ pub use instance::{
     PendingChange, PendingSize,
 };
 pub use layout::{Layout, ReadError};
+pub use migration::{
+    AbortRequest, AwaitedChanges, DrainDetail, IncomingPlacement, MigrationDetail, MigrationMember,
+};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
@@ -252,6 +256,8 @@ pub enum Detail {
     Backup(Box<BackupDetail>),
     /// Detail of a backup target or bucket.
     BackupTarget(Box<TargetDetail>),
+    /// Detail of a migration.
+    Migration(Box<MigrationDetail>),
 }
 
 impl Detail {
@@ -370,6 +376,9 @@ pub struct HostDetail {
     /// Addresses that it uses on the provider network. Empty before cluster version 4.
     #[serde(skip_serializing_if = "HostAddresses::is_empty", default)]
     pub addresses: HostAddresses,
+    /// Set from a drain request until the host is uncordoned.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub drain: Option<Box<DrainDetail>>,
 }
 
 /// A host's addresses on the provider network, as last reported.

@@ -1,7 +1,7 @@
 //! Host capacity and allocation: indexes in `State` that let placement read one entry per host instead of the host's objects.
 //!
 //! The allocation is the sum over all objects bound to a host, in any state: an object being deleted counts until its host reports
-//! it gone. Limits are the host's capacity times the operator's overcommit ratio. If they fall below the allocation (the host
+//! it gone, and one being migrated counts on both hosts. Limits are the host's capacity times the operator's overcommit ratio. If they fall below the allocation (the host
 //! shrank), nothing new is placed and nothing is moved.
 
 use std::cmp::Reverse;
@@ -80,6 +80,27 @@ fn share(object: &Object) -> Option<HostShare<'_>> {
         }
         _ => None,
     }
+}
+
+/// Returns the capacity that an object's migration reserves on its target.
+fn incoming_share(object: &Object) -> Option<HostShare<'_>> {
+    let incoming = object.incoming()?;
+    let mut allocated = Allocation::default();
+    match (&object.spec, &object.detail) {
+        (_, Detail::Instance(instance)) => {
+            let (vcpus, memory_mib) = instance.largest_size()?;
+            (allocated.vcpus, allocated.memory_mib) = (vcpus.into(), memory_mib);
+        }
+        (Spec::BlockStorage(spec), Detail::Volume(volume)) if incoming.pool.is_none() => {
+            allocated.disk_mib = volume.reserved_mib(spec);
+        }
+        _ => return None,
+    }
+    Some(HostShare { host: &incoming.placement.host, allocated, group: AntiAffinityGroup::of(object) })
+}
+
+fn shares(object: Option<&Object>) -> [Option<HostShare<'_>>; 2] {
+    [object.and_then(share), object.and_then(incoming_share)]
 }
 
 /// Index key of a schedulable host: zone, free memory, name.
@@ -216,14 +237,14 @@ impl State {
 
     /// Updates the allocation when `new` replaces `old`.
     pub(crate) fn update_allocation(&mut self, old: Option<&Object>, new: Option<&Arc<Object>>) {
-        let (before, now) = (old.and_then(share), new.and_then(|new| share(new)));
+        let (before, now) = (shares(old), shares(new.map(|new| &**new)));
         if before == now {
             return;
         }
-        if let Some((share, old)) = before.zip(old) {
+        for (share, old) in before.into_iter().filter_map(|share| share.zip(old)) {
             self.vacate(share, &old.urn);
         }
-        if let Some((share, new)) = now.zip(new) {
+        for (share, new) in now.into_iter().filter_map(|share| share.zip(new)) {
             self.occupy(share, &new.urn);
         }
     }
@@ -283,7 +304,7 @@ impl State {
 
 /// Returns whether this change may let a waiting instance fit.
 pub(crate) fn frees_capacity(old: Option<&Object>, new: Option<&Object>) -> bool {
-    let released = old.and_then(share).is_some_and(|old| new.and_then(share).as_ref() != Some(&old));
+    let released = shares(old).iter().zip(shares(new)).any(|(old, new)| old.is_some() && *old != new);
     let differs = |new: &Object| old.is_none_or(|old| old.spec != new.spec);
     let affects_placement = new.is_some_and(|new| match &new.spec {
         Spec::Host(_) => old.and_then(HostOffer::of) != HostOffer::of(new),

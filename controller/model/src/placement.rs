@@ -65,6 +65,8 @@ pub enum PlacementRule {
     DiskNearlyFull,
     /// The host has no access to the storage pool of one of the instance's volumes.
     Pool,
+    /// A volume of the instance is being migrated, so its host is not known yet.
+    VolumeMigrating,
 }
 
 impl PlacementRule {
@@ -87,6 +89,7 @@ impl PlacementRule {
             PlacementRule::Vcpus => "with insufficient vCPUs",
             PlacementRule::Memory => "with insufficient memory",
             PlacementRule::Pool => "without the storage that the instance's volumes require",
+            PlacementRule::VolumeMigrating => "waiting for a volume that is being moved",
             PlacementRule::Disk => "with insufficient disk space",
             PlacementRule::DiskNearlyFull => "with a nearly full disk",
         }
@@ -165,6 +168,7 @@ fn demand_of_any_architecture(
     for volume in state.strong_targets(instance) {
         let Some(volume) = state.get(&volume) else { continue };
         match (volume.placement(), &volume.spec) {
+            _ if volume.incoming().is_some() => return Err(PlacementRule::VolumeMigrating),
             (Some(_), _) if state.can_change_host(volume) => space.add(volume.pool(), 0),
             (Some(placement), _) => reach.push(placement.host.clone()),
             (None, Spec::BlockStorage(spec)) => space.add(volume.pool(), spec.size_gb),
@@ -201,6 +205,45 @@ pub(crate) fn fits(state: &State, instance: &Object, host: &str) -> Result<Insta
     let offer = HostOffer { physical_mib: u64::MAX, ..HostOffer::of(found).ok_or(PlacementRule::Unknown)? };
     check(state, &demand, host, offer, state.allocated(host))?;
     Ok(size)
+}
+
+/// Checks that `host` can take a migrating instance or volume, whose volumes need `space`.
+///
+/// # Errors
+/// The first rule that rejects the host.
+pub(crate) fn takes_migration(
+    state: &State,
+    subject: &Object,
+    space: SpaceRequest,
+    host: &str,
+    ignore_cordon: bool,
+) -> Result<(), PlacementRule> {
+    let offer_of = |host: &str| HostOffer::of(state.get(&Urn::global(Kind::Host, host))?);
+    let source = subject.placement().and_then(|placement| offer_of(&placement.host));
+    let (source, offer) = source.zip(offer_of(host)).ok_or(PlacementRule::Unknown)?;
+    let instance = if let Detail::Instance(instance) = &subject.detail { Some(instance) } else { None };
+    let (vcpus, memory_mib) = instance.and_then(|instance| instance.largest_size()).unwrap_or_default();
+    let demand = PlacementDemand {
+        zone: source.zone.to_owned(),
+        vcpus,
+        memory_mib,
+        uefi: size(state, subject).is_some_and(|size| size.firmware == BootMode::Uefi),
+        foreign_arch: false,
+        space,
+        volume_hosts: Vec::new(),
+        apart_from: AntiAffinityGroup::of(subject)
+            .map(|group| state.hosts_of_group(&group, subject))
+            .unwrap_or_default(),
+        connectivity: Connectivity::Isolated,
+    };
+    let offer = HostOffer { cordoned: offer.cordoned && !ignore_cordon, ..offer };
+    check(state, &demand, host, offer, state.allocated(host))
+}
+
+/// Returns the MiB of a host's memory that are not allocated.
+pub(crate) fn free_memory_mib(state: &State, host: &Object) -> u64 {
+    let allocated = state.allocated(host.urn.name());
+    HostOffer::of(host).map_or(0, |offer| offer.memory_mib.saturating_sub(allocated.memory_mib))
 }
 
 /// Maximum number of fitting hosts to compare if none has the preferred connectivity.

@@ -62,6 +62,7 @@ impl State {
         volume.pool().is_some_and(|pool| pool.made)
             && detail.work.is_done()
             && detail.capture.is_none()
+            && volume.incoming().is_none()
             && !self.referrers(&volume.urn).any(|user| holds(user))
     }
 
@@ -72,19 +73,22 @@ impl State {
 
     /// Updates the storage pool allocation when `new` replaces `old`.
     pub(crate) fn count_pooled(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        let share = |object: &Object| match (&object.spec, &object.detail) {
-            (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
-                Some((volume.pool.as_ref()?.id?, volume.reserved_mib(spec)))
+        let shares = |object: Option<&Object>| match object.map(|object| (&object.spec, &object.detail)) {
+            Some((Spec::BlockStorage(spec), Detail::Volume(volume))) => {
+                let own = volume.pool.as_ref().and_then(|pool| pool.id);
+                let incoming = volume.work.incoming().and_then(|incoming| incoming.pool.as_ref()?.id);
+                [own, incoming.filter(|_| incoming != own)]
+                    .map(|pool| Some((pool?, volume.reserved_mib(spec))))
             }
-            _ => None,
+            _ => [None, None],
         };
-        if let Some((pool, mib)) = old.and_then(share) {
+        for (pool, mib) in shares(old).into_iter().flatten() {
             match self.pooled_mib(Some(pool)) - mib {
                 0 => self.pooled.remove(&pool),
                 left => self.pooled.insert(pool, left),
             };
         }
-        if let Some((pool, mib)) = new.and_then(share) {
+        for (pool, mib) in shares(new).into_iter().flatten() {
             *self.pooled.entry(pool).or_default() += mib;
         }
     }

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rempart_api::migration::{MigrationOutcome, MigrationPhase};
 use rempart_api::{Kind, Phase, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -117,6 +118,7 @@ impl State {
         let raise = |object: &Arc<Object>| {
             let mut object = (**object).clone();
             raise_epochs(&mut object, incarnation);
+            end_migration(&mut object, clock);
             forget_host(&mut object, restored_at);
             invalidate(&mut object, clock);
             object
@@ -189,6 +191,35 @@ fn raise_epochs(object: &mut Object, incarnation: u64) {
         }
         _ => {}
     }
+}
+
+/// Ends the migrations and drains in the backup. The hosts' inventories show where their resources are now.
+fn end_migration(object: &mut Object, now: Timestamp) {
+    if let Some(work) = object.work_mut() {
+        work.set_incoming(None);
+    }
+    match &mut object.detail {
+        Detail::Instance(instance) => {
+            if instance.is_stopped_for_migration() {
+                instance.pending.iter_mut().for_each(|change| change.migration = false);
+            }
+        }
+        Detail::Host(host) => host.drain = None,
+        Detail::Migration(detail) if detail.progress.phase != MigrationPhase::Finished => {
+            let progress = &mut detail.progress;
+            (progress.phase, progress.since) = (MigrationPhase::Finished, now);
+            progress.outcome = Some(MigrationOutcome::Failed);
+            progress.failure =
+                Some("the control plane was restored from a backup, unless it had moved by then".to_owned());
+            object.status.enter(Phase::Error, now);
+        }
+        _ => {}
+    }
+}
+
+/// Returns whether a placement with this epoch follows one on another host, within one incarnation of the cluster.
+pub fn is_epoch_of_a_move(epoch: u64) -> bool {
+    epoch % EPOCHS_PER_INCARNATION > 1
 }
 
 /// Discards a host's stale status: the restored cluster has not heard from it yet.

@@ -134,6 +134,8 @@ pub struct State {
     pub(crate) children: OrdMap<Urn, ChildCounts>,
     /// (owner, part) of every resource with a recorded owner.
     pub(crate) parts: OrdSet<(Urn, Urn)>,
+    /// (host, migration) for the source and the target of every unfinished migration.
+    pub(crate) migrations: OrdSet<(Name, Urn)>,
     /// Resources of composite kinds.
     pub(crate) composites: OrdSet<Urn>,
     /// Address ownership.

@@ -58,6 +58,10 @@ pub enum Step {
     VerifyingBackup,
     RemovingBackup,
     AwaitingKey,
+    AwaitingMigration,
+    PreparingMigration,
+    Transferring,
+    FinishingMigration,
 }
 
 /// The party that must act for a step to end.
@@ -168,13 +172,14 @@ const IMAGE: &[Kind] = &[Kind::Image];
 const SNAPSHOT: &[Kind] = &[Kind::Snapshot];
 const BACKUP: &[Kind] = &[Kind::Backup];
 const TENANT: &[Kind] = &[Kind::Tenant];
+const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 use StepOwner::{Agent, Controllers, Operator, Placement};
 use TimeoutPolicy::{Fail, Report};
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: [StepInfo; 32] = [
+pub static STEPS: [StepInfo; 36] = [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         "A host that can run the instance.",
         "The instance is placed automatically as soon as a host can run it, even after the deadline.",
@@ -340,6 +345,26 @@ pub static STEPS: [StepInfo; 32] = [
             "The operation continues as soon as the volume is unlocked.",
             "Only the tenant can resolve this; a day is enough to notice",
         ),
+    row(Step::AwaitingMigration, "awaiting-migration", &[], Controllers, 6 * HOUR, Report).described(
+        "The move of an instance or volume to another host.",
+        "The request is carried out when the move has ended.",
+        "The migration has its own deadlines; this one covers a few attempts",
+    ),
+    row(Step::PreparingMigration, "preparing-migration", MIGRATION, Agent, 6 * HOUR, Report).described(
+        "Readiness of both hosts, and the end of other work on the resource.",
+        "The transfer then begins.",
+        "A migration may be queued behind others, or behind a backup",
+    ),
+    row(Step::Transferring, "transferring", MIGRATION, Agent, 15 * MINUTE, Report).per_gib(120).described(
+        "Transfer of volumes and memory to the target host.",
+        "The source host then hands the resource over. Until then, the migration can be cancelled.",
+        "8 MiB/s of the volumes' full size and the guest's memory",
+    ),
+    row(Step::FinishingMigration, "finishing-migration", MIGRATION, Agent, 15 * MINUTE, Report).described(
+        "Confirmation by the host that has the resource, and deletion of the other host's copy.",
+        "The migration is then finished.",
+        "Longer than a host takes to reboot",
+    ),
 ];
 
 impl Step {

@@ -36,8 +36,8 @@ impl UsageSums {
         count(Countable::Resources, 1);
         match (&object.spec, &object.detail) {
             (Spec::Instance(_), Detail::Instance(instance)) => {
-                let (vcpu, ram_gb) = match &instance.hardware {
-                    Some(hardware) => (hardware.vcpus.into(), hardware.memory_mib.div_ceil(1 << 10)),
+                let (vcpu, ram_gb) = match instance.largest_size() {
+                    Some((vcpus, memory_mib)) => (vcpus.into(), memory_mib.div_ceil(1 << 10)),
                     None => state.requested_size(object),
                 };
                 count(Countable::Instances, 1);

@@ -26,7 +26,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{BatchStep, Command, ObjectReport};
+use crate::command::{BatchStep, Command, HostAction, HostCommand, ObjectReport};
 use crate::kinds::Spec;
 
 /// A cluster version. Defaults to the first if absent from stored data.
@@ -117,6 +117,9 @@ impl ClusterVersion {
     /// The first at which backup schedules have a time of day and calendar retention.
     pub(crate) const WITH_CALENDAR_SCHEDULES: ClusterVersion = ClusterVersion(4);
 
+    /// The first with migrations and drains.
+    pub const WITH_MIGRATIONS: ClusterVersion = ClusterVersion(4);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -173,6 +176,13 @@ impl Command {
             Self::Batch(batch) => {
                 let puts = batch.steps.iter().filter_map(BatchStep::put);
                 puts.map(|put| put.spec.since()).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+            }
+            Self::Migration(_) | Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => {
+                ClusterVersion::WITH_MIGRATIONS
+            }
+            Self::HostSeen(seen) if seen.report.migration.is_some() => ClusterVersion::WITH_MIGRATIONS,
+            Self::Compare(compare) if compare.things.iter().any(|item| item.moved.is_some()) => {
+                ClusterVersion::WITH_MIGRATIONS
             }
             Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
             Self::Adopt(_) => ClusterVersion(3),

@@ -201,6 +201,11 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
                 set("powerStateSince", json!(since));
             }
         }
+        (_, Detail::Migration(migration)) => {
+            if let Value::Object(progress) = json!(migration.progress) {
+                progress.into_iter().for_each(|(name, value)| set(&name, value));
+            }
+        }
         (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
             set("sizeGB", json!(volume.realised_size_gb.unwrap_or(spec.size_gb)));
             set("serial", json!(HardwareDisk { volume: object.uid, slot: 0 }.serial()));
@@ -320,6 +325,7 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         volumes: allocated.volumes,
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
+        drain: crate::drain_status(state, object.urn.name()),
     })
 }
 

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use prost::Message as _;
 use rempart_api::{Kind, Urn};
 use rempart_model::{DesiredObject, Detail, Object, State};
-use rempart_proto::agent::v1::{Desired, OrphanAction, OrphanOrder, OrphanOrders, Stamp};
+use rempart_proto::agent::v1::{Desired, Migrations, OrphanAction, OrphanOrder, OrphanOrders, Stamp};
 use tonic::Status;
 
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
-use super::{Fleet, wire};
+use super::{Fleet, migrations, wire};
 
 /// Returns the host's orders for orphans: those given by operators, and those for objects that moved to another host.
 pub(super) fn orders(state: &State, host: &str) -> OrphanOrders {
@@ -55,7 +56,9 @@ pub(super) fn full_state(
 ) -> Result<Desired, Status> {
     *sent = LastSent::default();
     let networks = carried.changes(state, host, |_| true, sent);
-    let message = Desired { whole: true, orders: Some(orders.clone()), networks, ..empty_message(state) };
+    let migrations = changed_migrations(fleet, state, host, sent)?;
+    let message =
+        Desired { whole: true, orders: Some(orders.clone()), networks, migrations, ..empty_message(state) };
     compile(fleet, state, state.on_host(host), message, sent)
 }
 
@@ -73,9 +76,17 @@ pub(super) fn delta(
     changed: &BTreeSet<Urn>,
     sent: &mut LastSent,
 ) -> Result<Desired, Status> {
-    let (local, remote) = partition_by_host(state, host, changed);
+    let (mut local, remote) = partition_by_host(state, host, changed);
+    // A target that is told to take over gets the members with that order, whatever their last change was.
+    let members = state.migrations_of(host).flat_map(|(_, migration)| &migration.members);
+    let members = members.filter_map(|member| state.by_uid(member.uid));
+    local.extend(
+        members.filter(|member| member.placement().is_some_and(|placement| *placement.host == *host)),
+    );
     remote.into_iter().for_each(|urn| sent.forget(urn));
-    compile(fleet, state, local.into_iter(), empty_message(state), sent)
+    // In the same message as the objects and networks that depend on them.
+    let migrations = changed_migrations(fleet, state, host, sent)?;
+    compile(fleet, state, local.into_iter(), Desired { migrations, ..empty_message(state) }, sent)
 }
 
 /// Splits these names into objects on this host and the rest. By the time of the lookup, a name may belong to another object on
@@ -115,23 +126,45 @@ fn compile<'a>(
         let object =
             fleet.inner.sealer.open(object).map_err(|closed| Status::internal(closed.to_string()))?;
         match state.desired(&object) {
-            Some(DesiredObject::Volume(volume)) => {
-                let key = volume.encrypted.then(|| fleet.inner.sealer.volume_key(volume.uid));
-                let volume = wire::volume(volume, key);
-                if sent.changed(&object.urn, &volume) {
-                    desired.volumes.push(volume);
-                }
-            }
-            Some(DesiredObject::Instance(instance)) => {
-                let instance = wire::instance(*instance);
-                if sent.changed(&object.urn, &instance) {
-                    desired.instances.push(instance);
-                }
-            }
             None => sent.forget(&object.urn),
+            wanted => push_object(fleet, &mut desired, wanted, |encoded| sent.changed(&object.urn, encoded)),
         }
     }
     Ok(desired)
+}
+
+/// Adds an object to a message, if `is_new` holds for its encoded form.
+pub(super) fn push_object(
+    fleet: &Fleet,
+    message: &mut Desired,
+    object: Option<DesiredObject>,
+    is_new: impl FnOnce(&[u8]) -> bool,
+) {
+    match object {
+        Some(DesiredObject::Volume(volume)) => {
+            let key = volume.encrypted.then(|| fleet.inner.sealer.volume_key(volume.uid));
+            message
+                .volumes
+                .extend(Some(wire::volume(volume, key)).filter(|new| is_new(&new.encode_to_vec())));
+        }
+        Some(DesiredObject::Instance(instance)) => {
+            message
+                .instances
+                .extend(Some(wire::instance(*instance)).filter(|new| is_new(&new.encode_to_vec())));
+        }
+        None => {}
+    }
+}
+
+/// Returns the host's migrations if they differ from those last sent.
+pub(super) fn changed_migrations(
+    fleet: &Fleet,
+    state: &State,
+    host: &str,
+    sent: &mut LastSent,
+) -> Result<Option<Migrations>, Status> {
+    let all = migrations::desired(fleet, state, host)?;
+    Ok(sent.changed(&Urn::global(Kind::Migration, ""), &all.encode_to_vec()).then_some(all))
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 
-use prost::Message;
 use rempart_api::Urn;
 
 /// A keyed 64-bit hash of the last message for each object. The key is random, so that a tenant cannot craft two desired states
@@ -18,9 +17,9 @@ pub(super) struct LastSent {
 }
 
 impl LastSent {
-    /// Records a message for an object. False if it equals the last one.
-    pub(super) fn changed(&mut self, urn: &Urn, message: &impl Message) -> bool {
-        let digest = self.key.hash_one(message.encode_to_vec());
+    /// Records the encoded message for an object. False if it equals the last one.
+    pub(super) fn changed(&mut self, urn: &Urn, encoded: &[u8]) -> bool {
+        let digest = self.key.hash_one(encoded);
         self.hashes.insert(urn.clone(), digest) != Some(digest)
     }
 
@@ -32,6 +31,7 @@ impl LastSent {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
     use rempart_api::Kind;
     use rempart_proto::agent::v1::Volume;
 
@@ -40,7 +40,7 @@ mod tests {
     #[test]
     fn only_changed_messages_are_sent() {
         let (one, other) = (Urn::global(Kind::Host, "a"), Urn::global(Kind::Host, "b"));
-        let volume = |generation| Volume { generation, ..Volume::default() };
+        let volume = |generation| Volume { generation, ..Volume::default() }.encode_to_vec();
         let mut sent = LastSent::default();
         assert!(sent.changed(&one, &volume(1)));
         assert!(!sent.changed(&one, &volume(1)));

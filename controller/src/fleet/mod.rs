@@ -13,6 +13,7 @@ mod addresses;
 mod desired;
 mod in_flight;
 mod last_sent;
+mod migrations;
 mod networks;
 mod session;
 mod wire;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use prost::Message as _;
 use rempart_api::Urn;
 use rempart_api::network::{Direction, IpVersion};
 use rempart_model::{
@@ -48,7 +49,7 @@ impl CarriedNetworks {
             let Some(network) = state.desired_network(host, urn) else { continue };
             self.uids.insert(*uid);
             let message = message(network);
-            if sent.changed(urn, &message) {
+            if sent.changed(urn, &message.encode_to_vec()) {
                 changes.push(message);
             }
         }
@@ -135,6 +136,8 @@ fn local_nic(nic: LocalNic) -> proto::LocalNic {
         public_addresses: nic.public_addresses.into_iter().map(pair).collect(),
         mbit_per_second: nic.mbit_per_second,
         packets_per_second: nic.packets_per_second,
+        migration_peer: nic.migration_peer.map(|peer| peer.to_string()).unwrap_or_default(),
+        standby: nic.standby,
     }
 }
 

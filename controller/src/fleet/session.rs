@@ -7,7 +7,8 @@ use rempart_api::fleet::{HostReport, Virtualization};
 use rempart_api::{Kind, Urn};
 use rempart_identity::Certificate;
 use rempart_model::{
-    ClusterVersion, Command, CompareCommand, Detail, HostSeen, ObjectReport, ReportCommand, State,
+    ClusterVersion, Command, CompareCommand, Detail, HostSeen, MigrationCommand, ObjectReport, ReportCommand,
+    State,
 };
 use rempart_proto::agent::v1::agent_message::Message as AgentSays;
 use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
@@ -26,7 +27,7 @@ use super::desired::{delta, empty_message, full_state, inventory_request, orders
 use super::in_flight::InFlight;
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
-use super::{Fleet, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, SessionGuard, wire};
+use super::{Fleet, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, SessionGuard, migrations, wire};
 
 /// A report is at most about 6 KiB (its failure message is bounded), and an entry at most 2 MiB.
 const REPORTS_PER_ENTRY: usize = 200;
@@ -220,8 +221,9 @@ async fn serve(
                     send(outgoing, ControllerSays::Desired(full)).await?;
                 }
                 let mut desired = delta(fleet, &state, host, &changed, &mut sent)?;
-                if itself || changed.iter().any(|urn| urn.kind() == Kind::Network) {
-                    let may_differ = |urn: &Urn| itself || changed.contains(urn);
+                let all_networks = itself || desired.migrations.is_some();
+                if all_networks || changed.iter().any(|urn| urn.kind() == Kind::Network) {
+                    let may_differ = |urn: &Urn| all_networks || changed.contains(urn);
                     desired.networks = carried.changes(&state, host, may_differ, &mut sent);
                 }
                 let now_ordered = orders(&state, host);
@@ -299,6 +301,8 @@ fn is_all_known(state: &State, host: &str, reported: &HostReport) -> bool {
     let hardware = |report: &HostReport| report.virtualization.guest_hardware.is_some();
     (reported.disk.is_none() || detail.report.disk.is_some())
         && (!hardware(reported) || hardware(&detail.report))
+        && (state.core().version < ClusterVersion::WITH_MIGRATIONS
+            || reported.migration == detail.report.migration)
 }
 
 /// Records the host's properties in the log if they changed, or if `anyway` is set.
@@ -315,6 +319,9 @@ async fn record_host(
         report.pools.clear();
         report.virtualization.guest_hardware = None;
         report.leftovers.iter_mut().for_each(|left| left.last_desired = None);
+    }
+    if state.core().version < ClusterVersion::WITH_MIGRATIONS {
+        report.migration = None;
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),
@@ -365,6 +372,17 @@ async fn propose_reports(
     }
     metrics::counter!("rempart_reports_total").increment(1);
     let sequence = observed.sequence;
+    if !observed.migrations.is_empty() {
+        let report = MigrationCommand::Report {
+            host: hello.host.clone(),
+            migrations: migrations::reports(&observed.migrations),
+        };
+        let command = Command::Migration(Box::new(report));
+        // Awaited, because the reports that follow may count only on the host that this one moves their objects to.
+        if fleet.inner.replica.state().would_change(&command) {
+            fleet.propose(command).await?;
+        }
+    }
     let mut objects = wire::reports(observed)?;
     if fleet.inner.replica.state().core().version < ClusterVersion::WITH_HOT_UNPLUG {
         objects.iter_mut().for_each(ObjectReport::clear_disk_fields);

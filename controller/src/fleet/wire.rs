@@ -7,12 +7,13 @@ use rempart_api::fleet::{
     LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
     VolumePool,
 };
+use rempart_api::migration::MigrationSupport;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
     DesiredInstance, DesiredNic, DesiredSnapshot, DesiredVolume, Failure, InstanceReport, InventoryItem,
-    InventoryKind, ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport, TakenSnapshot,
-    VolumeReport,
+    InventoryKind, MovedVolume, ObjectReport, OffCause, OrphanAction, ResourceOrigin, SnapshotsReport,
+    TakenSnapshot, VolumeReport, is_epoch_of_a_move,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -37,6 +38,9 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
         pools: Vec::new(),
+        migration: hello
+            .migration
+            .map(|own| MigrationSupport { max_parallel: own.max_parallel.max(1), receives: own.receives }),
     })
 }
 
@@ -182,11 +186,7 @@ fn last_volume(volume: proto::Volume) -> Option<LastDesired> {
         source_image_ref: origin.and_then(|origin| serde_json::from_str(&origin.image).ok()),
         boot: origin.and_then(|origin| boot(origin.firmware())),
         encrypted: volume.encryption.is_some(),
-        pool: volume.pool.map(|pool| VolumePool {
-            name: pool.name.chars().take(64).collect(),
-            id: uid(&pool.id).ok(),
-            made: pool.made,
-        }),
+        pool: volume.pool.as_ref().map(volume_pool),
         customer_key: volume
             .encryption
             .and_then(|encryption| encryption.customer_key)
@@ -195,6 +195,10 @@ fn last_volume(volume: proto::Volume) -> Option<LastDesired> {
     });
     let (reference, sku_ref) = volume.origin.map(convert_origin).unwrap_or_default();
     Some(LastDesired { reference, sku_ref, epoch: volume.epoch, object })
+}
+
+fn volume_pool(pool: &proto::VolumePool) -> VolumePool {
+    VolumePool { name: pool.name.chars().take(64).collect(), id: uid(&pool.id).ok(), made: pool.made }
 }
 
 /// Returns the original resource and its SKU.
@@ -428,13 +432,17 @@ pub(super) fn inventory(reported: &proto::Everything) -> Result<Vec<InventoryIte
             proto::ThingKind::Volume => InventoryKind::Volume,
             proto::ThingKind::Instance => InventoryKind::Instance,
         };
-        Some(uid(&item.uid).map(|uid| InventoryItem {
-            uid,
-            sort: kind,
-            here: item.here,
-            going: item.going,
-            running: item.running,
-            off_cause: off_cause(item.off_cause()),
+        Some(uid(&item.uid).map(|uid| {
+            InventoryItem {
+                uid,
+                sort: kind,
+                here: item.here,
+                going: item.going,
+                running: item.running,
+                off_cause: off_cause(item.off_cause()),
+                moved: is_epoch_of_a_move(item.epoch)
+                    .then(|| MovedVolume { pool: item.pool.as_ref().map(volume_pool) }),
+            }
         }))
     };
     reported.things.iter().filter_map(convert).collect()

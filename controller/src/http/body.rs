@@ -2,6 +2,7 @@
 
 use rempart_api::action::Resize;
 use rempart_api::fields::{self, UnknownField};
+use rempart_api::migration::Drain;
 use rempart_api::storage::BlobSpec;
 use rempart_api::{Kind, ProblemSource, StringMap, Urn, json};
 use rempart_model::{Spec, SpecError, SpecErrorKind, canonical_tenant, read_shape};
@@ -74,6 +75,18 @@ pub(super) fn parse_size(bytes: &[u8]) -> Result<Resize, ApiError> {
         ApiError::BadRequest(format!("the body must be {{\"skuRef\": \"skus/NAME\"}}: {error}"))
     })?;
     read_shape("", &json).map_err(malformed)
+}
+
+/// Parses the options of a drain, which may be omitted.
+pub(super) fn parse_drain(bytes: &[u8]) -> Result<Drain, ApiError> {
+    if bytes.is_empty() {
+        return Ok(Drain::default());
+    }
+    serde_json::from_slice(bytes).map_err(|_| {
+        ApiError::BadRequest(
+            "the body must be empty, or {\"fallback\": F} with none, cold or shutdown".to_owned(),
+        )
+    })
 }
 
 /// Parses a volume key. Errors never echo the body.

@@ -44,6 +44,7 @@ use axum::http::{HeaderMap, Method, Request as HttpRequest, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use rempart_api::Kind;
 use rempart_api::action::InstanceAction;
+use rempart_model::HostAction;
 use uuid::Uuid;
 
 pub use audit::{AssistantJournal, RefusalJournal};
@@ -209,6 +210,10 @@ async fn answer(
         let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_size(&bytes));
         let parsed = permissions_first(service, id, &caller, &call, parsed).await?;
         call.set_size(parsed);
+    } else if let Call::Host { action: HostAction::Drain(_), .. } = call {
+        let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_drain(&bytes));
+        let drain = permissions_first(service, id, &caller, &call, parsed).await?;
+        call.set_fallback(drain.fallback);
     } else if let Call::Unlock { urn, .. } = &call {
         let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_key(&bytes));
         call = Call::Unlock {

@@ -177,6 +177,11 @@ fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut Schema
         let mut post = operation(action, format!("{}: {name}", capitalise(action)));
         post["parameters"] = json!([version()]);
         post["responses"] = responses(&[("202", "Accepted", None)]);
+        if *action == "drain" {
+            let schema = schemas.subschema_for::<rempart_api::migration::Drain>().to_value();
+            post["requestBody"] =
+                json!({ "required": false, "content": { "application/json": { "schema": schema } } });
+        }
         paths.insert(format!("{path}/{{name}}/{action}"), json!({ "parameters": own, "post": post }));
     }
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use axum::http::Method;
 use rempart_api::action::{self, InstanceAction, Resize};
 use rempart_api::fleet::Repair;
+use rempart_api::migration::DrainFallback;
 use rempart_api::storage::Unlock;
 use rempart_api::workflow::{self, Mode, Workflow};
 use rempart_api::{ErrorCode, Kind, Provider, Reference, Scope, Urn, Verbs, standing};
@@ -72,19 +73,23 @@ pub(super) enum SubPath {
     Cordon,
     Uncordon,
     Revoke,
+    Drain,
+    Cancel,
     Content,
     Restore,
     Unlock,
 }
 
 impl SubPath {
-    const ALL: [SubPath; 9] = [
+    const ALL: [SubPath; 11] = [
         SubPath::Start,
         SubPath::Stop,
         SubPath::Restart,
         SubPath::Cordon,
         SubPath::Uncordon,
         SubPath::Revoke,
+        SubPath::Drain,
+        SubPath::Cancel,
         SubPath::Content,
         SubPath::Restore,
         SubPath::Unlock,
@@ -98,6 +103,8 @@ impl SubPath {
             SubPath::Cordon => "cordon",
             SubPath::Uncordon => "uncordon",
             SubPath::Revoke => "revoke",
+            SubPath::Drain => "drain",
+            SubPath::Cancel => "cancel",
             SubPath::Content => "content",
             SubPath::Restore => "restore",
             SubPath::Unlock => "unlock",
@@ -112,7 +119,8 @@ impl SubPath {
     fn kind(self) -> Kind {
         match self {
             SubPath::Start | SubPath::Stop | SubPath::Restart => Kind::Instance,
-            SubPath::Cordon | SubPath::Uncordon | SubPath::Revoke => Kind::Host,
+            SubPath::Cordon | SubPath::Uncordon | SubPath::Revoke | SubPath::Drain => Kind::Host,
+            SubPath::Cancel => Kind::Migration,
             SubPath::Content | SubPath::Unlock => Kind::BlockStorage,
             SubPath::Restore => Kind::Snapshot,
         }
@@ -309,6 +317,8 @@ impl RouteTarget {
             SubPath::Cordon => host(urn, HostAction::Cordon),
             SubPath::Uncordon => host(urn, HostAction::Uncordon),
             SubPath::Revoke => host(urn, HostAction::Revoke),
+            SubPath::Drain => host(urn, HostAction::Drain(DrainFallback::None)),
+            SubPath::Cancel => Call::CancelMigration { urn },
             SubPath::Restore => Call::Restore { urn, if_unmodified_since: None },
             SubPath::Unlock => Call::Unlock { urn, key: Unlock::default() },
             SubPath::Content => {

@@ -9,6 +9,7 @@ mod deadlines;
 mod founding;
 mod handover;
 mod hosts;
+mod migrations;
 mod placement;
 mod replicas;
 mod restored;
@@ -90,6 +91,7 @@ pub async fn run(
             // changes wait until it accepts writes.
             () = restored::run(&node, &replica) => {}
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
+            () = restored::once_resumed(&replica, migrations::run(&node, &replica)) => return,
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
@@ -123,6 +125,7 @@ pub(crate) async fn run_without_sessions(
             _ = leadership.wait_for(|now| !now.is_me || now.term != term) => {}
             () = founding::run(&node, &replica, &founding) => {}
             () = placement::run(&node, &replica) => return,
+            () = migrations::run(&node, &replica) => return,
             () = tenants::run(&node, &replica) => return,
             () = replicas::run(&node, &replica, &check_leaving, &held_up) => return,
             () = deadlines::run(&node, &replica, deadline_percent) => {}

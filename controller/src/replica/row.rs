@@ -80,6 +80,15 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::HostAction::Cordon => ("cordon", host.urn.to_string()),
             rempart_model::HostAction::Uncordon => ("uncordon", host.urn.to_string()),
             rempart_model::HostAction::Revoke => ("revoke", host.urn.to_string()),
+            rempart_model::HostAction::Drain(_) => ("drain", host.urn.to_string()),
+        },
+        Command::Migration(command) => match &**command {
+            rempart_model::MigrationCommand::Create(put, _) => ("put", put.urn.to_string()),
+            rempart_model::MigrationCommand::Cancel(urn) => ("cancel", urn.to_string()),
+            rempart_model::MigrationCommand::ShutDown(uid) => ("shut-down", uid.to_string()),
+            rempart_model::MigrationCommand::Advance(_) | rempart_model::MigrationCommand::Report { .. } => {
+                return None;
+            }
         },
         Command::Instance(command) => (command.action.name(), command.urn.to_string()),
         Command::Place(place) => ("place", place.uid.to_string()),

@@ -50,7 +50,9 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
                 || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. } | Call::Batch { .. })
         }
         Kind::Tenant => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
-        Kind::Host | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => operator,
+        Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
+            operator
+        }
         _ if urn.tenant() == SHARED_TENANT => operator || (!call.is_write() && is_shared(urn.kind())),
         // Naming a digest would give access to bytes that others uploaded.
         _ if matches!(call, Call::Fill { uploaded: false, .. }) => false,

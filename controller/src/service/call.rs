@@ -2,6 +2,7 @@
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{Orphans, Repair};
+use rempart_api::migration::DrainFallback;
 use rempart_api::storage::{BlobSpec, Unlock};
 use rempart_api::trace::Connection;
 use rempart_api::workflow::{Mode, Plan, Workflow};
@@ -151,7 +152,12 @@ pub enum Call {
         /// The key.
         key: Unlock,
     },
-    /// Cordon, uncordon or revoke. Operators only.
+    /// Cancel a migration. Operators only.
+    CancelMigration {
+        /// The migration.
+        urn: Urn,
+    },
+    /// Cordon, uncordon, drain or revoke. Operators only.
     Host {
         /// The host.
         urn: Urn,
@@ -248,6 +254,13 @@ impl Call {
         }
     }
 
+    /// Sets the fallback of a drain. No-op for other calls.
+    pub fn set_fallback(&mut self, requested: DrainFallback) {
+        if let Call::Host { action: HostAction::Drain(fallback), .. } = self {
+            *fallback = requested;
+        }
+    }
+
     /// Sets the resource that an orphan is adopted as. No-op for other calls.
     pub fn set_reference(&mut self, urn: Option<Urn>) {
         if let Call::Adopt { reference, .. } = self {
@@ -285,6 +298,9 @@ impl Call {
             Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
             Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
+            Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
+                ClusterVersion::WITH_MIGRATIONS
+            }
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
             Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
@@ -314,6 +330,7 @@ impl Call {
                 | InstanceAction::UpgradeHardware => VerbSet::PUT,
             },
             Call::Host { .. }
+            | Call::CancelMigration { .. }
             | Call::Repair { .. }
             | Call::Adopt { .. }
             | Call::Restore { .. }
@@ -339,6 +356,7 @@ impl Call {
             | Call::Instance { urn, .. }
             | Call::Restore { urn, .. }
             | Call::Host { urn, .. }
+            | Call::CancelMigration { urn }
             | Call::Fill { urn, .. }
             | Call::Unlock { urn, .. }
             | Call::Workflow { urn, .. }

@@ -2,8 +2,8 @@
 
 use rempart_api::Urn;
 use rempart_model::{
-    AdoptCommand, Command, DeleteCommand, FillCommand, HostCommand, InstanceCommand, PowerCommand,
-    PutCommand, RedeemCommand, RevertCommand, State,
+    AdoptCommand, Command, DeleteCommand, FillCommand, HostCommand, InstanceCommand, MigrationCommand,
+    PowerCommand, PutCommand, RedeemCommand, RevertCommand, Spec, State,
 };
 
 use super::call::{Body, Call};
@@ -46,6 +46,9 @@ impl Service {
                 if_unmodified_since: *if_unmodified_since,
                 action: *action,
             }),
+            Call::CancelMigration { urn } => {
+                Command::Migration(Box::new(MigrationCommand::Cancel(urn.clone())))
+            }
             Call::Unlock { urn, key } => self.unlock_command(state, urn, key)?,
             Call::Repair { host, uid, repair } => orphans::repair(host.name(), *uid, *repair),
             Call::Adopt { host, uid, reference } => Command::Adopt(Box::new(AdoptCommand {
@@ -105,6 +108,10 @@ impl Service {
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
         rempart_model::check_time_zone(state, &put)?;
+        if let (Spec::Migration(spec), None) = (&put.spec, state.get(urn)) {
+            state.check_version(put.spec.since())?;
+            put.host = Some(rempart_model::choose_target(state, spec)?);
+        }
         self.inner.sealer.seal(&put.urn, &mut put.spec);
         Ok(Box::new(put))
     }

@@ -370,7 +370,7 @@ impl Service {
         if let Command::Put(put) | Command::Create(put) = &mut envelope.command {
             rempart_model::placement::check_architecture(state, put)?;
             // Verified when applied. If the host no longer fits by then, the instance waits instead of being refused.
-            put.host = propose_host(state, &answer);
+            put.host = put.host.take().or_else(|| propose_host(state, &answer));
         }
         Ok((envelope, operator))
     }

@@ -118,6 +118,7 @@ pub(crate) async fn start(
     };
     let (core, notify, observations) = Reconciler::new(executor, settings.poll_interval);
     let introduction = Arc::new(HelloSource {
+        migration: None,
         host: name,
         zone: settings.zone.clone(),
         boot_id,

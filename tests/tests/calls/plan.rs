@@ -228,6 +228,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
         Kind::BackupTarget => &["b0"],
+        Kind::Migration => &["g0"],
     }
 }
 

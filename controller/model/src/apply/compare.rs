@@ -5,7 +5,7 @@
 //!   a guest that runs   off                on: it was started after the backup
 //!   a guest that is off on                 off, if its host knows why: the guest, a stop, a deletion after the backup
 //!   the object          bound to no host   bound to this one
-//!   the object          bound to another   a conflict
+//!   the object          bound to another   bound to this one if it was migrated there, else a conflict
 //!   the object          nothing            left alone, and shown
 //!   nothing             bound to this one  not started, not recreated: deleted after the backup, or lost
 //! ```
@@ -42,6 +42,7 @@ impl Tx {
             | Command::Create(_)
             | Command::Delete(_)
             | Command::Batch(_)
+            | Command::Migration(_)
             | Command::Power(_)
             | Command::Instance(_)
             | Command::Revert(_)
@@ -143,6 +144,10 @@ impl Tx {
         let bound = object.placement().map(|placement| placement.host.clone());
         let outcome = match bound {
             Some(bound) if *bound == *host => Ok(()),
+            Some(bound) if item.here && self.has_moved_since_backup(&object, item, &bound, host) => {
+                self.follow_move(&object, item, host);
+                Ok(())
+            }
             Some(bound) if counts => {
                 Err(format!("{} is bound to host {bound}, and {host} has it", object.urn))
             }
@@ -160,6 +165,37 @@ impl Tx {
         if let Some(object) = self.state.by_uid(item.uid).cloned() {
             self.sync_from_inventory(&object, item);
         }
+    }
+
+    /// Returns whether an object has left the host `bound`. If that host turns out to have it too, its comparison finds the conflict.
+    fn has_moved_since_backup(&self, object: &Object, item: &InventoryItem, bound: &str, host: &str) -> bool {
+        match &object.detail {
+            Detail::Volume(volume) => {
+                let is_compared =
+                    self.state.read_only().is_some_and(|restored| restored.hosts.contains_key(bound));
+                item.moved.is_some() && (volume.gone || !is_compared)
+            }
+            // An instance follows its boot volume.
+            _ => {
+                let boot = self.state.linked(object, Kind::BlockStorage).next();
+                self.state.core.version >= crate::ClusterVersion::WITH_MIGRATIONS
+                    && boot.and_then(Object::placement).is_some_and(|placement| *placement.host == *host)
+            }
+        }
+    }
+
+    fn follow_move(&mut self, object: &Object, item: &InventoryItem, host: &str) {
+        let mut object = object.clone();
+        let epoch = object.placement().map_or(0, |placement| placement.epoch) + 1;
+        let name = self.state.shared_name(host);
+        object.work_mut().into_iter().for_each(|work| work.bind(name.clone(), epoch));
+        if let Detail::Instance(instance) = &mut object.detail {
+            instance.epoch = epoch;
+        }
+        if let (Detail::Volume(volume), Some(moved)) = (&mut object.detail, &item.moved) {
+            volume.move_to_pool(moved.pool.clone());
+        }
+        self.write(object);
     }
 
     /// Binds an object that was placed after the backup to the host that has it.
@@ -222,6 +258,9 @@ impl Tx {
                 }
             }
             Detail::Volume(volume) if item.here && volume.gone => {
+                if let Some(moved) = &item.moved {
+                    volume.move_to_pool(moved.pool.clone());
+                }
                 volume.gone = false;
                 volume.work.report(self.observed_state(
                     &volume.work,
@@ -304,12 +343,32 @@ impl Tx {
                 some(conflicts)
             )));
         }
+        self.find_remote_volumes();
         let now = self.now;
         self.update_restored(|restored| {
             restored.opened_at = Some(now);
             restored.hosts.clear();
         });
         Ok(Answer::Accepted)
+    }
+
+    /// Makes instances wait for those of their volumes that migrations since the backup have left on another host.
+    fn find_remote_volumes(&mut self) {
+        let instances: Vec<_> = self.state.of_kind(Kind::Instance).cloned().collect();
+        for before in instances {
+            let Some(host) = before.placement().map(|placement| &placement.host) else { continue };
+            let is_remote =
+                |volume: &&Object| volume.placement().is_some_and(|placement| placement.host != *host);
+            let remote = self.state.linked(&before, Kind::BlockStorage).skip(1).filter(is_remote);
+            let remote: Vec<_> = remote.map(|volume| volume.uid).collect();
+            let mut object = (*before).clone();
+            if let Detail::Instance(instance) = &mut object.detail
+                && instance.awaited_volumes() != remote
+            {
+                instance.change_awaited(|awaited| awaited.volumes = remote);
+                self.advance_generation(object);
+            }
+        }
     }
 
     fn update_restored(&mut self, change: impl FnOnce(&mut RestoreState)) {

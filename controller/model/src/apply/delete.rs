@@ -70,6 +70,7 @@ impl Tx {
         if delete.urn.kind() == Kind::InternetGateway {
             self.check_gateway_unused(&old)?;
         }
+        self.check_no_unfinished_migration(&old)?;
         self.check_not_copied(&old)?;
         self.check_not_restored(&old)?;
         let mut object = (*old).clone();
@@ -92,6 +93,7 @@ impl Tx {
         }
         object.status.enter(Phase::Deleting, self.now);
         self.write_and_notify_host(object);
+        self.supersede_migration(&delete.urn, "the resource was deleted");
         if let Some(urn) = old.pending_boot_volume().cloned() {
             // The rebuild is abandoned, and no guest has used its new volume.
             let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });

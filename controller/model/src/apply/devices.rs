@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
+use rempart_api::migration::MigrationCause;
 use rempart_api::{Kind, Urn};
 use thin_vec::ThinVec;
 use uuid::Uuid;
@@ -49,8 +50,22 @@ impl Tx {
     pub(super) fn bind_devices(&mut self, object: &mut Object, host: &str) -> Result<(), Refusal> {
         let Spec::Instance(_) = &object.spec else { return Ok(()) };
         let volumes = self.targets_of_kind(object, Kind::BlockStorage)?;
-        for volume in &volumes {
-            self.bind_volume(volume, host)?;
+        let awaited = match &object.detail {
+            Detail::Instance(instance) => instance.awaited_volumes().to_vec(),
+            _ => Vec::new(),
+        };
+        let mut remote = Vec::new();
+        for (position, volume) in volumes.iter().enumerate() {
+            let is_data_volume = position > 0;
+            if is_data_volume && awaited.contains(&volume.uid) {
+                remote.push(volume.uid);
+            } else if let Err(refusal) = self.bind_volume(volume, host, object) {
+                // The leader migrates the volume to this host.
+                if !(is_data_volume && self.can_migrate(volume, Some(host), MigrationCause::Attachment)) {
+                    return Err(refusal);
+                }
+                remote.push(volume.uid);
+            }
         }
         let volumes: Vec<Uuid> = volumes.iter().map(|volume| volume.uid).collect();
         let nics = self.nics_of(object)?;
@@ -67,12 +82,14 @@ impl Tx {
             let changed = disks != hardware.disks || nics != hardware.nics;
             instance.changed_while_on |= !off && instance.power_state == PowerState::On && changed;
             (hardware.disks, hardware.nics) = (disks, nics);
-            let left = held.disks.iter().filter(|disk| !off && !volumes.contains(&disk.volume));
+            let is_leaving = |volume: &Uuid| !off && !volumes.contains(volume) && !awaited.contains(volume);
+            let left = held.disks.iter().filter(|disk| is_leaving(&disk.volume));
             let left = left.filter_map(|disk| {
                 let volume = self.state.by_uid(disk.volume)?.urn.clone();
                 Some(DetachingDisk { volume, disk: *disk })
             });
             instance.leaving = left.collect();
+            instance.change_awaited(|awaited| awaited.volumes = remote);
         }
         Ok(())
     }
@@ -108,8 +125,11 @@ impl Tx {
         links.map(|link| target(link).ok_or_else(missing)).collect()
     }
 
-    fn bind_volume(&mut self, volume: &Arc<Object>, host: &str) -> Result<(), Refusal> {
+    fn bind_volume(&mut self, volume: &Arc<Object>, host: &str, instance: &Object) -> Result<(), Refusal> {
         let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
+        if instance.incoming().is_none() {
+            volume.check_not_migrating()?;
+        }
         match detail.work.placement() {
             Some(placement) if *placement.host == *host => return Ok(()),
             Some(_) if planted("disk-on-another-host") => return Ok(()),

@@ -203,6 +203,11 @@ impl Tx {
 
     /// Sets a host's state after a PUT: `creating` until its agent first connects, then according to its reachability.
     pub(super) fn admit_host(&mut self, mut object: Object) -> Arc<Object> {
+        if let (Spec::Host(spec), Detail::Host(host)) = (&object.spec, &mut object.detail)
+            && let Some(drain) = host.drain.take_if(|_| !spec.cordoned)
+        {
+            self.end_drain(&drain);
+        }
         if let Detail::Host(host) = &object.detail {
             match (host.was_seen(), host.reachable) {
                 (true, true) => object.status.enter(Phase::Active, self.now),
@@ -216,7 +221,7 @@ impl Tx {
         self.write(object)
     }
 
-    /// Cordons, uncordons or revokes a host. Idempotent.
+    /// Cordons, uncordons, drains or revokes a host. Idempotent.
     pub(super) fn host_action(&mut self, command: &HostCommand) -> Outcome {
         let mut object = (*self.expect(&command.urn)?).clone();
         check_version(&object, command.if_unmodified_since)?;
@@ -232,6 +237,10 @@ impl Tx {
                     return Ok(Answer::Accepted);
                 }
                 Arc::make_mut(spec).cordoned = cordon;
+            }
+            HostAction::Drain(fallback) => {
+                Arc::make_mut(spec).cordoned = true;
+                self.request_drain(detail, fallback);
             }
             HostAction::Revoke => {
                 let Some(identity) = &mut detail.identity else {

@@ -23,6 +23,8 @@ mod host_addresses;
 mod hosts;
 mod identity;
 mod instance;
+mod maintenance;
+mod migrations;
 mod offline;
 mod orphans;
 mod permissions;
@@ -45,12 +47,13 @@ pub(crate) use blocks::effective_cidrs;
 pub(crate) use check::identity;
 pub(crate) use delete::{MAX_LISTED, list_names};
 use permissions::creators_assignment;
-pub(crate) use place::is_converged;
+pub(crate) use place::{is_converged, is_settled};
 pub(crate) use region::zone_of;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use rempart_api::migration::MigrationCause;
 use rempart_api::{Kind, Phase, Status, Timestamp, Urn};
 use uuid::Uuid;
 
@@ -151,6 +154,12 @@ impl State {
         tx.apply_report(report).is_err() || !tx.written.is_empty()
     }
 
+    /// Returns whether the command would be accepted and change an object. If not, it needs no log entry.
+    pub fn would_change(&self, command: &Command) -> bool {
+        let mut tx = Tx::new(self.clone(), self.applied_index, self.core.clock, String::new());
+        tx.run(command).is_ok() && !tx.written.is_empty()
+    }
+
     /// Advances past an entry without a command (a leader's first, or a membership change).
     pub fn skip(&mut self, index: u64) {
         self.applied_index = index;
@@ -193,6 +202,8 @@ pub(crate) struct Tx {
     pub(crate) actor: String,
     /// The composite resource whose parts are being reconciled.
     manager: Option<Urn>,
+    /// The cause of a migration that the command creates.
+    migration_cause: MigrationCause,
     /// Dry run: the state will be discarded, so writes update only the usage sums that quotas need.
     dry_run: bool,
 }
@@ -209,8 +220,10 @@ impl Command {
     /// of the model compares admission with `apply`.
     fn rereads(&self) -> bool {
         match self {
-            // The usage of waiting instances depends on their SKU.
-            Command::Put(put) | Command::Create(put) => put.urn.kind() == Kind::InstanceSku,
+            // The usage of waiting instances depends on their SKU, and uncordoning a host may start guests.
+            Command::Put(put) | Command::Create(put) => {
+                matches!(put.urn.kind(), Kind::InstanceSku | Kind::Host)
+            }
             Command::Power(_) | Command::Fill(_) => false,
             _ => true,
         }
@@ -227,6 +240,7 @@ impl Tx {
             request_id: None,
             actor,
             manager: None,
+            migration_cause: MigrationCause::Operator,
             dry_run: false,
         }
     }
@@ -312,6 +326,7 @@ impl Tx {
             Command::Resume(command) => self.resume_writes(command),
             Command::Adopt(command) => self.adopt_orphan(command),
             Command::Instance(command) => self.instance_action(command),
+            Command::Migration(command) => self.migration(command),
         }
     }
 

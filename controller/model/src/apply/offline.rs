@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
+use rempart_api::migration::MigrationCause;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
@@ -34,28 +35,48 @@ impl Tx {
         }
     }
 
-    /// Changes an instance's SKU. Its volumes do not move, so their host must have the capacity.
+    /// Changes an instance's SKU. If its host lacks the capacity, the instance is migrated first, with its guest still running.
     pub(super) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
         let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
+        object.check_not_migrating()?;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
         };
         let memory_mib = u64::from(ram_gb) << 10;
-        if let (Some(placement), Some(hardware)) = (instance.work.placement(), &mut instance.hardware) {
-            let more = (vcpus.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
-            if !placement::has_capacity(&self.state, &placement.host, more) {
-                let why = format!(
-                    "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \
-                     choose a smaller size, or try again later",
-                    object.urn
-                );
-                return Err(Refusal::conflict_at("/skuRef", why).with_code(ErrorCode::NoCapacity, []));
-            }
-            (hardware.vcpus, hardware.memory_mib) = (hardware.vcpus + more.0, hardware.memory_mib + more.1);
-        }
+        let size = PendingSize { vcpus, memory_mib };
+        let fits =
+            instance.work.placement().zip(instance.hardware.as_ref()).is_none_or(|(placement, hardware)| {
+                let more =
+                    (vcpus.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
+                placement::has_capacity(&self.state, &placement.host, more)
+            });
         Arc::make_mut(spec).sku_ref = sku_ref.clone();
-        self.change_offline(object, |change| change.size = Some(PendingSize { vcpus, memory_mib }))
+        instance.change_awaited(|awaited| awaited.size = (!fits).then_some(size));
+        if fits {
+            return self.resize_here(object, size);
+        }
+        if !self.can_migrate(&object, None, MigrationCause::Resize) {
+            let why = format!(
+                "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \
+                 choose a smaller size, or try again later",
+                object.urn
+            );
+            return Err(Refusal::conflict_at("/skuRef", why).with_code(ErrorCode::NoCapacity, []));
+        }
+        self.advance_generation(object);
+        Ok(())
+    }
+
+    /// Resizes an instance on its current host, which has the capacity.
+    pub(super) fn resize_here(&mut self, mut object: Object, size: PendingSize) -> Result<(), Refusal> {
+        if let Detail::Instance(instance) = &mut object.detail
+            && let (Some(_), Some(hardware)) = (instance.work.placement(), &mut instance.hardware)
+        {
+            hardware.vcpus = hardware.vcpus.max(size.vcpus);
+            hardware.memory_mib = hardware.memory_mib.max(size.memory_mib);
+        }
+        self.change_offline(object, |change| change.size = Some(size))
     }
 
     pub(super) fn replace_boot_volume(
@@ -66,6 +87,7 @@ impl Tx {
     ) -> Result<(), Refusal> {
         object.check_not_protected()?;
         object.check_not_rebuilding()?;
+        object.check_not_migrating()?;
         let mut new = (*self.expect(volume)?).clone();
         let is_unused =
             !new.is_deleting() && new.placement().is_none() && self.state.referrers(volume).next().is_none();

@@ -41,6 +41,18 @@ impl Tx {
                 object.check_not_rebuilding()?;
             }
         }
+        // The target has prepared for the current devices.
+        let devices = |spec: &InstanceSpec| {
+            (
+                spec.boot_volume.clone(),
+                spec.data_volumes.clone(),
+                spec.primary_nic_ref.clone(),
+                spec.additional_nic_refs.clone(),
+            )
+        };
+        if object.incoming().is_some() && devices(new) != devices(old) {
+            object.check_not_migrating()?;
+        }
         let joins = matches!(object.status.state, Phase::Pending | Phase::Creating);
         // Retry a failure under a new generation, so that there is a report to wait for.
         let failed = matches!(&object.detail, Detail::Instance(instance) if instance.work.observed().failure.is_some());
@@ -125,6 +137,7 @@ impl Tx {
         let Some(host) = object.placement().map(|placement| placement.host.clone()) else {
             return Err(Refusal::conflict(format!("{} has no virtual hardware yet", object.urn)));
         };
+        object.check_not_migrating()?;
         let base = self.hardware_on(&object, &host);
         let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
         if instance.power.on || instance.power_state == PowerState::On {
@@ -171,9 +184,14 @@ fn changes_work(new: &InstanceSpec, old: &InstanceSpec) -> bool {
         || *user_data != old.user_data
 }
 
+/// Returns whether an instance is settled and waits for no migration.
+pub(crate) fn is_converged(instance: &InstanceDetail) -> bool {
+    is_settled(instance) && instance.awaited.is_none() && !instance.is_stopped_for_migration()
+}
+
 /// Returns whether the host has realised the newest host generation and power generation. A guest that was turned on out of band
 /// still counts as settled: the stop was executed, and only another stop can turn it off.
-pub(crate) fn is_converged(instance: &InstanceDetail) -> bool {
+pub(crate) fn is_settled(instance: &InstanceDetail) -> bool {
     instance.work.is_done()
         && instance.executed_power_generation >= instance.power.generation
         && (instance.power_state == PowerState::On || !instance.power.on)

@@ -63,7 +63,10 @@ impl Tx {
         if matches!(object.status.state, Phase::Active | Phase::Error) {
             object.status.enter(resume_phase(&object.status), self.now);
         }
-        self.write(object);
+        let urn = self.write(object).urn.clone();
+        if !is_deferred {
+            self.supersede_migration(&urn, "the instance was started or stopped");
+        }
         Ok(())
     }
 }

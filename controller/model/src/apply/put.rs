@@ -110,6 +110,10 @@ impl Tx {
         old: Option<&Spec>,
         host: Option<&str>,
     ) -> Result<Arc<Object>, Refusal> {
+        // A PUT changes only the labels of a migration, never its state.
+        if matches!(old, Some(Spec::Migration(_))) {
+            return Ok(self.write(object));
+        }
         self.check_nics(&object)?;
         self.check_serials(&object)?;
         let work_before = !matches!(object.status.state, Phase::Active | Phase::Error) && old.is_some();
@@ -160,6 +164,10 @@ impl Tx {
             (Spec::Instance(new), Some(Spec::Instance(old))) => {
                 let (new, old) = (new.clone(), old.clone());
                 return self.admit_changed_instance(object, &new, &old);
+            }
+            (Spec::Migration(new), None) => {
+                let new = new.clone();
+                return self.admit_new_migration(object, &new, host);
             }
             (Spec::Snapshot(new), None) => {
                 let new = new.clone();

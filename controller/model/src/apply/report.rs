@@ -9,7 +9,7 @@ use rempart_api::Phase;
 use rempart_api::compute::PowerState;
 use uuid::Uuid;
 
-use super::place::is_converged;
+use super::place::{is_converged, is_settled};
 use super::{Tx, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::{InstanceReport, ObjectReport, ReportCommand, VolumeReport};
@@ -157,14 +157,16 @@ impl Tx {
         }
         // A host that cannot define the guest does not execute the stop either.
         let is_executed = report.power_generation == instance.power.generation;
-        if let Some(start) = instance.pending.as_ref().map(|change| change.start) {
+        if let Some(start) =
+            instance.pending.as_ref().filter(|change| !change.migration).map(|change| change.start)
+        {
             // Neither call is refused: the request has checked and reserved all that they need.
             if !report.running && (is_executed || report.failure.is_some()) {
                 let _ = self.finish_change(object);
                 return;
             }
             // The guest runs again, for example in a restored cluster. The change must not wait for some later shutdown.
-            if is_converged(instance) {
+            if is_settled(instance) {
                 let _ = self.set_power(object, start, false);
                 return;
             }

@@ -118,6 +118,11 @@ impl Tx {
             ))
             .with_code(ErrorCode::NotReleased, []));
         }
+        let is_awaited = |user: &Object| matches!(&user.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume.uid));
+        if self.state.referrers(urn).any(|user| is_awaited(user)) {
+            let why = format!("{urn} is being moved to another host; try again in a few minutes");
+            return Err(Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()]));
+        }
         // A copy would keep the boot volume that a rebuild is about to delete.
         self.state.referrers(urn).try_for_each(|user| user.check_not_rebuilding())?;
         let mut snapshots = self.state.snapshots_of(urn);
@@ -317,6 +322,7 @@ impl Tx {
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
         }
+        self.state.by_uid(member.uid).map_or(Ok(()), |source| source.check_not_migrating())?;
         let source = self.state.by_uid(member.uid).map(|source| (&source.detail, source.placement()));
         let Some((Detail::Volume(source), Some(placement))) = source else { return Ok(()) };
         if !self.has_space(&SpaceRequest::of(object.pool(), new.size_gb), &placement.host)? {

@@ -92,6 +92,10 @@ pub struct LocalNic {
     pub mbit_per_second: u64,
     /// Packet rate limit from its SKU; 0 for none.
     pub packets_per_second: u64,
+    /// While its guest is being migrated: the tunnel address of the other host.
+    pub migration_peer: Option<IpAddr>,
+    /// Whether its guest still runs on that other host.
+    pub standby: bool,
 }
 
 /// A NIC whose instance is placed.
@@ -100,6 +104,8 @@ struct PlacedNic<'a> {
     detail: &'a NicDetail,
     instance: &'a Arc<Object>,
     host: &'a str,
+    /// The target of the instance's migration.
+    incoming: Option<&'a str>,
     groups: BTreeSet<Urn>,
 }
 
@@ -110,8 +116,9 @@ impl State {
         let object = self.get(network)?;
         let vni = effective_cidrs(&object.spec, &object.detail).vni?;
         let members = self.members(network);
-        let (local_members, remote_members): (Vec<_>, Vec<_>) =
-            members.iter().partition(|member: &&PlacedNic<'_>| member.host == host);
+        let (local_members, remote_members): (Vec<_>, Vec<_>) = members
+            .iter()
+            .partition(|member: &&PlacedNic<'_>| member.host == host || member.incoming == Some(host));
         if local_members.is_empty() {
             return None;
         }
@@ -120,6 +127,11 @@ impl State {
             let hostname = member.instance.urn.name().to_owned();
             Some(RemoteNic { addresses: member.detail.addresses.clone(), host, hostname })
         };
+        // An entry without addresses admits the target's tunnel packets before the guest runs there.
+        let target = |member: &&PlacedNic<'_>| {
+            let host = self.network_settings(member.incoming?)?.tunnel_address;
+            Some(RemoteNic { addresses: Vec::new(), host, hostname: String::new() })
+        };
         let subnets = self.collection(&collection_in(network, Kind::Subnet));
         Some(DesiredNetwork {
             uid: object.uid,
@@ -127,9 +139,13 @@ impl State {
             mtu,
             blocks: to_strings(&object.blocks()),
             subnets: subnets.map(|subnet| self.subnet(subnet)).collect(),
-            remote_nics: remote_members.iter().filter_map(remote).collect(),
+            remote_nics: remote_members
+                .iter()
+                .filter_map(remote)
+                .chain(remote_members.iter().filter_map(target))
+                .collect(),
             groups: self.groups(&local_members, &members, &object.blocks()),
-            nics: local_members.iter().map(|member| self.local_nic(member, object)).collect(),
+            nics: local_members.iter().map(|member| self.local_nic(member, object, host)).collect(),
         })
     }
 
@@ -138,7 +154,10 @@ impl State {
         if self.network_settings(host).is_none() {
             return BTreeMap::new();
         }
-        let networks = self.on_host(host).flat_map(|object| self.networks_of_instance(object));
+        let networks = self
+            .on_host(host)
+            .chain(self.incoming_to(host))
+            .flat_map(|object| self.networks_of_instance(object));
         networks.filter_map(|urn| Some((urn.clone(), self.get(&urn)?.uid))).collect()
     }
 
@@ -174,7 +193,8 @@ impl State {
             let host = &*instance.placement()?.host;
             let groups = [nic, instance].into_iter().flat_map(|user| self.targets(user, Kind::SecurityGroup));
             let groups = groups.collect();
-            Some(PlacedNic { nic, detail, instance, host, groups })
+            let incoming = instance.incoming().map(|incoming| &*incoming.placement.host);
+            Some(PlacedNic { nic, detail, instance, host, incoming, groups })
         };
         nics.filter_map(member).collect()
     }
@@ -203,7 +223,9 @@ impl State {
         DesiredSubnet { blocks: to_strings(&subnet.blocks()), routes }
     }
 
-    fn local_nic(&self, member: &PlacedNic<'_>, network: &Object) -> LocalNic {
+    fn local_nic(&self, member: &PlacedNic<'_>, network: &Object, host: &str) -> LocalNic {
+        let standby = member.host != host;
+        let peer = if standby { Some(member.host) } else { member.incoming };
         let public = self.public_addresses(member.nic).filter_map(|public| {
             let same = |private: &&IpAddr| private.is_ipv4() == public.is_ipv4();
             Some((public, *member.detail.addresses.iter().find(same)?))
@@ -218,6 +240,8 @@ impl State {
             public_addresses: public.collect(),
             mbit_per_second,
             packets_per_second,
+            migration_peer: peer.and_then(|peer| Some(self.network_settings(peer)?.tunnel_address)),
+            standby,
         }
     }
 

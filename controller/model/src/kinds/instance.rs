@@ -85,6 +85,7 @@ impl SpecRules for InstanceSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Instance(Box::new(InstanceDetail {
+            awaited: None,
             work: HostAssignment::default(),
             epoch: 0,
             power: DesiredPower::default(),

@@ -7,6 +7,7 @@ mod catalogue;
 mod identity;
 mod image;
 mod instance;
+mod migration;
 mod network;
 mod nic;
 mod references;

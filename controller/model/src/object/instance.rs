@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 use uuid::Uuid;
 
-use super::{Hardware, HardwareDisk, HostAssignment, ObservedState, Placement};
+use super::{
+    AwaitedChanges, Hardware, HardwareDisk, HostAssignment, IncomingPlacement, ObservedState, Placement,
+};
 
 /// Internal state of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,9 +50,35 @@ pub struct InstanceDetail {
     pub pending: Option<Box<PendingChange>>,
     /// Uids of former boot volumes, which are deleted once the host has the instance ready with its new one.
     pub replaced: ThinVec<Uuid>,
+    /// Changes that wait for a migration; never empty.
+    pub awaited: Option<Box<AwaitedChanges>>,
 }
 
 impl InstanceDetail {
+    /// Returns the attached volumes that are still on another host.
+    pub fn awaited_volumes(&self) -> &[Uuid] {
+        self.awaited.as_ref().map_or(&[], |awaited| &awaited.volumes)
+    }
+
+    pub(crate) fn change_awaited(&mut self, change: impl FnOnce(&mut AwaitedChanges)) {
+        let mut awaited = self.awaited.take().map(|awaited| *awaited).unwrap_or_default();
+        change(&mut awaited);
+        self.awaited = (awaited != AwaitedChanges::default()).then(|| Box::new(awaited));
+    }
+
+    /// Returns the vCPUs and MiB of memory that the instance needs on another host, and that count towards quotas.
+    pub(crate) fn largest_size(&self) -> Option<(u32, u64)> {
+        let hardware = self.hardware.as_ref()?;
+        let awaited = self.awaited.as_ref().and_then(|awaited| awaited.size);
+        let (vcpus, memory_mib) = awaited.map_or((0, 0), |size| (size.vcpus, size.memory_mib));
+        Some((vcpus.max(hardware.vcpus), memory_mib.max(hardware.memory_mib)))
+    }
+
+    /// Returns whether the guest stays off until a cold migration has ended.
+    pub(crate) fn is_stopped_for_migration(&self) -> bool {
+        self.pending.as_ref().is_some_and(|change| change.migration)
+    }
+
     /// Returns whether the guest should run, once any pending change is made.
     pub(crate) fn is_meant_to_run(&self) -> bool {
         self.pending.as_ref().map_or(self.power.on, |change| change.start)
@@ -98,6 +126,9 @@ pub struct PendingChange {
     /// The new boot volume.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub boot_volume: Option<PendingBootVolume>,
+    /// The change also waits for the end of a cold migration.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub migration: bool,
 }
 
 /// The size that an instance is to get.
@@ -208,13 +239,18 @@ struct StoredInstance {
     pending: Option<Box<PendingChange>>,
     #[serde(skip_serializing_if = "ThinVec::is_empty", default)]
     replaced: ThinVec<Uuid>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    incoming: Option<Box<IncomingPlacement>>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    awaited: Option<Box<AwaitedChanges>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
     fn from(stored: StoredInstance) -> InstanceDetail {
-        let StoredInstance { placement, host_generation: generation, realised, request_id, .. } = stored;
+        let StoredInstance { placement, host_generation: generation, realised, request_id, incoming, .. } =
+            stored;
         InstanceDetail {
-            work: HostAssignment { placement, generation, realised, request_id },
+            work: HostAssignment { placement, generation, realised, request_id, incoming },
             epoch: stored.epoch,
             power: stored.power,
             executed_power_generation: stored.executed_power_generation,
@@ -231,13 +267,14 @@ impl From<StoredInstance> for InstanceDetail {
             imported: stored.imported,
             pending: stored.pending,
             replaced: stored.replaced,
+            awaited: stored.awaited,
         }
     }
 }
 
 impl From<InstanceDetail> for StoredInstance {
     fn from(detail: InstanceDetail) -> StoredInstance {
-        let HostAssignment { placement, generation, realised, request_id } = detail.work;
+        let HostAssignment { placement, generation, realised, request_id, incoming } = detail.work;
         StoredInstance {
             placement,
             epoch: detail.epoch,
@@ -259,6 +296,8 @@ impl From<InstanceDetail> for StoredInstance {
             imported: detail.imported,
             pending: detail.pending,
             replaced: detail.replaced,
+            incoming,
+            awaited: detail.awaited,
         }
     }
 }

@@ -71,6 +71,14 @@ fn has_no_snapshots(size_gb: &u32) -> bool {
 }
 
 impl VolumeDetail {
+    /// Records the volume's storage pool after a move. A file that enters or leaves a pool has no backing image.
+    pub(crate) fn move_to_pool(&mut self, pool: Option<VolumePool>) {
+        if self.pool.is_some() != pool.is_some() {
+            self.content = None;
+        }
+        self.pool = pool.map(Box::new);
+    }
+
     /// Returns the space in MiB that the volume and its snapshots may grow to.
     pub(crate) fn reserved_mib(&self, spec: &BlockStorageSpec) -> u64 {
         (u64::from(spec.size_gb) + u64::from(self.snapshots_gb)) << 10

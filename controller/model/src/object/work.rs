@@ -7,6 +7,7 @@ use rempart_api::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::IncomingPlacement;
 use crate::state::Name;
 
 /// The placement, desired generation and observed state of an object.
@@ -21,6 +22,8 @@ pub struct HostAssignment {
     pub(super) realised: ObservedState,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub(super) request_id: Option<Uuid>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub(super) incoming: Option<Box<IncomingPlacement>>,
 }
 
 impl Default for HostAssignment {
@@ -31,6 +34,7 @@ impl Default for HostAssignment {
             generation: 1,
             realised: ObservedState::default(),
             request_id: None,
+            incoming: None,
         }
     }
 }
@@ -39,6 +43,16 @@ impl HostAssignment {
     /// Returns the placement; `None` until a host is chosen.
     pub fn placement(&self) -> Option<&Placement> {
         self.placement.as_ref()
+    }
+
+    /// Returns the placement on the target of an undecided migration. Until the handover, only the source may write.
+    pub fn incoming(&self) -> Option<&IncomingPlacement> {
+        self.incoming.as_deref()
+    }
+
+    /// Replaces the incoming placement, and returns the previous one.
+    pub(crate) fn set_incoming(&mut self, incoming: Option<IncomingPlacement>) -> Option<IncomingPlacement> {
+        std::mem::replace(&mut self.incoming, incoming.map(Box::new)).map(|previous| *previous)
     }
 
     /// Returns the desired generation: the resource version of the last change, or higher after a change without a request for this

@@ -30,7 +30,7 @@ impl Connectivity {
 
     /// Returns the connectivity that an instance needs: external, if it has a public address or its subnet routes to an internet
     /// gateway.
-    pub(super) fn required(state: &State, instance: &Object) -> Connectivity {
+    pub(crate) fn required(state: &State, instance: &Object) -> Connectivity {
         let nics = state.targets(instance, Kind::Nic).filter_map(|nic| state.get(&nic));
         let of_nic =
             |nic| if state.has_external_route(nic) { Connectivity::External } else { Connectivity::Network };

@@ -41,6 +41,9 @@ impl State {
         if urn.kind() == Kind::Host {
             self.index_capacity(old, new.map(|new| &**new));
         }
+        if urn.kind() == Kind::Migration {
+            self.index_migration(old, new.map(|new| &**new));
+        }
         self.update_allocation(old, new);
         self.count_pooled(old, new.map(|new| &**new));
         self.count(old, new.map(|new| &**new));

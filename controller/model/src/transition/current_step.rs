@@ -1,10 +1,11 @@
 //! Which step an object is in.
 
 use rempart_api::fleet::HostState;
+use rempart_api::migration::{MigrationPhase, MigrationProgress};
 use rempart_api::{Kind, Phase, Timestamp};
 
 use super::{Overdue, Step};
-use crate::apply::{is_converged, resume_phase};
+use crate::apply::{is_converged, is_settled, resume_phase};
 use crate::explain::{host_state, is_on};
 use crate::kinds::Spec;
 use crate::object::{
@@ -26,6 +27,22 @@ pub struct CurrentStep {
 /// Returns the object's current step; `None` if nothing is pending, or if the pending step is another object's (objects on a lost
 /// host wait for that host).
 pub fn current_step(state: &State, object: &Object) -> Option<CurrentStep> {
+    let own = own_step(state, object)?;
+    // A host does nothing else for the members of a migration, so the steps' own deadlines must not run.
+    let is_transferring = |member: &Object| {
+        let migration = member.incoming().and_then(|incoming| state.by_uid(incoming.migration)?.migration());
+        migration.is_some_and(|detail| detail.progress.phase == MigrationPhase::Transferring)
+    };
+    let captured = if let Detail::Image(image) = &object.detail { image.source } else { None };
+    let mut volumes = object.snapshot_volumes().iter().map(|member| member.uid).chain(captured);
+    let is_held = own.step.info().owner == super::StepOwner::Agent
+        && own.step != Step::Failing
+        && (is_transferring(object)
+            || volumes.any(|uid| state.by_uid(uid).is_some_and(|volume| is_transferring(volume))));
+    Some(if is_held { CurrentStep { step: Step::AwaitingMigration, ..own } } else { own })
+}
+
+fn own_step(state: &State, object: &Object) -> Option<CurrentStep> {
     match &object.detail {
         Detail::Instance(instance) => of_instance(state, object, instance),
         Detail::Volume(volume) => of_volume(object, volume, || state.referrers(&object.urn).next().is_some()),
@@ -33,6 +50,7 @@ pub fn current_step(state: &State, object: &Object) -> Option<CurrentStep> {
         Detail::Host(host) if !object.is_deleting() => of_host(state, object, host),
         Detail::Snapshot(snapshot) => of_snapshot(object, snapshot),
         Detail::Backup(backup) => of_backup(object, backup),
+        Detail::Migration(migration) => of_migration(&migration.progress),
         _ if object.urn.kind() == Kind::Tenant => of_tenant(state, object),
         _ => object.is_deleting().then(|| held(object)),
     }
@@ -52,8 +70,10 @@ pub(crate) fn may_be_in_flight(object: &Object) -> bool {
         (_, Detail::Snapshot(snapshot)) => of_snapshot(object, snapshot).is_some(),
         (_, Detail::Backup(backup)) => of_backup(object, backup).is_some(),
         (_, Detail::Host(host)) => {
-            !matches!(host_state(object, host), HostState::Ready | HostState::Cordoned)
+            host.drain.is_some()
+                || !matches!(host_state(object, host), HostState::Ready | HostState::Cordoned)
         }
+        (_, Detail::Migration(migration)) => of_migration(&migration.progress).is_some(),
         (Spec::Tenant(tenant), _) => tenant.suspended,
         _ => false,
     }
@@ -89,6 +109,14 @@ pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
             .sum(),
         (Step::MakingBackup | Step::VerifyingBackup, Detail::Backup(backup)) => backup.size_gb() << 30,
         (Step::CopyingVolume, Detail::Image(image)) => u64::from(image.size_gb) << 30,
+        (Step::Transferring, Detail::Migration(migration)) => {
+            let size_mib = |member: &Object| match (&member.spec, &member.detail) {
+                (Spec::BlockStorage(spec), Detail::Volume(volume)) => volume.reserved_mib(spec),
+                (_, Detail::Instance(instance)) => instance.largest_size().unwrap_or_default().1,
+                _ => 0,
+            };
+            state.members_of(migration).map(|member| size_mib(member) << 20).sum()
+        }
         _ => 0,
     };
     info.limit_s + bytes.div_ceil(1 << 30) * info.per_gib_s
@@ -128,6 +156,9 @@ fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Opt
     }
     if is_converged(instance) {
         return None;
+    }
+    if is_settled(instance) {
+        return at(Step::AwaitingMigration);
     }
     // An instance may be started before it is created.
     if (!instance.work.is_provisioned() || instance.work.observed().has_resumed())
@@ -233,6 +264,18 @@ fn of_backup(object: &Object, backup: &BackupDetail) -> Option<CurrentStep> {
         (false, true) => return None,
     };
     Some(CurrentStep { step, since: entered(object) })
+}
+
+fn of_migration(progress: &MigrationProgress) -> Option<CurrentStep> {
+    let step = match progress.phase {
+        MigrationPhase::Preparing | MigrationPhase::Queued | MigrationPhase::Stopping => {
+            Step::PreparingMigration
+        }
+        MigrationPhase::Transferring => Step::Transferring,
+        MigrationPhase::Confirming | MigrationPhase::CleaningUp => Step::FinishingMigration,
+        MigrationPhase::Finished => return None,
+    };
+    Some(CurrentStep { step, since: progress.since })
 }
 
 fn of_host(state: &State, object: &Object, host: &HostDetail) -> Option<CurrentStep> {

@@ -484,6 +484,7 @@ fn reports() -> Vec<ObjectReport> {
 
 fn inventory() -> Vec<InventoryItem> {
     let item = |kind| InventoryItem {
+        moved: None,
         uid: uuid(2),
         sort: kind,
         here: true,
@@ -510,6 +511,7 @@ fn failed_capture() -> ObjectReport {
 
 pub(crate) fn host_report() -> HostReport {
     HostReport {
+        migration: None,
         vcpus: 16,
         memory_mib: 65_536,
         disk_mib: 1_048_576,

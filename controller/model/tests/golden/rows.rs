@@ -202,6 +202,7 @@ fn objects() -> Vec<Object> {
                     source: None,
                 })),
                 Kind::Host => Detail::Host(Box::new(HostDetail {
+                    drain: None,
                     report: host_report(),
                     reachable: false,
                     since: Some(time(3)),
@@ -492,6 +493,7 @@ fn work() -> HostAssignment {
 
 fn instance(off_cause: OffCause) -> InstanceDetail {
     InstanceDetail {
+        awaited: None,
         work: work(),
         epoch: 1,
         power: DesiredPower { on: true, generation: 3, restart: true },

@@ -57,7 +57,8 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
                 let boot_volume =
                     Some(PendingBootVolume { volume: urn(Kind::BlockStorage), delete_old: true });
                 let size = Some(PendingSize { vcpus: 2, memory_mib: 2048 });
-                instance.pending = Some(Box::new(PendingChange { start: true, size, boot_volume }));
+                instance.pending =
+                    Some(Box::new(PendingChange { migration: false, start: true, size, boot_volume }));
                 instance.replaced = [uuid(5)].into();
                 object.owner = Some(Box::new(Owner { urn: urn(Kind::InternetGateway), manages: true }));
             }

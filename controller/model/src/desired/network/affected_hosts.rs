@@ -22,9 +22,12 @@ impl State {
         let mut affected = BTreeSet::new();
         for network in networks {
             let members = self.members(&network);
-            let member_hosts = members.iter().map(|member| member.host);
-            // Include the host that a guest has just left.
-            let left = versions().filter_map(|object| Some(&*object.placement()?.host));
+            let member_hosts =
+                members.iter().flat_map(|member| [Some(member.host), member.incoming]).flatten();
+            // Include the host that a guest has just left, or no longer moves to.
+            let placements =
+                versions().flat_map(|object| [object.placement(), object.incoming().map(|to| &to.placement)]);
+            let left = placements.flatten().map(|placement| &*placement.host);
             let hosts: BTreeSet<&str> = member_hosts.chain(left).collect();
             affected.extend(hosts.into_iter().map(|host| (self.shared_name(host), network.clone())));
         }
@@ -70,6 +73,7 @@ fn concerns_networks(change: &ObjectChange) -> bool {
         (Detail::Instance(_), Detail::Instance(_)) => {
             let (Spec::Instance(old), Spec::Instance(new)) = (&before.spec, &after.spec) else { return true };
             before.placement() != after.placement()
+                || before.incoming() != after.incoming()
                 || old.primary_nic_ref != new.primary_nic_ref
                 || old.additional_nic_refs != new.additional_nic_refs
                 || old.security_group_ref != new.security_group_ref

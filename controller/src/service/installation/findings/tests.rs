@@ -43,6 +43,7 @@ fn controller(id: u64) -> Replica {
 fn host(name: &str, state: HostState) -> Host {
     let capacity = |memory_mib| HostResources { vcpus: 4, memory_mib, disk_mib: None };
     let status = HostStatus {
+        drain: None,
         host_state: state,
         reachable: state == HostState::Ready,
         since: Some(at(7200)),

@@ -1,0 +1,293 @@
+//! Applies the commands of migrations. `crate::migration` describes the phases.
+
+use std::sync::Arc;
+
+use rempart_api::compute::PowerState;
+use rempart_api::migration::{
+    MigrationCause, MigrationOutcome, MigrationPhase, MigrationProgress, MigrationSpec,
+};
+use rempart_api::{Kind, Phase, Urn};
+use uuid::Uuid;
+
+use super::Tx;
+use crate::answer::{Answer, Outcome};
+use crate::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
+use crate::migration::{MigrationPlan, MigrationStep};
+use crate::object::{
+    AbortRequest, Detail, IncomingPlacement, MigrationDetail, MigrationMember, Object, Placement,
+};
+use crate::planted;
+use crate::refusal::Refusal;
+
+/// Number of finished migrations that are kept.
+const MAX_FINISHED: usize = 500;
+
+impl Tx {
+    pub(super) fn migration(&mut self, command: &MigrationCommand) -> Outcome {
+        match command {
+            MigrationCommand::Create(put, cause) => {
+                self.migration_cause = *cause;
+                return self.create(put, None);
+            }
+            MigrationCommand::Advance(uid) => self.advance_migration(*uid),
+            MigrationCommand::Cancel(urn) => return self.cancel_migration(urn),
+            MigrationCommand::Report { host, migrations } => {
+                if self.state.host_detail(host).is_none_or(|host| host.is_revoked()) {
+                    return Err(Refusal::conflict(format!(
+                        "host {host:?} was revoked; its reports are ignored"
+                    )));
+                }
+                migrations.iter().for_each(|report| self.migration_report(host, report));
+            }
+            MigrationCommand::ShutDown(uid) => self.shut_down_for_drain(*uid)?,
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Verifies the proposed target of a new migration, and reserves capacity there.
+    pub(super) fn admit_new_migration(
+        &mut self,
+        mut object: Object,
+        spec: &MigrationSpec,
+        host: Option<&str>,
+    ) -> Result<Arc<Object>, Refusal> {
+        let (state, cause) = (self.state.clone(), self.migration_cause);
+        let plan = MigrationPlan::new(&state, spec, cause)?;
+        let target = host.or(spec.host.as_deref()).unwrap_or_default();
+        plan.verify(target)?;
+        let is_instance = plan.subject.urn.kind() == Kind::Instance;
+        let instance = is_instance.then_some((plan.subject, None));
+        let mut members = Vec::new();
+        for (member, mut pool) in instance.into_iter().chain(plan.volumes.clone()) {
+            let source_epoch = member.placement().map_or(0, |placement| placement.epoch);
+            if let Some(pool) = &mut pool {
+                pool.id = pool.id.or_else(|| state.pool_of(target, &pool.name));
+            }
+            let kind = if member.urn.kind() == Kind::Instance {
+                InventoryKind::Instance
+            } else {
+                InventoryKind::Volume
+            };
+            let shared = pool.as_ref().zip(member.pool()).is_some_and(|(new, old)| new.id == old.id);
+            let target_epoch = source_epoch + 1;
+            members.push(MigrationMember { uid: member.uid, kind, source_epoch, target_epoch, shared });
+            let placement = Placement { host: state.shared_name(target), epoch: target_epoch };
+            let mut member = member.clone();
+            if let Some(work) = member.work_mut() {
+                work.set_incoming(Some(IncomingPlacement { migration: object.uid, placement, pool }));
+            }
+            self.write(member);
+        }
+        let progress = MigrationProgress {
+            subject: plan.subject.urn.to_string(),
+            cause,
+            source: plan.source.to_owned(),
+            target: target.to_owned(),
+            live: plan.live,
+            since: self.now,
+            ..MigrationProgress::default()
+        };
+        object.detail =
+            Detail::Migration(Box::new(MigrationDetail { progress, members, ..MigrationDetail::default() }));
+        object.status.enter(Phase::Creating, self.now);
+        Ok(self.write(object))
+    }
+
+    fn cancel_migration(&mut self, urn: &Urn) -> Outcome {
+        let object = self.expect(urn)?;
+        if object
+            .migration()
+            .is_some_and(|detail| detail.progress.outcome == Some(MigrationOutcome::Succeeded))
+        {
+            return Err(Refusal::conflict(format!(
+                "{urn} cannot be cancelled, because the target has taken over; migrate the resource back instead"
+            )));
+        }
+        self.abort_migration(object.uid, MigrationOutcome::Cancelled, "an operator cancelled it");
+        Ok(Answer::Accepted)
+    }
+
+    /// Ends the migration of an object that is started, stopped or deleted, so that the request does not wait for the transfer.
+    pub(super) fn supersede_migration(&mut self, urn: &Urn, reason: &str) {
+        if let Some(migration) =
+            self.state.get(urn).and_then(|object| object.incoming()).map(|to| to.migration)
+        {
+            self.abort_migration(migration, MigrationOutcome::Superseded, reason);
+        }
+    }
+
+    /// Ends an undecided migration. During the transfer, this only asks the source to abort.
+    fn abort_migration(&mut self, uid: Uuid, outcome: MigrationOutcome, reason: &str) {
+        let Some(detail) = self.migration_detail(uid).filter(|detail| detail.progress.outcome.is_none())
+        else {
+            return;
+        };
+        if detail.progress.phase != MigrationPhase::Transferring || planted("aborted-without-the-source") {
+            self.roll_back(uid, outcome, reason);
+        } else if detail.abort.is_none() {
+            self.change_migration(uid, |detail| {
+                detail.abort = Some(AbortRequest { outcome, reason: reason.to_owned() })
+            });
+        }
+    }
+
+    fn migration_report(&mut self, host: &str, MigrationReport { uid, event }: &MigrationReport) {
+        use MigrationEvent::{Aborted, Arrived, Discarded, HandedOver, Ready, Refused, Sending, TakenOver};
+        use MigrationPhase::{CleaningUp, Confirming, Preparing, Queued, Stopping, Transferring};
+        let Some(detail) = self.migration_detail(*uid) else { return };
+        let (is_source, is_target) = (detail.progress.source == host, detail.progress.target == host);
+        match (event, detail.progress.phase) {
+            // The address may change when the target's agent restarts.
+            (Ready(address), Preparing | Queued | Stopping | Transferring) if is_target => {
+                self.change_migration(*uid, |detail| {
+                    detail.address = Some(address.clone());
+                    detail.progress.phase = detail.progress.phase.max(Queued);
+                });
+            }
+            (Refused(why), _) if is_target => {
+                self.abort_migration(*uid, MigrationOutcome::Failed, &format!("host {host}: {why}"));
+            }
+            (Sending(sent, total), Transferring) if is_source => self.change_migration(*uid, |detail| {
+                (detail.progress.sent_bytes, detail.progress.total_bytes) = (*sent, *total);
+            }),
+            (Aborted(why), Transferring) if is_source => match &detail.abort {
+                Some(request) => self.roll_back(*uid, request.outcome, &request.reason),
+                None => self.roll_back(*uid, MigrationOutcome::Failed, why),
+            },
+            (HandedOver, Transferring) if is_source => self.switch_hosts(*uid, &detail),
+            (TakenOver | Arrived, Transferring) if is_target => self.switch_hosts(*uid, &detail),
+            (Discarded, CleaningUp) if detail.loser() == Some(host) => self.finish_migration(*uid),
+            _ => {}
+        }
+        let is_confirming = self.migration_detail(*uid).is_some_and(|now| now.progress.phase == Confirming);
+        if *event == Arrived && is_target && is_confirming {
+            self.change_migration(*uid, |detail| detail.progress.phase = CleaningUp);
+        }
+        self.advance_migration(*uid);
+    }
+
+    fn advance_migration(&mut self, uid: Uuid) {
+        let Some(step) = self.state.by_uid(uid).and_then(|migration| self.state.migration_step(migration))
+        else {
+            return;
+        };
+        let Some(detail) = self.migration_detail(uid) else { return };
+        let subject = self.state.by_uid(detail.subject()).cloned();
+        match step {
+            MigrationStep::StopGuest => {
+                self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::Stopping);
+                if let Some(instance) = subject {
+                    self.stop_for_migration((*instance).clone());
+                }
+            }
+            MigrationStep::Transfer => self.change_migration(uid, |detail| {
+                detail.progress.phase = MigrationPhase::Transferring;
+                if let Some(Detail::Instance(instance)) = subject.as_ref().map(|subject| &subject.detail) {
+                    // The guest may have shut itself down since the request.
+                    detail.progress.live = instance.power_state == PowerState::On;
+                    detail.power_generation = instance.power.generation;
+                }
+            }),
+            MigrationStep::Fail(why) => self.roll_back(uid, MigrationOutcome::Failed, &why),
+            MigrationStep::CleanUp => {
+                self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::CleaningUp)
+            }
+            MigrationStep::Finish => self.finish_migration(uid),
+        }
+    }
+
+    /// Follows the source's handover: the members are now placed on the target.
+    fn switch_hosts(&mut self, uid: Uuid, detail: &MigrationDetail) {
+        self.change_migration(uid, |detail| {
+            let progress = &mut detail.progress;
+            (progress.phase, progress.outcome) =
+                (MigrationPhase::Confirming, Some(MigrationOutcome::Succeeded));
+            progress.sent_bytes = progress.total_bytes;
+        });
+        self.change_members(detail, |member| _ = member.take_incoming_placement());
+        self.continue_after_move(detail);
+    }
+
+    /// Leaves the members on the source, and has the target delete its copy.
+    fn roll_back(&mut self, uid: Uuid, outcome: MigrationOutcome, reason: &str) {
+        let Some(detail) = self.migration_detail(uid) else { return };
+        self.change_migration(uid, |MigrationDetail { progress, .. }| {
+            (progress.phase, progress.outcome) = (MigrationPhase::CleaningUp, Some(outcome));
+            progress.failure = Some(reason.to_owned());
+        });
+        self.change_members(&detail, |member| _ = member.work_mut().map(|work| work.set_incoming(None)));
+        self.restart_after_migration(detail.subject());
+    }
+
+    fn finish_migration(&mut self, uid: Uuid) {
+        self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::Finished);
+        let finished =
+            self.state.of_kind(Kind::Migration).filter(|object| object.status.state != Phase::Creating);
+        let mut finished: Vec<_> =
+            finished.map(|object| (object.changed_index, object.urn.clone())).collect();
+        finished.sort_unstable();
+        for (_, urn) in finished.iter().rev().skip(MAX_FINISHED) {
+            self.remove(urn);
+        }
+    }
+
+    fn migration_detail(&self, uid: Uuid) -> Option<MigrationDetail> {
+        self.state.by_uid(uid)?.migration().cloned()
+    }
+
+    fn change_members(&mut self, detail: &MigrationDetail, change: impl Fn(&mut Object)) {
+        let members: Vec<Object> = self.state.members_of(detail).map(|member| (**member).clone()).collect();
+        for mut member in members {
+            change(&mut member);
+            self.write(member);
+        }
+    }
+
+    /// Changes a migration, and derives its state and the start of its phase.
+    fn change_migration(&mut self, uid: Uuid, change: impl FnOnce(&mut MigrationDetail)) {
+        let Some(before) = self.state.by_uid(uid).cloned() else { return };
+        let mut object = (*before).clone();
+        let Detail::Migration(detail) = &mut object.detail else { return };
+        let phase = detail.progress.phase;
+        change(detail);
+        if detail.progress.phase != phase {
+            detail.progress.since = self.now;
+            if detail.progress.phase == MigrationPhase::Finished {
+                let has_moved = detail.progress.outcome == Some(MigrationOutcome::Succeeded);
+                object.status.enter(if has_moved { Phase::Active } else { Phase::Error }, self.now);
+            }
+        }
+        if object != *before {
+            self.write(object);
+        }
+    }
+
+    /// Refuses to delete the record of an unfinished migration, or a host that takes part in one.
+    pub(super) fn check_no_unfinished_migration(&self, object: &Object) -> Result<(), Refusal> {
+        let unfinished = match &object.detail {
+            Detail::Migration(detail) => {
+                (detail.progress.phase != MigrationPhase::Finished).then_some(&object.urn)
+            }
+            Detail::Host(_) => {
+                self.state.migrations_of(object.urn.name()).next().map(|(migration, _)| &migration.urn)
+            }
+            _ => None,
+        };
+        unfinished.map_or(Ok(()), |migration| {
+            Err(Refusal::conflict(format!(
+                "{migration} has not finished; wait for it, cancel it, or revoke its host if that will not come back"
+            )))
+        })
+    }
+}
+
+/// Returns the event in an instance's history for a completed migration.
+pub(super) fn history_event(progress: &MigrationProgress) -> (&'static str, &'static str) {
+    match (progress.live, progress.cause) {
+        (_, MigrationCause::Resize) => {
+            ("Migrated", "The instance was moved to a host with capacity for its new size.")
+        }
+        (true, _) => ("LiveMigrated", "The instance was moved to another host while its guest kept running."),
+        (false, _) => ("Migrated", "The instance was moved to another host while its guest was off."),
+    }
+}

@@ -1,0 +1,75 @@
+//! Explains migrations, and the instances and volumes that wait for one.
+
+use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationPhase};
+
+use super::Explanation;
+use crate::migration::{MigrationPlan, awaited_change};
+use crate::object::{MigrationDetail, Object};
+use crate::state::State;
+
+/// Explains a migration, which only operators can read.
+pub(super) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explanation> {
+    let progress = &detail.progress;
+    let (source, target) = (&progress.source, &progress.target);
+    let stays = || {
+        format!("The resource stays on host {source}: {}.", progress.failure.as_deref().unwrap_or_default())
+    };
+    let (reason, message) = match (progress.phase, progress.outcome) {
+        (MigrationPhase::Preparing, _) => ("Preparing", format!("Host {target} is getting ready.")),
+        (MigrationPhase::Queued, _) => (
+            "Queued",
+            format!(
+                "Waiting for {}.",
+                state.transfer_blocker(detail).unwrap_or_else(|| "the leader".to_owned())
+            ),
+        ),
+        (MigrationPhase::Stopping, _) => ("Stopping", "The guest is shutting down.".to_owned()),
+        (MigrationPhase::Transferring, _) if detail.abort.is_some() => {
+            ("Aborting", format!("Waiting for host {source} to abort the transfer."))
+        }
+        (MigrationPhase::Transferring, _) => {
+            let (sent, total) = (progress.sent_bytes >> 20, progress.total_bytes >> 20);
+            ("Transferring", format!("Host {source} has sent {sent} of {total} MiB to host {target}."))
+        }
+        (MigrationPhase::Confirming, _) => (
+            "Confirming",
+            format!("Host {target} has taken over. Host {source} keeps its copy until that is confirmed."),
+        ),
+        (MigrationPhase::CleaningUp, Some(MigrationOutcome::Succeeded)) => {
+            ("CleaningUp", format!("Host {source} is deleting its copy."))
+        }
+        (MigrationPhase::CleaningUp, _) => {
+            ("CleaningUp", format!("{} Host {target} is deleting its copy.", stays()))
+        }
+        (MigrationPhase::Finished, Some(MigrationOutcome::Succeeded)) => return None,
+        (MigrationPhase::Finished, Some(MigrationOutcome::Failed)) => ("MigrationFailed", stays()),
+        (MigrationPhase::Finished, _) => ("MigrationCancelled", stays()),
+    };
+    Some(Explanation::new(reason, message.clone(), message))
+}
+
+/// Explains an instance or volume that is being migrated, or that waits for a migration.
+pub(super) fn explain_member(state: &State, object: &Object) -> Option<Explanation> {
+    let name_of = |member: &Object| Some(state.by_uid(member.incoming()?.migration)?.urn.to_string());
+    if let Some(migration) = name_of(object) {
+        let message = "The resource is being moved to another host. Changes to it take effect afterwards.";
+        return Some(Explanation::new("Migrating", message, format!("{message} See {migration}.")));
+    }
+    let (spec, cause) = awaited_change(object)?;
+    let message = if cause == MigrationCause::Attachment {
+        "A volume is being moved to the instance's host, and is attached when it arrives."
+    } else {
+        "The instance will be moved to a host with capacity for its new size, and resized there."
+    };
+    let moving = spec.resource.parse().ok().and_then(|uid| name_of(state.by_uid(uid)?));
+    let detail = moving.map(|migration| format!("See {migration}.")).unwrap_or_else(|| {
+        match MigrationPlan::new(state, &spec, cause)
+            .map_err(|refusal| refusal.detail)
+            .and_then(|plan| plan.choose())
+        {
+            Ok(host) => format!("The next attempt goes to host {host}."),
+            Err(why) => format!("Blocked: {why}."),
+        }
+    });
+    Some(Explanation::new("AwaitingMigration", message, format!("{message} {detail}")))
+}

@@ -1,0 +1,38 @@
+//! Rules for migrations. `crate::migration` checks whether the resource can move.
+
+use rempart_api::migration::MigrationSpec;
+
+use super::{SpecRules, check_same};
+use crate::object::Detail;
+use crate::refusal::FieldError;
+use crate::state::State;
+
+impl SpecRules for MigrationSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        if !(1..=512).contains(&self.resource.len()) {
+            faults.push(FieldError::new(
+                "/spec/resource",
+                "must be the full name or the UID of an instance or volume",
+            ));
+        }
+        for (pointer, name) in [("/spec/host", &self.host), ("/spec/pool", &self.pool)] {
+            let error = name.as_deref().and_then(|name| rempart_api::check_short_name(name).err());
+            faults.extend(error.map(|error| FieldError::new(pointer, error.to_string())));
+        }
+        if self.bandwidth_mib.is_some_and(|limit| !(1..=1_000_000).contains(&limit)) {
+            faults.push(FieldError::new("/spec/bandwidthMiB", "must be between 1 and 1000000"));
+        }
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/resource", &old.resource, &self.resource);
+        check_same(faults, "/spec/host", &old.host, &self.host);
+        check_same(faults, "/spec/pool", &old.pool, &self.pool);
+        check_same(faults, "/spec/cold", &old.cold, &self.cold);
+        check_same(faults, "/spec/bandwidthMiB", &old.bandwidth_mib, &self.bandwidth_mib);
+    }
+
+    fn new_detail(&self) -> Detail {
+        Detail::Migration(Box::default())
+    }
+}

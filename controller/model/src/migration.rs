@@ -1,0 +1,207 @@
+//! Migrations: moving an instance with its volumes, or an unattached volume, to another host.
+//!
+//! ```text
+//!   Preparing ── target ready ──> Queued ── (Stopping) ──> Transferring ── handed over ──> Confirming ── arrived ──┐
+//!       └────────────── failed, cancelled ──────┴──── source aborted ──┘                                           │
+//!                                               └──────────────> CleaningUp <─────────────────────────────────────┘
+//!                                                                    └── discarded ──> Finished
+//! ```
+//!
+//! Invariants: once a transfer has begun, only the source decides between handover and abort, and the log follows its decision;
+//! the placement changes only on a handover; a host is told to discard its copy only after the other host's has been proven, by an
+//! arrival or an abort. See `docs/design/0033-migration.md`.
+
+mod desired;
+mod drain;
+mod due;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use rempart_api::migration::{MigrationPhase, MigrationSupport};
+use rempart_api::{ErrorCode, Kind, Urn};
+use uuid::Uuid;
+
+pub use desired::{DesiredMigration, MigrationOrder};
+pub use drain::drain_status;
+pub use due::{DueMigration, due_migrations};
+pub use plan::choose_target;
+pub(crate) use plan::{MigrationPlan, awaited_change};
+
+use crate::apply::is_settled;
+use crate::explain::is_on;
+use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object};
+use crate::refusal::Refusal;
+use crate::state::State;
+
+/// The next change of a migration that needs no report from a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum MigrationStep {
+    StopGuest,
+    Transfer,
+    Fail(String),
+    /// Nothing is left to prove, because every member is being deleted.
+    CleanUp,
+    /// The host that should delete its copy was revoked.
+    Finish,
+}
+
+impl Object {
+    /// Returns the placement that the object's migration would give it; `None` unless one is undecided.
+    pub fn incoming(&self) -> Option<&IncomingPlacement> {
+        self.work()?.incoming()
+    }
+
+    /// Returns the detail of a migration.
+    pub fn migration(&self) -> Option<&MigrationDetail> {
+        if let Detail::Migration(detail) = &self.detail { Some(detail) } else { None }
+    }
+
+    /// Refuses a request that would tie another object to this one's current host.
+    pub(crate) fn check_not_migrating(&self) -> Result<(), Refusal> {
+        if self.incoming().is_none() {
+            return Ok(());
+        }
+        let why = format!("{} is being moved to another host; try again in a few minutes", self.urn);
+        Err(Refusal::conflict(why).with_code(ErrorCode::Migrating, [self.urn.clone()]))
+    }
+}
+
+impl MigrationDetail {
+    /// Returns the host that is left without the resource; `None` until that is decided.
+    pub(crate) fn loser(&self) -> Option<&str> {
+        let has_moved = self.progress.outcome? == rempart_api::migration::MigrationOutcome::Succeeded;
+        Some(if has_moved { &self.progress.source } else { &self.progress.target })
+    }
+
+    fn is_at_work(&self) -> bool {
+        matches!(self.progress.phase, MigrationPhase::Stopping | MigrationPhase::Transferring)
+    }
+}
+
+impl State {
+    /// Returns the unfinished migrations from and to a host.
+    pub fn migrations_of<'a>(
+        &'a self,
+        host: &'a str,
+    ) -> impl Iterator<Item = (&'a Arc<Object>, &'a MigrationDetail)> + 'a {
+        let first = (host.into(), Urn::global(Kind::Migration, ""));
+        let urns = self.migrations.range(first..).take_while(move |(of, _)| **of == *host);
+        urns.filter_map(|(_, urn)| self.get(urn)).filter_map(|object| Some((object, object.migration()?)))
+    }
+
+    /// Returns the objects that are being migrated to a host.
+    pub fn incoming_to<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
+        let undecided = self
+            .migrations_of(host)
+            .map(|(_, detail)| detail)
+            .filter(move |detail| detail.progress.target == host && detail.progress.outcome.is_none());
+        undecided.flat_map(|detail| self.members_of(detail))
+    }
+
+    /// Returns the members of a migration that still exist.
+    pub(crate) fn members_of<'a>(
+        &'a self,
+        detail: &'a MigrationDetail,
+    ) -> impl Iterator<Item = &'a Arc<Object>> {
+        detail.members.iter().filter_map(|member| self.by_uid(member.uid))
+    }
+
+    /// Updates the index of unfinished migrations when `new` replaces `old`.
+    pub(crate) fn index_migration(&mut self, old: Option<&Object>, new: Option<&Object>) {
+        let keys = |object: Option<&Object>| {
+            let progress = &object?.migration()?.progress;
+            let urn = &object?.urn;
+            (progress.phase != MigrationPhase::Finished)
+                .then(|| [&progress.source, &progress.target].map(|host| (host.as_str().into(), urn.clone())))
+        };
+        for key in keys(old).into_iter().flatten() {
+            self.migrations.remove(&key);
+        }
+        self.migrations.extend(keys(new).into_iter().flatten());
+    }
+
+    pub(crate) fn host_detail(&self, host: &str) -> Option<&HostDetail> {
+        match &self.get(&Urn::global(Kind::Host, host))?.detail {
+            Detail::Host(detail) => Some(detail),
+            _ => None,
+        }
+    }
+
+    fn migration_support(&self, host: &str) -> Option<MigrationSupport> {
+        self.host_detail(host)?.report.migration
+    }
+
+    /// Returns the next change of a migration, if it needs no report from a host.
+    pub(crate) fn migration_step(&self, migration: &Object) -> Option<MigrationStep> {
+        let detail = migration.migration()?;
+        let (source, target) = (&detail.progress.source, &detail.progress.target);
+        let is_revoked = |host: &str| self.host_detail(host).is_none_or(HostDetail::is_revoked);
+        let is_abandoned = || self.members_of(detail).all(|member| member.is_deleting());
+        match detail.progress.phase {
+            MigrationPhase::Preparing | MigrationPhase::Queued | MigrationPhase::Stopping => {
+                let is_down = |host: &&String| self.host_detail(host).is_none_or(|host| !host.reachable);
+                if let Some(host) = [source, target].into_iter().find(is_down) {
+                    return Some(MigrationStep::Fail(format!("host {host} is unreachable")));
+                }
+                if detail.progress.phase == MigrationPhase::Preparing
+                    || self.transfer_blocker(detail).is_some()
+                {
+                    return None;
+                }
+                let subject = self.by_uid(detail.subject())?;
+                let must_stop = detail.progress.phase == MigrationPhase::Queued
+                    && !detail.progress.live
+                    && is_on(subject);
+                Some(if must_stop { MigrationStep::StopGuest } else { MigrationStep::Transfer })
+            }
+            // A revoked source never reports its decision, which stops mattering once an operator has released the members.
+            MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
+                .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
+            MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
+            MigrationPhase::CleaningUp => is_revoked(detail.loser()?).then_some(MigrationStep::Finish),
+            MigrationPhase::Finished => None,
+        }
+    }
+
+    /// Describes the work that a prepared migration waits for; `None` if its transfer can begin.
+    pub(crate) fn transfer_blocker(&self, detail: &MigrationDetail) -> Option<String> {
+        let is_full = |host: &&String| {
+            let at_work = self.migrations_of(host).filter(|(_, other)| other.is_at_work()).count();
+            self.migration_support(host).is_none_or(|support| at_work >= support.max_parallel as usize)
+        };
+        let hosts = [&detail.progress.source, &detail.progress.target];
+        if let Some(host) = hosts.into_iter().find(is_full).filter(|_| !detail.is_at_work()) {
+            return Some(format!("other migrations of host {host}"));
+        }
+        self.members_of(detail).find_map(|member| self.work_on(member))
+    }
+
+    /// Describes work on an object that must end on its current host.
+    fn work_on(&self, object: &Object) -> Option<String> {
+        let is_busy = match &object.detail {
+            Detail::Instance(instance) => !is_settled(instance),
+            Detail::Volume(volume) => !volume.work.is_done() || volume.capture.is_some(),
+            _ => false,
+        };
+        if is_busy {
+            return Some(format!("a change to {}", object.urn));
+        }
+        // A snapshot that is not taken yet can be taken on either host.
+        let reads_volume = |user: &&Arc<Object>| match &user.detail {
+            Detail::Snapshot(snapshot) => snapshot.restore.is_some() || self.pending_clone_of(user).is_some(),
+            _ => user.is_copy_in_flight(),
+        };
+        self.referrers(&object.urn).find(reads_volume).map(|user| user.urn.to_string())
+    }
+
+    /// Returns the migrations of one instance or volume, newest first.
+    fn attempts(&self, subject: Uuid) -> Vec<(&Arc<Object>, &MigrationDetail)> {
+        let all = self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)));
+        let mut attempts: Vec<_> = all.filter(|(_, detail)| detail.subject() == subject).collect();
+        attempts.sort_by_key(|(object, _)| std::cmp::Reverse((object.created_at, object.changed_index)));
+        attempts
+    }
+}

@@ -1,0 +1,103 @@
+//! Internal state of migrations and drains.
+
+use std::collections::BTreeMap;
+
+use rempart_api::Timestamp;
+use rempart_api::fleet::VolumePool;
+use rempart_api::migration::{DrainFallback, MigrationOutcome, MigrationProgress};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{PendingSize, Placement};
+use crate::command::InventoryKind;
+
+/// Internal state of a migration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationDetail {
+    /// The part that the API shows.
+    pub progress: MigrationProgress,
+    /// The objects that move together. An instance comes first.
+    pub members: Vec<MigrationMember>,
+    /// The address at which the target accepts the transfer, once it is ready.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<String>,
+    /// The power generation under which the guest ran when the transfer began.
+    #[serde(skip_serializing_if = "crate::transition::is_zero", default)]
+    pub power_generation: u64,
+    /// Set once the source has been asked to abort the transfer. It may have handed over already.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub abort: Option<AbortRequest>,
+}
+
+impl MigrationDetail {
+    /// Returns the uid of the instance, or of the volume that moves alone.
+    pub fn subject(&self) -> Uuid {
+        self.members.first().map(|member| member.uid).unwrap_or_default()
+    }
+}
+
+/// An instance or volume in a migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationMember {
+    /// Uid of the object.
+    pub uid: Uuid,
+    /// Volume or instance.
+    pub kind: InventoryKind,
+    /// Epoch of its placement on the source.
+    pub source_epoch: u64,
+    /// Epoch of its placement on the target.
+    pub target_epoch: u64,
+    /// Whether both hosts use the same file, in a shared storage pool.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub shared: bool,
+}
+
+/// The outcome of a migration if its source aborts in time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct AbortRequest {
+    /// The outcome to record.
+    pub outcome: MigrationOutcome,
+    /// The reason, for operators.
+    pub reason: String,
+}
+
+/// The placement that an object gets if its migration succeeds. It counts towards the target's allocation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IncomingPlacement {
+    /// Uid of the migration.
+    pub migration: Uuid,
+    /// The target host and the next epoch.
+    pub placement: Placement,
+    /// For a volume: its storage pool on the target; `None` for the local disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<VolumePool>,
+}
+
+/// The changes to an instance that wait for a migration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct AwaitedChanges {
+    /// Attached volumes that are still on another host. The guest gets them when they arrive.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub volumes: Vec<Uuid>,
+    /// A size that does not fit on the current host. It counts towards quotas already.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub size: Option<PendingSize>,
+}
+
+/// An operator's request to empty a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DrainDetail {
+    /// Time of the last request. Only later migrations count as attempts.
+    pub since: Timestamp,
+    /// The treatment of guests that cannot be migrated live.
+    pub fallback: DrainFallback,
+    /// The instances that the drain shut down, each with the power generation of that stop.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub stopped: BTreeMap<Uuid, u64>,
+}
