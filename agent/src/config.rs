@@ -8,8 +8,10 @@ use rempart_daemon::settings::{Program, value};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+mod migration;
 mod network;
 
+pub use migration::MigrationSettings;
 pub use network::{NetworkSettings, namespace_prefix};
 
 /// Location of the agent's configuration file.
@@ -126,6 +128,9 @@ pub struct Arguments {
     /// Network settings.
     #[command(flatten)]
     pub network: NetworkSettings,
+    /// Migration settings.
+    #[command(flatten)]
+    pub migration: MigrationSettings,
     /// Logging settings.
     #[command(flatten)]
     pub log: LogSettings,

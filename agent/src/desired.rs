@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 pub mod hostname;
 pub mod last_desired;
+pub mod migration;
 pub mod network;
 pub mod wire;
 

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
+mod overlay;
 mod quiesce;
 mod uefi_variables;
 
@@ -164,6 +165,7 @@ impl Executor {
             Action::RestoreBackup { volume, size_bytes } => {
                 self.disks.restore_backup(*volume, *size_bytes)?
             }
+            Action::MergeOverlay { volume, guest } => self.merge_overlay(*volume, *guest)?,
             Action::Thaw(uid) => self.thaw(*uid)?,
             Action::TakeSnapshot { snapshot, volumes, quiesce } => {
                 // Leftovers of an interrupted attempt are from a different point in time.

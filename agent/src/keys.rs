@@ -35,6 +35,11 @@ impl VolumeKey {
         (bytes.len() == 32).then(|| Self(bytes.iter().map(|byte| format!("{byte:02x}")).collect()))
     }
 
+    /// Creates a key from its [text](VolumeKey::text).
+    pub fn from_text(text: &str) -> Option<Self> {
+        (text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| Self(text.into()))
+    }
+
     /// Returns the key as text, for the hypervisor.
     pub fn text(&self) -> &str {
         &self.0

@@ -8,6 +8,7 @@
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
+//!   volumes/<uid>.qcow2.overlay         a guest's writes during a live migration (see `disk::overlay`)
 //!   volumes/<uid>.nvram/          0700  UEFI variables of a boot volume and its snapshots (see `disk::saved_variables`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes to be uploaded as images; files 0600
 //!   seeds/<uid>.img               0711
@@ -226,6 +227,19 @@ impl DataDir {
 /// Returns the directory of the UEFI variables that are saved with the volume at `volume_file`.
 pub fn saved_variables_dir(volume_file: &Path) -> PathBuf {
     volume_file.with_extension("nvram")
+}
+
+/// The suffix that an overlay adds to the name of its volume's file.
+pub const OVERLAY_SUFFIX: &str = ".overlay";
+
+/// Returns the path of the overlay on the volume at `volume_file`.
+pub fn overlay_file(volume_file: &Path) -> PathBuf {
+    volume_file.with_extension(format!("qcow2{OVERLAY_SUFFIX}"))
+}
+
+/// Returns the path that such an overlay has once its data is in the volume's file.
+pub fn merged_overlay_file(volume_file: &Path) -> PathBuf {
+    volume_file.with_extension("qcow2.merged")
 }
 
 /// Creates `path` and its parents, and sets its `mode` even if it already exists.

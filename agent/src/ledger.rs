@@ -25,12 +25,14 @@ use uuid::Uuid;
 mod accept;
 mod dependencies;
 mod journal;
+pub mod migrations;
 pub mod power;
 mod record;
 #[cfg(test)]
 mod tests;
 
 use journal::{Journal, JournalContent, JournalEntry};
+use migrations::MigrationRecord;
 use power::PowerRecord;
 use record::DesiredMeta;
 pub use record::{InstanceRecord, Record, VolumeRecord};
@@ -46,6 +48,8 @@ pub struct LedgerSnapshot {
     pub power: OrdMap<Uuid, PowerRecord>,
     /// Networks by uid; `None` for a network that should be removed.
     pub networks: OrdMap<Uuid, Option<Arc<Network>>>,
+    /// Migrations from and to this host, by uid.
+    pub migrations: OrdMap<Uuid, Arc<MigrationRecord>>,
     /// (volume, instance) pairs for instances that use the volume, or used it in an earlier definition.
     users: OrdSet<(Uuid, Uuid)>,
     /// Objects whose records were found damaged and have not been resent since.
@@ -127,17 +131,21 @@ enum LedgerChange {
     Network(Uuid, Option<Arc<Network>>),
     /// Removal of a network's record.
     NetworkGone(Uuid),
+    /// The new record of a migration.
+    Migration(Arc<MigrationRecord>),
+    /// Removal of a migration's record.
+    MigrationGone(Uuid),
 }
 
 impl LedgerChange {
-    /// Returns the affected object, or `None` for a network.
+    /// Returns the affected object, or `None` for a network or migration.
     fn object(&self) -> Option<Object> {
         match self {
             Self::Volume(record) => Some(Object::Volume(record.volume.uid)),
             Self::Instance(record) => Some(Object::Instance(record.instance.uid)),
             Self::Power(instance, _) => Some(Object::Instance(*instance)),
             Self::Forgotten(object) => Some(*object),
-            Self::Network(..) | Self::NetworkGone(_) => None,
+            Self::Network(..) | Self::NetworkGone(_) | Self::Migration(_) | Self::MigrationGone(_) => None,
         }
     }
 }
@@ -335,6 +343,7 @@ impl Ledger {
     fn apply_line(&mut self, change: LedgerChange) {
         self.has_old_secrets |= self.content.has_secrets_without(&change);
         change.object().into_iter().for_each(|object| self.note(object));
+        self.changed.all |= matches!(change, LedgerChange::Migration(_) | LedgerChange::MigrationGone(_));
         self.content.apply_line(change);
     }
 }
@@ -386,6 +395,8 @@ impl LedgerSnapshot {
             LedgerChange::Power(instance, record) => _ = self.power.insert(instance, record),
             LedgerChange::Network(uid, network) => _ = self.networks.insert(uid, network),
             LedgerChange::NetworkGone(uid) => _ = self.networks.remove(&uid),
+            LedgerChange::Migration(record) => _ = self.migrations.insert(record.migration.uid, record),
+            LedgerChange::MigrationGone(uid) => _ = self.migrations.remove(&uid),
             LedgerChange::Forgotten(object) => {
                 self.remove(object);
                 if let Object::Instance(uid) = object {
@@ -424,8 +435,10 @@ impl LedgerSnapshot {
         });
         let networks =
             self.networks.iter().map(|(uid, network)| vec![LedgerChange::Network(*uid, network.clone())]);
+        let migrations = self.migrations.values().map(|record| vec![LedgerChange::Migration(record.clone())]);
         let first = std::iter::once(Vec::new());
-        let changes: Vec<Vec<LedgerChange>> = first.chain(volumes).chain(instances).chain(networks).collect();
+        let changes: Vec<Vec<LedgerChange>> =
+            first.chain(migrations).chain(volumes).chain(instances).chain(networks).collect();
         changes.into_iter().map(move |changes| JournalEntry { stamp: stamp.cloned(), changes })
     }
 }

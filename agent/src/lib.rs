@@ -23,6 +23,7 @@ pub mod join;
 pub mod keys;
 pub mod layout;
 pub mod ledger;
+pub mod migration;
 pub mod networks;
 pub mod orphans;
 pub mod plan;

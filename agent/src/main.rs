@@ -15,6 +15,7 @@ use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
 use rempart_agent::layout::DataDir;
 use rempart_agent::ledger::Ledger;
+use rempart_agent::migration::{LibvirtPaths, MigrationContext, Migrations};
 use rempart_agent::networks::Networks;
 use rempart_agent::reconcile::Reconciler;
 use rempart_agent::session::introduction::{HelloSource, detect_capacity, underlay};
@@ -27,7 +28,7 @@ use rempart_agent::world::HostContext;
 use rempart_daemon::settings::{self, Invocation};
 use rempart_daemon::{log, memory, metrics, signals, systemd};
 use rempart_net::DataPlane;
-use rempart_proto::agent::v1::Capacity;
+use rempart_proto::agent::v1::{Capacity, MigrationSupport};
 use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -126,8 +127,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let admission = Admission::open(data.identity_dir().join("refused"));
     let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?).with_admission(admission.clone());
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
-    let hypervisor: Arc<dyn Hypervisor> =
-        Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
+    let libvirt = Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
+    let hypervisor: Arc<dyn Hypervisor> = libvirt.clone();
     let images = ImageStore::new(image_dir, data.image_records_dir());
     let host = HostContext { boot_id: boot_id.clone(), data, images };
     tracing::info!(host = arguments.host, zone = arguments.zone, boot_id, ?capacity, "starting");
@@ -142,9 +143,9 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         established = identity::establish(&identity_dir, &arguments.host, token.as_ref()) => established?,
         () = shutdown.to_end() => return Ok(()),
     };
+    let credentials = identity.credentials.clone();
     let notes = identity_dir.join("controllers.json");
-    let controllers =
-        Controllers::persisted(arguments.controllers, identity.credentials.clone(), Some(notes));
+    let controllers = Controllers::persisted(arguments.controllers, credentials.clone(), Some(notes));
     tokio::spawn(identity::keep_certificate(identity, controllers.clone(), admission.clone(), stop.clone()));
     tokio::spawn(admission.check_at_startup(controllers.clone()));
     let network = arguments.network.host(host.data.root());
@@ -180,13 +181,27 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let executor = Executor {
         host,
         hypervisor: hypervisor.clone(),
-        disks,
+        disks: disks.clone(),
         image_grace: Duration::from_secs(arguments.image_grace_seconds),
         ledger: ledger.clone(),
         networks: networks.clone(),
     };
     let (core, notify, observations) =
-        Reconciler::new(executor, Duration::from_secs(arguments.look_every_seconds));
+        Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
+    let address = arguments.migration.address(arguments.network.tunnel_address);
+    let migration =
+        MigrationSupport { max_parallel: arguments.migration.max_migrations, receives: address.is_some() };
+    let migrations = Migrations::new(MigrationContext {
+        executor,
+        disks,
+        migrator: libvirt,
+        credentials,
+        address,
+        libvirt: LibvirtPaths::new(&arguments.libvirt_uri, arguments.migration.libvirt_log_dir.clone()),
+        settings: arguments.migration,
+        notify: notify.clone(),
+    });
+    tokio::spawn(migrations.run(observations.clone(), stop.clone()));
     let introduction = HelloSource {
         host: arguments.host,
         zone: arguments.zone,
@@ -194,6 +209,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         capacity,
         disk: Some(disk),
         underlay,
+        migration: Some(migration),
         hypervisor,
         ledger: ledger.clone(),
     };

@@ -12,10 +12,12 @@
 //! Invariants: calls for one network never overlap; no packet of a guest passes before the rules of its network are in force; a
 //! network is never removed while a guest is in it.
 
+mod migration;
 mod public_addresses;
 
+pub use migration::GuestConnections;
+
 use crate::admission::AdmissionState;
-use crate::desired::network::DesiredNetwork;
 use crate::execute::SharedLedger;
 use crate::stop::StopSignal;
 use rempart_net::{ConnectionUsage, DataPlane, Error, Network, Traffic};
@@ -90,16 +92,15 @@ impl Networks {
 
     /// Applies a network and the host's own rules, which must be in force before a running guest gets a tap. Blocks.
     pub fn prepare_hot_plug(&self, network: Uuid) -> Result<(), NetworkError> {
-        let wanted = self.desired(network)?;
-        self.apply(&mut lock(&self.slot(network)), &wanted)?;
+        self.apply_desired(network)?;
         Ok(self.plane.restore_host_rules()?)
     }
 
     /// Applies a network, then moves the tap of a newly started guest, or of a hot-plugged NIC, into it. Blocks.
     pub fn attach(&self, network: Uuid, nic: Uuid) -> Result<(), NetworkError> {
-        let wanted = self.desired(network)?;
         let slot = self.slot(network);
         let mut applied = lock(&slot);
+        let wanted = self.desired(network)?;
         self.apply(&mut applied, &wanted)?;
         // Record the start before the NIC's earlier DHCP request is forgotten, so that it never appears silent in between.
         lock(&self.started).insert(nic, Instant::now());
@@ -107,9 +108,16 @@ impl Networks {
         Ok(())
     }
 
+    /// Returns a desired network. Call it with the network's slot locked, so that an older state never replaces a newer one.
     fn desired(&self, network: Uuid) -> Result<Arc<Network>, NetworkError> {
-        let desired = self.ledger.lock().snapshot().networks.get(&network).cloned().flatten();
-        desired.ok_or(NetworkError::Unknown(network))
+        let ledger = self.ledger.lock().snapshot();
+        ledger.network(network).ok_or(NetworkError::Unknown(network))
+    }
+
+    fn apply_desired(&self, network: Uuid) -> Result<(), NetworkError> {
+        let slot = self.slot(network);
+        let mut applied = lock(&slot);
+        Ok(self.apply(&mut applied, &self.desired(network)?)?)
     }
 
     /// Returns, per NIC, whether its guest has had time to boot but has not requested an address. Guests started by an earlier agent
@@ -186,6 +194,7 @@ impl Networks {
             .values()
             .flatten()
             .flat_map(|network| &network.nics)
+            .filter(|nic| !nic.standby)
             .map(|nic| nic.uid)
             .collect();
         lock(&self.started).retain(|nic, _| local_nics.contains(nic));
@@ -193,9 +202,8 @@ impl Networks {
             tracing::warn!(%error, "failed to restore the host's rules; retrying");
             settled = false;
         }
-        for (uid, wanted) in &desired_networks {
-            let desired = DesiredNetwork { uid: *uid, network: wanted.clone() };
-            if let Err(error) = self.reconcile_network(&desired) {
+        for uid in desired_networks.keys() {
+            if let Err(error) = self.reconcile_network(*uid) {
                 tracing::warn!(network = %uid, %error, "failed to configure a network; retrying");
                 settled = false;
             }
@@ -203,19 +211,19 @@ impl Networks {
         self.update_public_addresses(admission) && settled
     }
 
-    fn reconcile_network(&self, desired: &DesiredNetwork) -> Result<(), Error> {
-        let slot = self.slot(desired.uid);
+    fn reconcile_network(&self, uid: Uuid) -> Result<(), Error> {
+        let slot = self.slot(uid);
         let mut applied = lock(&slot);
-        if let Some(wanted) = &desired.network {
-            return self.apply(&mut applied, wanted);
+        if let Ok(wanted) = self.desired(uid) {
+            return self.apply(&mut applied, &wanted);
         }
-        self.plane.remove(desired.uid)?;
+        self.plane.remove(uid)?;
         *applied = None;
-        match self.ledger.lock().forget_network(desired.uid) {
-            Ok(()) => tracing::info!(network = %desired.uid, "removed a network that no local guest uses"),
+        match self.ledger.lock().forget_network(uid) {
+            Ok(()) => tracing::info!(network = %uid, "removed a network that no local guest uses"),
             // The removal is repeated at the next start.
             Err(error) => {
-                tracing::warn!(network = %desired.uid, %error, "failed to delete a removed network from the ledger")
+                tracing::warn!(network = %uid, %error, "failed to delete a removed network from the ledger")
             }
         }
         Ok(())

@@ -132,7 +132,10 @@ pub fn scan_and_execute(
 /// Returns whether the uid has, or may have, a desired state on this host.
 fn is_known(ledger: &LedgerSnapshot, uid: &Uuid) -> bool {
     let objects = [Object::Volume(*uid), Object::Instance(*uid)];
+    let listed = ledger.migrations.values().filter(|record| record.migration.order.is_some());
+    let mut members = listed.flat_map(|record| &record.migration.members);
     ledger.lists(uid)
+        || members.any(|member| objects.contains(&member.object))
         || objects.iter().any(|object| ledger.damaged.contains(object) || ledger.invalid.contains_key(object))
 }
 
@@ -265,6 +268,7 @@ fn execute_order(
             let data = &host.data;
             let (volume, quarantined) = (data.volume_file(uid), quarantine_dir.join(QUARANTINED_VOLUME));
             quarantine(&layout::saved_variables_dir(&volume), &layout::saved_variables_dir(&quarantined))?;
+            quarantine(&layout::overlay_file(&volume), &layout::overlay_file(&quarantined))?;
             quarantine(&volume, &quarantined)?;
             quarantine(&data.seed_file(uid), &quarantine_dir.join("seed.img"))?;
             // Move the directory first: undefining the domain would delete its firmware variables.

@@ -6,6 +6,7 @@
 //! ```text
 //! volume    PRESENT  FetchImage                            no file, and its image is missing or invalid
 //!                    VerifyBase -> CreateVolume            no file
+//!                    MergeOverlay                          a migration has left one; before anything else uses the file
 //!                    GrowVolume or GrowRunning             too small; a guest that has it open sees the new size at once
 //!                    RestoreVolume                         a rollback is requested, and no guest has it open
 //!                    DropSnapshot, TakeSnapshot            its snapshots differ from the desired ones
@@ -19,7 +20,8 @@
 //!           ABSENT   PowerOff -> Undefine -> RemoveSeed -> RemoveRunDir
 //! ```
 //!
-//! Invariants: no step targets a domain or object that is not in the ledger, or that the controllers no longer list; the definition
+//! Invariants: no step targets a domain or object that is not in the ledger, that the controllers no longer list, or that a
+//! migration holds; the definition
 //! and seed of a running guest never change; a volume file is never deleted while a domain may use it, and never recreated, whether
 //! it exists or was lost; nothing is concluded while the hypervisor is unavailable.
 
@@ -99,6 +101,13 @@ pub enum Action {
         volume: Uuid,
         /// The new size.
         size_bytes: u64,
+    },
+    /// Merges the overlay that a migration has left on a volume.
+    MergeOverlay {
+        /// The volume's uid.
+        volume: Uuid,
+        /// The running guest that has it open, if any.
+        guest: Option<Uuid>,
     },
     /// Creates a volume's file from a snapshot of another volume.
     CopySnapshot {
@@ -246,6 +255,7 @@ impl Action {
             Self::CreateVolume { .. } => "create volume",
             Self::GrowVolume { .. } => "grow volume",
             Self::GrowRunning { .. } => "grow running volume",
+            Self::MergeOverlay { .. } => "merge overlay",
             Self::CopySnapshot { .. } => "copy snapshot",
             Self::CopyUpload { .. } => "copy upload",
             Self::RestoreBackup { .. } => "restore backup",
@@ -341,7 +351,7 @@ pub enum Progress {
     Reached,
     /// Steps are planned, or another object's steps come first.
     Working,
-    /// The hypervisor is unavailable, so the state is unknown.
+    /// The hypervisor is unavailable, or a migration holds the object, so its state is unknown.
     Unknown,
     /// Something else has to change first.
     Blocked(Obstacle),
@@ -395,7 +405,10 @@ pub fn plan(input: PlanInput<'_>) -> BTreeMap<Object, ObjectPlan> {
     let volumes = volumes.map(|(uid, record)| (Object::Volume(*uid), volume::plan(input, &record.volume)));
     let instances = input.ledger.instances.iter().filter(|(_, record)| record.listed);
     let instances = instances.map(|(uid, record)| (Object::Instance(*uid), instance::plan(input, record)));
-    volumes.chain(instances).collect()
+    let unless_held = |(object, plan)| {
+        (object, if input.ledger.is_held(object) { ObjectPlan::idle(Progress::Unknown) } else { plan })
+    };
+    volumes.chain(instances).map(unless_held).collect()
 }
 
 /// Builds the hypervisor's description of a guest. Returns `None` for an instance without hardware, which is being removed.

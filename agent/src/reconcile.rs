@@ -431,7 +431,8 @@ impl Reconciler {
                 hypervisor: &self.hypervisor,
                 orphans: self.orphans.found.as_ref(),
             };
-            let observation = report::observe(&before, sources);
+            let migrations = report::migrations::observe(ledger, &self.claimed);
+            let observation = Observation { migrations, ..report::observe(&before, sources) };
             let changed = last.is_none() || observation != *before;
             if changed {
                 *last = Some(Arc::new(observation));

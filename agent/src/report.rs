@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 pub mod failure;
 mod inventory;
+pub mod migrations;
 #[cfg(test)]
 mod tests;
 
@@ -49,6 +50,8 @@ pub struct Observation {
     pub disk: Option<wire::DiskUsage>,
     /// Status of the storage pools; `None` before the first check.
     pub pools: Option<Vec<wire::Pool>>,
+    /// The migrations in the ledger.
+    pub migrations: BTreeMap<Uuid, migrations::ObservedMigration>,
 }
 
 impl PartialEq for Observation {
@@ -60,13 +63,24 @@ impl PartialEq for Observation {
 impl Observation {
     fn differs_in_volumes_at_most(&self, other: &Self) -> bool {
         // Destructure exhaustively, so that a new field cannot be forgotten here.
-        let Self { volumes: _, instances, hypervisor, unexpected, orphans, inventory, disk, pools } = other;
+        let Self {
+            volumes: _,
+            instances,
+            hypervisor,
+            unexpected,
+            orphans,
+            inventory,
+            disk,
+            pools,
+            migrations,
+        } = other;
         self.hypervisor == *hypervisor
             && self.unexpected == *unexpected
             && self.orphans == *orphans
             && self.inventory == *inventory
             && self.disk == *disk
             && self.pools == *pools
+            && self.migrations == *migrations
             && are_same(&self.instances, instances)
     }
 }
@@ -286,7 +300,9 @@ fn instance(
     let desired = &record.instance;
     let ObjectPlan { progress, awaits_restart, .. } = sources.plans.get(&Object::Instance(uid))?;
     let awaits_restart = *awaits_restart;
-    let Some(domains) = &sources.world.domains else { return last.cloned() };
+    // A migration stops and starts QEMUs, which is not the guest's doing.
+    let domains = sources.world.domains.as_ref().filter(|_| !sources.ledger.is_held(Object::Instance(uid)));
+    let Some(domains) = domains else { return last.cloned() };
     let domain = domains.get(&uid);
     let running = domain.is_some_and(|domain| domain.running);
     let power = sources.ledger.power.get(&uid);
@@ -414,6 +430,7 @@ pub fn difference(known: Option<&Observation>, now: &Observation) -> Vec<wire::O
     if base.pools != now.pools {
         first.pools = now.pools.clone().map(|pools| wire::Pools { pools });
     }
+    first.migrations = migrations::changed(&base.migrations, &now.migrations);
     if base.disk != now.disk {
         first.disk = now.disk;
     }

@@ -23,6 +23,8 @@ pub struct ObservedHost {
     pub domains: Option<BTreeMap<Uuid, Domain>>,
     /// Volumes that have a file.
     pub volumes: BTreeMap<Uuid, VolumeState>,
+    /// Volumes on which a migration has left an overlay.
+    pub overlays: BTreeSet<Uuid>,
     /// Encrypted volumes whose key has not arrived yet.
     pub missing_keys: BTreeSet<Uuid>,
     /// Complete copies of volumes, and the images they are for.
@@ -95,6 +97,7 @@ impl ObservedHost {
             Err(error) => Some(error),
         };
         for (uid, record) in &ledger.volumes {
+            world.overlays.extend(disks.has_overlay(*uid).then_some(*uid));
             if let Some(state) = in_pool(record, disks) {
                 world.volumes.insert(*uid, state);
                 continue;

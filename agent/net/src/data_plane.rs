@@ -15,6 +15,7 @@ use uuid::Uuid;
 use crate::addressing::AddressServers;
 use crate::edge::{Edge, ProviderConfig, WAN};
 use crate::error::{Error, ErrorContext as _};
+use crate::kernel::connections::transfer::{self, TrackedConnection};
 use crate::kernel::links::{self, Link, LinkSettings, Tunnel, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
@@ -114,6 +115,7 @@ impl DataPlane {
         })?;
         // Include this host, so that the filter exists as long as any tunnel does.
         let hosts = network.remote_nics.iter().map(|nic| nic.host).chain([self.host.tunnel_address]);
+        let hosts = hosts.chain(network.nics.iter().filter_map(|nic| nic.migration_peer));
         self.tunnels.admit(network.vni, &hosts.collect())?;
         self.ensure_tunnel(network, &path)?;
         if let Some(edge) = &self.edge {
@@ -151,6 +153,30 @@ impl DataPlane {
     /// are not known.
     pub fn has_dhcp_request(&self, nic: Uuid) -> bool {
         self.addressing.has_dhcp_request(nic)
+    }
+
+    /// Returns the tracked TCP and UDP connections of a NIC.
+    ///
+    /// # Errors
+    /// When the kernel cannot be read.
+    pub fn connections(&self, network: &Network, nic: Uuid) -> Result<Vec<TrackedConnection>, Error> {
+        let addresses =
+            network.nics.iter().find(|local| local.uid == nic).map_or(&[][..], |nic| &nic.addresses);
+        let export = || transfer::export(&mut Netlink::default(), addresses);
+        in_namespace(&self.path(network.uid), || {
+            export().with_action(|| format!("list the connections of NIC {nic}"))
+        })
+    }
+
+    /// Tracks connections that another host has tracked until now.
+    ///
+    /// # Errors
+    /// When the kernel rejects an entry.
+    pub fn track(&self, network: Uuid, connections: &[TrackedConnection]) -> Result<(), Error> {
+        let import = || transfer::import(&mut Netlink::default(), connections);
+        in_namespace(&self.path(network), || {
+            import().with_action(|| format!("add connections to network {network}"))
+        })
     }
 
     /// Removes a network entirely. Does nothing if it does not exist.

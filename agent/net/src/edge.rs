@@ -162,8 +162,7 @@ impl Edge {
         };
         links::configure(netlink, link, LinkSettings { mac: None, mtu: network.mtu, up: true })?;
         let mut tables = ForwardingTables::default();
-        let public = network.nics.iter().flat_map(|nic| &nic.public_addresses).map(|pair| pair.public);
-        let public = public.filter(|address| self.provider.is_assignable(*address));
+        let public = network.announced_addresses().filter(|address| self.provider.is_assignable(*address));
         for address in public.clone().chain(transit(network.vni)) {
             tables.routes.insert(address.into(), NextHop::Device(link.index));
             tables.neighbours.insert((link.index, address), Mac::of_pair(network.vni, VethEnd::Network));

@@ -27,6 +27,7 @@ mod verdict;
 pub use data_plane::{DataPlane, HostConfig};
 pub use edge::ProviderConfig;
 pub use error::Error;
+pub use kernel::connections::transfer::TrackedConnection;
 pub use mac::Mac;
 pub use network::{
     Direction, Gateway, IcmpType, InvalidNetwork, IpVersion, LocalNic, Network, NetworkSpec, Peers,

@@ -38,6 +38,24 @@ impl From<Network> for NetworkSpec {
     }
 }
 
+impl Network {
+    /// Sets whether a migrating NIC's guest runs on the other host. Does nothing for any other NIC.
+    pub fn set_standby(&mut self, nic: Uuid, standby: bool) {
+        let migrating =
+            self.0.nics.iter_mut().filter(|local| local.uid == nic && local.migration_peer.is_some());
+        migrating.for_each(|local| local.standby = standby);
+    }
+
+    /// Returns the public addresses that this host answers for.
+    pub fn announced_addresses(&self) -> impl Iterator<Item = IpAddr> + Clone + '_ {
+        self.nics
+            .iter()
+            .filter(|nic| !nic.standby)
+            .flat_map(|nic| &nic.public_addresses)
+            .map(|pair| pair.public)
+    }
+}
+
 impl Deref for Network {
     type Target = NetworkSpec;
 
@@ -209,6 +227,13 @@ pub struct LocalNic {
     pub mbit_per_second: u64,
     /// Packet rate limit for each direction. 0 means unlimited.
     pub packets_per_second: u64,
+    /// While its guest is being migrated: the tunnel address of the other host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration_peer: Option<IpAddr>,
+    /// Whether the guest runs on that other host. The NIC's rules are in force here, but its addresses are routed there, and its
+    /// public addresses are not announced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 impl LocalNic {

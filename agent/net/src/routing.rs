@@ -56,13 +56,17 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
     {
         let tunnel = link.index;
         // A tunnel uses one IP version, so hosts with the other version are unreachable.
-        for nic in network.remote_nics.iter().filter(|nic| nic.host.is_ipv4() == own.local.is_ipv4()) {
-            let mac = Mac::of_host(nic.host);
+        let standby = network.nics.iter().filter(|nic| nic.standby);
+        // Inserted after the routes to the taps, to override them.
+        let standby = standby.filter_map(|nic| Some((nic.migration_peer?, &nic.addresses)));
+        let remote = network.remote_nics.iter().map(|nic| (nic.host, &nic.addresses)).chain(standby);
+        for (host, addresses) in remote.filter(|(host, _)| host.is_ipv4() == own.local.is_ipv4()) {
+            let mac = Mac::of_host(host);
             let router = router(mac);
-            tables.tunnels.insert((tunnel, mac), nic.host);
+            tables.tunnels.insert((tunnel, mac), host);
             tables.neighbours.insert((tunnel, router), mac);
             let routes =
-                nic.addresses.iter().map(|address| (IpNet::from(*address), NextHop::Router(tunnel, router)));
+                addresses.iter().map(|address| (IpNet::from(*address), NextHop::Router(tunnel, router)));
             tables.routes.extend(routes);
         }
     }

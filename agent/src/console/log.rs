@@ -22,12 +22,12 @@ const KEEP_DIVISOR: u64 = 4;
 /// Maximum size of one read, in bytes.
 pub(super) const MAX_TAIL_BYTES: usize = 1 << 20;
 
-fn current(run_dir: &Path) -> PathBuf {
+pub(crate) fn current(run_dir: &Path) -> PathBuf {
     run_dir.join("serial.log")
 }
 
 /// Returns the path of the rotated log; virtlogd uses the same numbering.
-fn previous(run_dir: &Path) -> PathBuf {
+pub(crate) fn previous(run_dir: &Path) -> PathBuf {
     run_dir.join("serial.log.0")
 }
 
@@ -67,13 +67,24 @@ fn open(path: &Path, write: bool) -> io::Result<File> {
 /// Appends a line that marks the guest's next boot as a first boot again, `with` a new instance-id or boot volume. `rempart ssh`
 /// treats host keys above this line as outdated. The guest must be off, so that there is no other writer. Blocks.
 pub(crate) fn mark_first_boot(run_dir: &Path, description: &str) -> io::Result<()> {
+    append(run_dir, format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
+}
+
+/// Returns the output from `offset` on, at most [`MAX_TAIL_BYTES`] of its end. Blocks.
+pub(crate) fn since(run_dir: &Path, offset: u64) -> io::Result<Vec<u8>> {
+    let new_bytes = current(run_dir).symlink_metadata()?.len().saturating_sub(offset);
+    tail(run_dir, usize::try_from(new_bytes).unwrap_or(usize::MAX))
+}
+
+/// Appends to the log of a guest that is off or paused, if it has one. Blocks.
+pub(crate) fn append(run_dir: &Path, output: &[u8]) -> io::Result<()> {
     let mut file = match open(&current(run_dir), true) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };
     file.seek(SeekFrom::End(0))?;
-    file.write_all(format!("\r\nrempart: first boot with {description}\r\n").as_bytes())
+    file.write_all(output)
 }
 
 /// Rotates every serial log that has grown beyond `at_bytes`. Blocks.

@@ -103,6 +103,8 @@ fn local_nic(nic: wire::LocalNic) -> Result<LocalNic, String> {
         public_addresses: all(nic.public_addresses, pair)?,
         mbit_per_second: nic.mbit_per_second,
         packets_per_second: nic.packets_per_second,
+        migration_peer: (!nic.migration_peer.is_empty()).then(|| parse(&nic.migration_peer)).transpose()?,
+        standby: nic.standby,
     })
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an object that fails validation is never stored, planned for or acted upon.
 
+use super::migration::{Migration, migration};
 use super::network::{DesiredNetwork, network};
 use super::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Object, Origin, Power, Presence,
@@ -47,6 +48,8 @@ pub struct Desired {
     pub invalid: Vec<InvalidObject>,
     /// Operators' orders for orphans; `None` if the message omits them.
     pub orders: Option<BTreeMap<Uuid, OrphanOrder>>,
+    /// All migrations of this host; `None` if the message omits them. Their incoming members are among the volumes and instances.
+    pub migrations: Option<Vec<Migration>>,
 }
 
 /// An operator's order for an orphan.
@@ -73,8 +76,13 @@ pub struct InvalidObject {
     pub reason: String,
 }
 
-/// Validates and converts a message. Fails only if it lacks a usable stamp, because then none of it can be trusted.
-pub fn desired(message: wire::Desired) -> Result<Desired, String> {
+/// Validates and converts a message. Fails only if its stamp or a migration is unusable, because then none of it can be trusted.
+pub fn desired(mut message: wire::Desired) -> Result<Desired, String> {
+    let mut listed = message.migrations.map(|list| list.migrations);
+    for incoming in listed.iter_mut().flatten() {
+        message.volumes.append(&mut incoming.volumes);
+        message.instances.append(&mut incoming.instances);
+    }
     let stamp = message.stamp.ok_or("the desired state has no stamp")?;
     if stamp.cluster_id.is_empty() {
         return Err("the desired state has no cluster ID".into());
@@ -87,6 +95,7 @@ pub fn desired(message: wire::Desired) -> Result<Desired, String> {
         networks: Vec::with_capacity(message.networks.len()),
         invalid: Vec::new(),
         orders: message.orders.map(orders),
+        migrations: listed.map(|all| all.iter().map(migration).collect()).transpose()?,
     };
     for message in message.networks {
         let uid = message.uid.clone();
@@ -128,7 +137,9 @@ pub fn keys(message: &wire::Desired) -> impl Iterator<Item = (Uuid, VolumeKey)> 
     let key = |volume: &wire::Volume| {
         Some((uid(&volume.uid).ok()?, VolumeKey::new(&volume.encryption.as_ref()?.key)?))
     };
-    message.volumes.iter().filter_map(key)
+    let incoming =
+        message.migrations.iter().flat_map(|list| &list.migrations).flat_map(|migration| &migration.volumes);
+    message.volumes.iter().chain(incoming).filter_map(key)
 }
 
 /// Returns the keys of the encrypted uploads that the volumes in a message start from.

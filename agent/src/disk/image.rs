@@ -143,12 +143,17 @@ impl ImageStore {
 
     /// Verifies the temporary file against `blob` and renames it into place. The file must already be synced.
     pub fn admit(&self, blob: &Blob) -> Result<(), DiskError> {
-        let (unfinished, path) = (self.unfinished(blob), self.file(blob));
+        self.admit_file(&self.unfinished(blob), blob)
+    }
+
+    /// Like [`ImageStore::admit`], for another temporary file in the image directory.
+    pub fn admit_file(&self, unfinished: &Path, blob: &Blob) -> Result<(), DiskError> {
+        let path = self.file(blob);
         let at = DiskError::at(&path);
-        let verification = check(&unfinished, blob)?;
+        let verification = check(unfinished, blob)?;
         // Read-only, and readable by QEMU's user. The name cannot be guessed, because the directory is not listable.
-        std::fs::set_permissions(&unfinished, std::fs::Permissions::from_mode(0o444)).map_err(&at)?;
-        std::fs::rename(&unfinished, &path).map_err(&at)?;
+        std::fs::set_permissions(unfinished, std::fs::Permissions::from_mode(0o444)).map_err(&at)?;
+        std::fs::rename(unfinished, &path).map_err(&at)?;
         durable::sync_directory(&self.directory).map_err(&at)?;
         self.save_verification(blob, &verification)
     }

@@ -6,7 +6,7 @@ use super::pool::{self, PoolLink, StoragePool};
 use super::saved_variables::{SavePoint, SavedVariables};
 use super::volume::{self, VolumeFile};
 use super::volume_path::VolumePath;
-use super::{DiskError, Disks, capture, seed, snapshots, uefi_variables, usage};
+use super::{DiskError, Disks, capture, overlay, seed, snapshots, uefi_variables, usage};
 use crate::backups::Backups;
 use crate::console;
 use crate::desired::{Blob, CopySource, ImageFormat, Seed, VolumePool};
@@ -41,7 +41,7 @@ pub struct LocalDisks {
 
 impl LocalDisks {
     /// Returns the path of a volume's file, which may not exist yet, following its link into a storage pool.
-    fn file(&self, volume: Uuid) -> PathBuf {
+    pub(crate) fn file(&self, volume: Uuid) -> PathBuf {
         let own = self.data.volume_file(volume);
         fs::read_link(&own).unwrap_or(own)
     }
@@ -142,6 +142,7 @@ impl Disks for LocalDisks {
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
         self.saved_variables(volume).delete()?;
+        self.delete_overlay(volume)?;
         // Delete temporary files too: storage pools are never swept, because other hosts use them.
         let file = self.file(volume);
         let restored = restored_file(&file);
@@ -154,6 +155,25 @@ impl Disks for LocalDisks {
         ]
         .iter()
         .try_for_each(|path| volume::delete(path))
+    }
+
+    fn has_overlay(&self, volume: Uuid) -> bool {
+        overlay::exists(&self.data.volume_file(volume))
+    }
+
+    fn commit_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
+        overlay::commit(VolumePath {
+            path: &self.data.volume_file(volume),
+            key: self.keys.of(volume).as_ref(),
+        })
+    }
+
+    fn retire_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
+        overlay::retire(&self.data.volume_file(volume))
+    }
+
+    fn delete_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
+        overlay::delete(&self.data.volume_file(volume))
     }
 
     fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {

@@ -18,6 +18,7 @@ pub mod capture;
 pub mod fetch;
 pub mod image;
 pub mod local;
+pub mod overlay;
 pub mod pool;
 pub mod saved_variables;
 pub mod seed;
@@ -49,6 +50,23 @@ pub trait Disks: Send + Sync + 'static {
     fn grow_volume(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError>;
     /// Deletes a volume's file, if it exists.
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError>;
+
+    /// Returns whether a migration has left an [`overlay`] on a volume. Only local disks ever have one.
+    fn has_overlay(&self, _volume: Uuid) -> bool {
+        false
+    }
+    /// Commits the overlay of a volume that no guest has open.
+    fn commit_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Records durably that a volume's file holds all of its overlay's data.
+    fn retire_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Deletes a volume's overlay, if it has one.
+    fn delete_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
+        Ok(())
+    }
 
     /// Takes a snapshot of a volume that no guest has open.
     fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;

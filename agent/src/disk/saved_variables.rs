@@ -37,7 +37,8 @@ impl SavedVariables {
         Self { directory: layout::saved_variables_dir(&file) }
     }
 
-    fn path(&self, point: SavePoint) -> PathBuf {
+    /// Returns the path of a saved store, which may not exist.
+    pub fn path(&self, point: SavePoint) -> PathBuf {
         match point {
             SavePoint::Initial => self.directory.join("initial"),
             SavePoint::Snapshot(uid) => self.directory.join(uid.hyphenated().to_string()),

@@ -47,7 +47,7 @@ pub(super) struct ToolLimits {
 
 impl ToolLimits {
     /// For work on metadata alone.
-    const SHORT: ToolLimits = ToolLimits { time: Duration::from_secs(60), cpu_s: 30 };
+    pub(super) const SHORT: ToolLimits = ToolLimits { time: Duration::from_secs(60), cpu_s: 30 };
 }
 
 /// A volume file, as its header describes it.
@@ -114,7 +114,7 @@ pub(super) fn begin(path: &Path) -> Result<PathBuf, DiskError> {
 }
 
 /// Syncs a complete file and renames it to `path`, unless `path` exists.
-pub(super) fn finish(unfinished: &Path, path: &Path) -> Result<(), DiskError> {
+pub(crate) fn finish(unfinished: &Path, path: &Path) -> Result<(), DiskError> {
     let at = DiskError::at(path);
     sync(unfinished).map_err(&at)?;
     let named = match renameat_with(CWD, unfinished, CWD, path, RenameFlags::NOREPLACE) {

@@ -20,7 +20,7 @@ impl Ledger {
     /// Accepts a desired state atomically; durable on return. Refuses the whole message if its stamp is older than the ledger's or
     /// from another cluster. On failure, nothing has changed.
     pub fn accept(&mut self, desired: Desired) -> Result<AcceptOutcome, LedgerError> {
-        let Desired { stamp, is_full, volumes, instances, networks, invalid, orders } = desired;
+        let Desired { stamp, is_full, volumes, instances, networks, invalid, orders, migrations } = desired;
         if let Some(held) = self.stamp.as_ref().filter(|held| !stamp.supersedes(held)) {
             return Err(LedgerError::Refused { offered: stamp, held: held.clone() });
         }
@@ -55,6 +55,7 @@ impl Ledger {
             held != Some(&entry.network) && (held.is_some() || entry.network.is_some())
         });
         changes.extend(networks.map(|entry| LedgerChange::Network(entry.uid, entry.network)));
+        changes.extend(migrations.map(|listed| self.content.migration_changes(listed)).unwrap_or_default());
         if !changes.is_empty() || self.stamp.as_ref() != Some(&stamp) {
             self.commit(Some(stamp), changes)?;
         }

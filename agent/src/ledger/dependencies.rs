@@ -61,7 +61,7 @@ impl LedgerSnapshot {
 
     /// Returns a snapshot restricted to `objects`.
     pub fn only(&self, objects: &BTreeSet<Object>) -> Self {
-        let mut part = Self::default();
+        let mut part = Self { migrations: self.migrations.clone(), ..Self::default() };
         for object in objects {
             match object {
                 Object::Volume(uid) => {

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 
 fn message(change: impl FnOnce(&mut Desired)) -> Desired {
     let mut desired = Desired {
+        migrations: None,
         stamp: stamp(),
         is_full: true,
         volumes: vec![volume()],

@@ -86,9 +86,9 @@ impl Networks {
     }
 
     fn desired_public_addresses(&self) -> BTreeSet<IpAddr> {
-        let networks = self.ledger.lock().snapshot().networks;
-        let nics = networks.values().flatten().flat_map(|network| &network.nics);
-        nics.flat_map(|nic| &nic.public_addresses).map(|pair| pair.public).collect()
+        let ledger = self.ledger.lock().snapshot();
+        let networks = ledger.networks.keys().filter_map(|uid| ledger.network(*uid));
+        networks.flat_map(|network| network.announced_addresses().collect::<Vec<_>>()).collect()
     }
 }
 

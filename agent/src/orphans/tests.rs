@@ -181,6 +181,7 @@ async fn agent_reports_orphans_and_executes_orders() {
     let host = TestHost::new();
     let agent = host.agent("boot-1");
     let desired = |orders: Option<BTreeMap<Uuid, OrphanOrder>>| Desired {
+        migrations: None,
         stamp: stamp(),
         is_full: true,
         volumes: vec![crate::reconcile::tests::blank_volume()],

@@ -57,6 +57,9 @@ fn is_pending(input: PlanInput<'_>, volume: Uuid, snapshot: &Snapshot) -> bool {
 fn file_of<'a>(input: PlanInput<'a>, volume: Uuid, snapshot: &Snapshot) -> Option<&'a VolumeFile> {
     let record = input.ledger.volumes.get(&volume).filter(|record| record.listed)?;
     let is_in = record.volume.snapshots.iter().any(|other| other.uid == snapshot.uid);
+    if input.world.overlays.contains(&volume) {
+        return None;
+    }
     match input.world.volumes.get(&volume) {
         Some(VolumeState::File(file)) if is_in && record.volume.presence == Presence::Present => Some(file),
         _ => None,

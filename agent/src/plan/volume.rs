@@ -1,7 +1,7 @@
 //! Plans the steps of one volume.
 
 use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, snapshot};
-use crate::desired::{Presence, Restore, Volume};
+use crate::desired::{Object, Presence, Restore, Volume};
 use crate::disk::image::ImageState;
 use crate::disk::volume::VolumeFile;
 use crate::vm::Domain;
@@ -15,7 +15,9 @@ pub(super) fn plan(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
         Action::CopySnapshot { from, .. } => Some(from.volume),
         _ => None,
     });
-    let is_opened = volume.presence == Presence::Present && !plan.actions.is_empty();
+    // QEMU has the key of a volume that it merges.
+    let is_opened = volume.presence == Presence::Present
+        && !matches!(plan.actions[..], [] | [Action::MergeOverlay { guest: Some(_), .. }]);
     missing_key(input, [volume.uid].into_iter().chain(source))
         .filter(|_| is_opened)
         .map_or(plan, ObjectPlan::blocked)
@@ -52,6 +54,7 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
         (Presence::Present, Some(VolumeState::File(file))) => match mismatch(input, volume, file) {
             None => snapshot::plan(input, volume, file).unwrap_or_else(|| capture(input, volume)),
             Some(FileMismatch::ToRestore(desired)) => restore(input, volume.uid, file, desired),
+            Some(FileMismatch::HasOverlay) => merge(input, volume.uid),
             Some(FileMismatch::TooSmall) => grow(input, volume),
             Some(FileMismatch::Obstacle(obstacle)) => ObjectPlan::blocked(obstacle),
         },
@@ -67,6 +70,7 @@ pub(super) fn is_ready(input: PlanInput<'_>, volume: Uuid) -> bool {
 pub(super) fn is_created_next(input: PlanInput<'_>, volume: Uuid) -> bool {
     let record =
         input.ledger.volumes.get(&volume).filter(|record| record.listed && record.volume.pool.is_none());
+    let record = record.filter(|_| !input.ledger.is_held(Object::Volume(volume)));
     record.is_some_and(|record| matches!(*plan(input, &record.volume).actions, [Action::CreateVolume { .. }]))
 }
 
@@ -80,6 +84,7 @@ pub(super) fn is_usable(input: PlanInput<'_>, volume: Uuid) -> bool {
 fn check_file(input: PlanInput<'_>, volume: Uuid, accept: impl FnOnce(Option<FileMismatch>) -> bool) -> bool {
     let Some(record) = input.ledger.volumes.get(&volume) else { return false };
     record.volume.presence == Presence::Present
+        && !input.ledger.is_held(Object::Volume(volume))
         && match input.world.volumes.get(&volume) {
             Some(VolumeState::File(file)) => accept(mismatch(input, &record.volume, file)),
             _ => false,
@@ -89,6 +94,7 @@ fn check_file(input: PlanInput<'_>, volume: Uuid, accept: impl FnOnce(Option<Fil
 enum FileMismatch {
     ToRestore(Restore),
     TooSmall,
+    HasOverlay,
     Obstacle(Obstacle),
 }
 
@@ -99,6 +105,9 @@ fn mismatch(input: PlanInput<'_>, volume: &Volume, file: &VolumeFile) -> Option<
         || file.encrypted != volume.encrypted
     {
         return Some(FileMismatch::Obstacle(Obstacle::VolumeMismatch));
+    }
+    if input.world.overlays.contains(&volume.uid) {
+        return Some(FileMismatch::HasOverlay);
     }
     let restored = input.ledger.volumes.get(&volume.uid).and_then(|record| record.restored);
     if let Some(desired) = volume.restore.filter(|desired| restored != Some(desired.id)) {
@@ -178,6 +187,14 @@ fn restore(input: PlanInput<'_>, volume: Uuid, file: &VolumeFile, desired: Resto
             [Claim::Volume(volume), Claim::Snapshots(volume)].into(),
         ),
     }
+}
+
+fn merge(input: PlanInput<'_>, volume: Uuid) -> ObjectPlan {
+    let Some(domains) = &input.world.domains else { return ObjectPlan::idle(Progress::Unknown) };
+    let guest = users(input, domains, volume).running;
+    let claims =
+        [Claim::Volume(volume), Claim::Snapshots(volume)].into_iter().chain(guest.map(Claim::Instance));
+    ObjectPlan::new(vec![Action::MergeOverlay { volume, guest }], claims.collect())
 }
 
 fn grow(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {

@@ -114,6 +114,7 @@ impl TestAgent {
     /// Desires a blank volume and an instance on it, with changes.
     fn want(&self, change: impl FnOnce(&mut Desired)) {
         let mut desired = Desired {
+            migrations: None,
             stamp: stamp(),
             is_full: true,
             volumes: vec![blank_volume()],

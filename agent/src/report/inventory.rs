@@ -4,8 +4,9 @@
 //! under which it was requested.
 
 use super::{ReportSources, off_cause};
-use crate::desired::Presence;
 use crate::desired::wire::stamp_message;
+use crate::desired::{Object, Presence, last_desired};
+use crate::ledger::migrations::MigrationProgress as Progress;
 use rempart_proto::agent::v1 as wire;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -19,6 +20,23 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
     let ReportSources { ledger, world, orphans, .. } = sources;
     let stamp = ledger.inventory_stamp.as_ref()?;
     let domains = world.domains.as_ref()?;
+    // A migration that is being decided would leave its members on both hosts, or on neither.
+    let is_deciding = |progress: &Progress| {
+        matches!(
+            progress,
+            Progress::Sending | Progress::Aborting(_) | Progress::HandedOver | Progress::TakingOver
+        )
+    };
+    if ledger.migrations.values().any(|record| is_deciding(&record.progress)) {
+        return None;
+    }
+    // The copy that a migration has left behind, or has not completed.
+    let is_stale = |object| {
+        let stale = ledger.migrations.values().filter(|record| {
+            record.holds_members() && !(record.migration.is_source && record.progress == Progress::Pending)
+        });
+        stale.into_iter().any(|record| ledger.members_of(&record.migration).any(|member| member == object))
+    };
     let lying: BTreeMap<Uuid, &wire::Orphan> =
         orphans?.iter().filter_map(|left| Some((Uuid::parse_str(&left.uid).ok()?, left))).collect();
     let has_orphan =
@@ -28,19 +46,22 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
 
     let mut volumes: BTreeSet<Uuid> = ledger.volumes.keys().copied().collect();
     volumes.extend(orphans_with(Part::Volume));
-    let volumes = volumes.into_iter().map(|uid| {
+    let volumes = volumes.into_iter().filter(|uid| !is_stale(Object::Volume(*uid))).map(|uid| {
         let record = ledger.volumes.get(&uid);
         wire::Thing {
             uid: uid.to_string(),
             kind: wire::ThingKind::Volume.into(),
             here: world.volumes.contains_key(&uid) || has_orphan(&uid, Part::Volume),
             going: record.is_some_and(|record| record.volume.presence == Presence::Absent),
+            // An unlisted record may be that of a pooled volume that has since passed to another host.
+            epoch: record.filter(|record| record.listed).map_or(0, |record| record.volume.epoch),
+            pool: record.and_then(|record| last_desired::volume(&record.volume).pool),
             ..wire::Thing::default()
         }
     });
     let mut instances: BTreeSet<Uuid> = ledger.instances.keys().copied().collect();
     instances.extend(orphans_with(Part::Domain));
-    let instances = instances.into_iter().map(|uid| {
+    let instances = instances.into_iter().filter(|uid| !is_stale(Object::Instance(*uid))).map(|uid| {
         let (record, domain) = (ledger.instances.get(&uid), domains.get(&uid));
         let running = domain.is_some_and(|domain| domain.running);
         let mut item = wire::Thing {

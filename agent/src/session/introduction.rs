@@ -22,6 +22,8 @@ pub struct HelloSource {
     pub disk: Option<wire::DiskUsage>,
     /// The underlay configuration, if the host carries networks.
     pub underlay: Option<wire::Underlay>,
+    /// The host's support for migrations, if it has any.
+    pub migration: Option<wire::MigrationSupport>,
     /// The hypervisor, for its capabilities.
     pub hypervisor: Arc<dyn Hypervisor>,
     /// The ledger, for its stamp.
@@ -55,6 +57,7 @@ impl HelloSource {
             ledger: stamp,
             disk: self.disk,
             underlay: self.underlay.clone(),
+            migration: self.migration,
             networks: ledger.networks.keys().map(Uuid::to_string).collect(),
         }
     }

@@ -31,6 +31,7 @@ mod digest;
 mod domain;
 mod encrypted;
 mod origin;
+mod overlays;
 mod pci;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ pub use attached::AttachedDevices;
 pub(crate) use domain::NAMESPACE;
 pub use encrypted::{SplitDomain, split};
 pub use origin::DefinedFrom;
+pub use overlays::{relocated, without_base_image, write_overlays};
 pub use pci::{SLOTS, target_name};
 
 /// Capacity of `sockaddr_un`, less its final NUL.
@@ -300,13 +302,7 @@ fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, DefinitionEr
         kind: "file",
         device: "disk",
         driver: DiskDriver { name: "qemu", format: "qcow2", cache: "none", discard: Some("unmap") },
-        source: File {
-            path: writable_path("disk path", &disk.path)?,
-            encryption: disk.key.map(|volume| Encryption {
-                format: "luks",
-                secret: KeyOf { kind: "passphrase", uuid: volume.hyphenated().to_string() },
-            }),
-        },
+        source: source(disk)?,
         target: DiskTarget { name: target_name(disk.slot), bus: "virtio" },
         readonly: None,
         serial: writable("disk serial", &disk.serial)?,
@@ -314,6 +310,16 @@ fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, DefinitionEr
         limits: (!disk.limits.is_unlimited())
             .then_some(IoTune { bytes: disk.limits.bytes_per_second, operations: disk.limits.iops }),
         address: port.address_behind(),
+    })
+}
+
+fn source(disk: &GuestDisk) -> Result<File<'_>, DefinitionError> {
+    Ok(File {
+        path: writable_path("disk path", &disk.path)?,
+        encryption: disk.key.map(|volume| Encryption {
+            format: "luks",
+            secret: KeyOf { kind: "passphrase", uuid: volume.hyphenated().to_string() },
+        }),
     })
 }
 

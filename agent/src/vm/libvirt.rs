@@ -34,6 +34,7 @@ use virt::sys;
 
 mod call;
 mod call_metrics;
+mod commit;
 mod disk_errors;
 mod events;
 mod failure;
@@ -42,6 +43,7 @@ mod handle;
 mod limits;
 mod link;
 mod listing;
+mod migration;
 mod monitor;
 mod secrets;
 mod start;
@@ -224,6 +226,24 @@ impl Hypervisor for Libvirt {
         })
     }
 
+    fn unpause(&self, uuid: Uuid) -> Result<(), HypervisorError> {
+        self.call_domain("unpause", uuid, Ok(()), |domain| {
+            let state = domain.get_state()?;
+            let is_paused =
+                state.0 == sys::VIR_DOMAIN_PAUSED && disk_errors::full_disks(domain, state)?.is_empty();
+            unless(!is_paused, || domain.resume().map(drop)).or_else(|error| unless_exiting(domain, error))
+        })
+    }
+
+    fn commit_overlay(&self, uuid: Uuid, disk: &Path) -> Result<bool, HypervisorError> {
+        let disk = disk.to_path_buf();
+        // The next plan merges the overlay of a guest that has stopped.
+        self.call_domain("commit an overlay", uuid, Ok(false), move |domain| {
+            commit::advance(domain, &disk)
+                .or_else(|failure| if has_exited(domain) { Ok(false) } else { Err(failure) })
+        })
+    }
+
     fn press_power_button(&self, uuid: Uuid) -> Result<(), HypervisorError> {
         self.call_domain("press the power button", uuid, Ok(()), |domain| {
             let press = || domain.shutdown_flags(sys::VIR_DOMAIN_SHUTDOWN_ACPI_POWER_BTN).map(drop);
@@ -395,11 +415,17 @@ fn off_after_all(domain: &virt::domain::Domain, error: Error) -> Result<(), Call
 /// Ignores `error` if the guest is off or about to be: libvirt fails calls on an exiting QEMU before it marks the domain inactive.
 /// The next plan repeats the work on the stopped guest.
 fn unless_exiting(domain: &virt::domain::Domain, error: Error) -> Result<(), CallFailure> {
+    has_exited(domain);
+    off_after_all(domain, error)
+}
+
+/// Waits a moment for an exiting QEMU, and returns whether the domain is inactive.
+fn has_exited(domain: &virt::domain::Domain) -> bool {
     let deadline = Instant::now() + EXIT_WAIT;
     while domain.is_active().unwrap_or(false) && Instant::now() < deadline {
         std::thread::sleep(EXIT_POLL);
     }
-    off_after_all(domain, error)
+    domain.is_active().is_ok_and(|active| !active)
 }
 
 impl From<DefinitionError> for CallFailure {

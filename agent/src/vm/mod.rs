@@ -10,6 +10,7 @@ pub mod firmware;
 pub mod guest_hardware;
 mod host_shutdown;
 pub mod libvirt;
+pub mod migration;
 pub mod simulated;
 pub mod virtualization;
 
@@ -53,6 +54,16 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// Resumes a guest that was paused by a full disk, which retries the failed write. Does nothing to any other guest, even one
     /// that was paused manually.
     fn resume_after_full_disk(&self, uuid: Uuid) -> Result<(), HypervisorError>;
+    /// Resumes a guest that a migration or the commit of an overlay has paused. Does nothing to a guest that executes, is off, or
+    /// waits for disk space.
+    fn unpause(&self, uuid: Uuid) -> Result<(), HypervisorError> {
+        self.resume(uuid)
+    }
+    /// Continues the commit of the overlay on a running guest's disk. Returns true once the guest writes to `disk` itself, and may
+    /// then leave it paused. Only a hypervisor that migrates guests ever has overlays.
+    fn commit_overlay(&self, _uuid: Uuid, _disk: &Path) -> Result<bool, HypervisorError> {
+        Ok(true)
+    }
     /// Presses the ACPI power button. The guest may take its time, or ignore it. An off guest is left alone.
     fn press_power_button(&self, uuid: Uuid) -> Result<(), HypervisorError>;
     /// Turns a guest off at once, as pulling the plug would. An off guest is left alone.

@@ -363,6 +363,8 @@ fn nic(slot: u8) -> Nic {
 fn network(nics: &[Nic]) -> Network {
     let blocks = vec!["10.0.0.0/24".parse().unwrap()];
     let local = |nic: &Nic| LocalNic {
+        migration_peer: None,
+        standby: false,
         uid: nic.uid,
         mac: nic.mac.parse().unwrap(),
         addresses: vec![format!("10.0.0.{}", nic.slot + 1).parse().unwrap()],
@@ -451,6 +453,7 @@ impl Fixture {
         let instance = Instance { generation, ..wanted.instance.clone() };
         let stamp = Stamp { cluster_id: "c".into(), incarnation: 1, restored_unix_ms: 0, applied_index };
         let desired = Desired {
+            migrations: None,
             stamp,
             is_full: true,
             volumes: volumes.collect(),

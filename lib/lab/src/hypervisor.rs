@@ -271,6 +271,11 @@ impl Agent {
         command.arg("--join-token-file").arg(&self.join_token_file);
         command.arg("--data-dir").arg(&self.data_dir);
         command.args(["--metrics-listen", "127.0.0.1:0"]);
+        // Released agents ignore variables that they do not know, but not flags.
+        command.env("REMPART_AGENT_MIGRATION_ADDRESS", "127.0.0.1:0");
+        if let Some((_, socket)) = self.libvirt_uri.split_once("socket=") {
+            command.env("REMPART_AGENT_LIBVIRT_LOG_DIR", socket.replace("/run/libvirt-sock", "/log"));
+        }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use rustls::RootCertStore;
 use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
@@ -12,7 +13,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::sync::watch;
 
 use crate::pool::ExpectedPeer;
-use crate::verify::{ClientVerifier, ControllerVerifier, PinnedCaVerifier};
+use crate::verify::{ClientVerifier, ControllerVerifier, PinnedCaVerifier, PinnedKeyVerifier};
 use crate::{Certificate, Key};
 
 /// An error in handling a key, certificate, signing request or token.
@@ -112,11 +113,25 @@ impl Credentials {
 
     pub(crate) fn client(&self, expect: ExpectedPeer) -> Result<rustls::ClientConfig, IdentityError> {
         let verifier = ControllerVerifier::new(self.0.roots.clone(), self.0.provider.clone(), expect);
+        self.client_with(Arc::new(verifier))
+    }
+
+    pub(crate) fn client_of_host(&self, key_sha256: &str) -> Result<rustls::ClientConfig, IdentityError> {
+        self.client_with(Arc::new(PinnedKeyVerifier {
+            key_sha256: key_sha256.to_owned(),
+            provider: self.0.provider.clone(),
+        }))
+    }
+
+    fn client_with(
+        &self,
+        verifier: Arc<dyn ServerCertVerifier>,
+    ) -> Result<rustls::ClientConfig, IdentityError> {
         let certified = self.0.current.borrow().tls.clone();
         let mut config = rustls::ClientConfig::builder_with_provider(self.0.provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_custom_certificate_verifier(verifier)
             .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();

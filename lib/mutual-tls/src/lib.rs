@@ -18,6 +18,7 @@ pub mod ca;
 pub mod certificate;
 pub mod credentials;
 pub mod file;
+pub mod host_to_host;
 pub mod join;
 pub mod key;
 pub mod multiplex;

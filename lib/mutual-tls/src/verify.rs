@@ -4,8 +4,9 @@
 //!   certificate may still renew it, and [`admit`](crate::peer) denies it everything else.
 //! - [`ControllerVerifier`] (for clients): a valid controller certificate of the cluster's CA, with the expected id if there is one.
 //! - [`PinnedCaVerifier`] (for joining): a controller certificate of the CA whose fingerprint is in the token.
+//! - [`PinnedKeyVerifier`] (for migrations): the one host key that the controllers have named.
 //!
-//! Invariants: a chain that does not end at the CA is never trusted, and a host's certificate is never accepted for a server.
+//! Invariant: a host's certificate is never accepted for a controller.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -168,6 +169,34 @@ impl ServerCertVerifier for ControllerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         controller(certificate, intermediates, &self.roots, &self.provider, self.expected, now)
+    }
+
+    signatures_as_usual!();
+}
+
+#[derive(Debug)]
+pub(crate) struct PinnedKeyVerifier {
+    pub(crate) key_sha256: String,
+    pub(crate) provider: Arc<CryptoProvider>,
+}
+
+impl ServerCertVerifier for PinnedKeyVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        _intermediates: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp: &[u8],
+        _now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let presented = Certificate::read(certificate).map_err(|error| Error::General(error.to_string()))?;
+        if presented.key_sha256 != self.key_sha256 {
+            return Err(Error::General(format!(
+                "connected to {}, which does not have the expected key",
+                presented.identity
+            )));
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     signatures_as_usual!();

@@ -7,6 +7,8 @@
 //! An entry also keeps the NAT mapping of its first packet. The entry is deleted when its guest loses that public address, so the
 //! next packet gets the current mapping.
 
+pub(crate) mod transfer;
+
 use std::io;
 use std::net::IpAddr;
 
@@ -21,6 +23,8 @@ use crate::verdict::Connection;
 /// `NETLINK_NETFILTER`, and the flags of a dump request.
 const NETFILTER: u16 = 12;
 const ALL: u16 = 0x300;
+/// The flags of a request that creates an entry, and fails if it exists.
+const CREATE_ONLY: u16 = 0x600;
 
 /// Conntrack message types (`linux/netfilter/nfnetlink_conntrack.h`).
 const NEW: u16 = 0x100;
@@ -143,7 +147,19 @@ impl NetlinkRequest for ConntrackRequest {
     }
 
     fn flags(&self) -> u16 {
-        if self.kind == GET { ALL } else { 0 }
+        match self.kind {
+            GET => ALL,
+            // Only a new entry has a reply tuple.
+            NEW if self
+                .payload
+                .get(HEADER..)
+                .and_then(|attributes| find_attr(attributes, REPLY))
+                .is_some() =>
+            {
+                CREATE_ONLY
+            }
+            _ => 0,
+        }
     }
 
     fn payload(&self) -> &[u8] {

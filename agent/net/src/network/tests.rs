@@ -6,6 +6,8 @@ pub(crate) fn spec() -> NetworkSpec {
     let blocks: Vec<IpNet> = vec!["10.0.0.0/24".parse().unwrap(), "fd10::/64".parse().unwrap()];
     let group = SecurityGroup { uid: Uuid::from_u128(7), rules: Vec::new(), members: Vec::new() };
     let nic = LocalNic {
+        migration_peer: None,
+        standby: false,
         uid: Uuid::from_u128(5),
         mac: "02:00:00:00:00:05".parse().unwrap(),
         addresses: vec!["10.0.0.1".parse().unwrap(), "fd10::1".parse().unwrap()],

@@ -48,6 +48,8 @@ impl Tenant {
             group.members.extend([v4, v6]);
         }
         let nic = LocalNic {
+            migration_peer: None,
+            standby: false,
             uid: Uuid::new_v4(),
             mac: mac(last),
             addresses: vec![v4, v6],

@@ -101,6 +101,7 @@ impl Fixture {
         self.index += 1;
         let stamp = Stamp { applied_index: self.index, ..stamp() };
         let desired = Desired {
+            migrations: None,
             stamp,
             is_full: false,
             volumes,

@@ -204,6 +204,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
         nics: vec![],
     };
     wire::Desired {
+        migrations: None,
         stamp: Some(wire::Stamp {
             cluster_id: "cluster".into(),
             incarnation: 1,

@@ -14,6 +14,8 @@ use std::path::PathBuf;
 pub struct AttachedDevices {
     /// Disk files and their slots. The seed has no slot and is not included.
     pub disks: BTreeMap<PathBuf, u32>,
+    /// The disks that are attached through a migration's overlay.
+    pub overlaid: BTreeSet<PathBuf>,
     /// I/O limits of the disks that have any.
     pub limits: BTreeMap<PathBuf, VolumeLimits>,
     /// Taps of its network interfaces.
@@ -33,6 +35,7 @@ impl AttachedDevices {
         let limited = guest.disks.iter().filter(|disk| !disk.limits.is_unlimited());
         Self {
             disks: guest.disks.iter().map(|disk| (disk.path.clone(), disk.slot)).collect(),
+            overlaid: BTreeSet::new(),
             limits: limited.map(|disk| (disk.path.clone(), disk.limits)).collect(),
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
@@ -64,16 +67,19 @@ impl AttachedDevices {
             let bus = address?.bus?;
             pci::slot_of_bus(u32::from_str_radix(bus.strip_prefix("0x")?, 16).ok()?)
         };
-        let (mut disks, mut limits) = (BTreeMap::new(), BTreeMap::new());
+        let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         for disk in devices.disk {
             let (Some(slot), Some(file)) = (slot(disk.address), disk.source.and_then(|source| source.file))
             else {
                 continue;
             };
+            let volume = file.strip_suffix(crate::layout::OVERLAY_SUFFIX);
+            overlaid.extend(volume.map(PathBuf::from));
+            let file = volume.unwrap_or(&file);
             let tuned = disk.iotune.unwrap_or_default();
             let limit = VolumeLimits { iops: tuned.total_iops_sec, bytes_per_second: tuned.total_bytes_sec };
             if !limit.is_unlimited() {
-                limits.insert(PathBuf::from(&file), limit);
+                limits.insert(PathBuf::from(file), limit);
             }
             disks.insert(file.into(), slot);
         }
@@ -90,6 +96,7 @@ impl AttachedDevices {
         let ports = ports.filter_map(|controller| pci::slot_of_bus(controller.index?));
         Some(Self {
             disks,
+            overlaid,
             limits,
             taps,
             links_down,

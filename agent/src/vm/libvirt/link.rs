@@ -13,15 +13,17 @@ use virt::error::Error;
 use virt::sys;
 
 /// Seconds between two keepalive messages.
-const KEEPALIVE_INTERVAL_SECONDS: i32 = 5;
+pub(super) const KEEPALIVE_INTERVAL_SECONDS: i32 = 5;
 /// Unanswered keepalive messages after which a libvirtd is given up.
-const KEEPALIVE_COUNT: u32 = 3;
+pub(super) const KEEPALIVE_COUNT: u32 = 3;
 
 /// Facts about the host, cached for the life of the link: libvirtd itself probes only once.
 #[derive(Debug, Clone)]
 pub(super) struct CachedHost {
     pub(super) survey: HypervisorSurvey,
     pub(super) facts: DefinitionFacts,
+    /// The user and group that QEMU runs as.
+    pub(super) qemu_owner: (u32, u32),
 }
 
 /// An open connection with its callbacks. Dropping it ends both, and may wait for libvirtd: so it is never dropped
@@ -72,6 +74,7 @@ impl LibvirtLink {
         let capabilities = self.connect.get_capabilities()?;
         let machine_types =
             guest_hardware::machine_types(&capabilities).map_err(parse_error("capabilities"))?;
+        let qemu_owner = super::migration::qemu_owner(&capabilities);
         let found = HostFacts::gather(capabilities)
             .map_err(|error| CallFailure::refused(format!("/proc: {error}")))?;
         let verdict = virtualization::decide(&found);
@@ -88,7 +91,11 @@ impl LibvirtLink {
             uefi: uefi.is_some(),
             guest_hardware: GuestHardware { machine_types, cpu_models, cpu_features },
         };
-        Ok(CachedHost { survey, facts: DefinitionFacts { acceleration: verdict.acceleration, uefi } })
+        Ok(CachedHost {
+            survey,
+            qemu_owner,
+            facts: DefinitionFacts { acceleration: verdict.acceleration, uefi },
+        })
     }
 
     /// Returns the CPU models and flags available to guests under KVM.

@@ -101,6 +101,9 @@ fn describe(link: &LibvirtLink, handle: &DomainHandle) -> Result<Domain, Describ
         None => AttachedDevices::default(),
     };
     let (running, off_cause) = power(state, reason);
+    // A persistent definition that still names an overlay matches no guest, so it is rewritten before the next start.
+    let definition =
+        definition.map(|digest| if running || attached.overlaid.is_empty() { digest } else { String::new() });
     let paused = state == sys::VIR_DOMAIN_PAUSED;
     let (uuid, name) = (handle.get_uuid()?, handle.get_name()?);
     Ok(Domain { uuid, name, running, paused, full_disks, off_cause, definition, attached })

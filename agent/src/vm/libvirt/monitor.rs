@@ -27,8 +27,21 @@ pub(super) fn drop_snapshot(domain: &Domain, snapshot: Uuid, disk: &Path) -> Res
     execute(domain, "blockdev-snapshot-delete-internal-sync", &arguments).map(drop)
 }
 
-/// Returns QEMU's node name for a disk, found by its slot.
+/// Returns QEMU's node name for a disk.
 fn node(domain: &Domain, disk: &Path) -> Result<String, CallFailure> {
+    top_layer(domain, disk, "node-name")
+}
+
+/// Returns the file that QEMU writes a disk's data to: the volume's own, or its overlay.
+pub(super) fn open_file(domain: &Domain, disk: &Path) -> Result<PathBuf, CallFailure> {
+    let name = top_layer(domain, disk, "file")?;
+    // For a file with options, such as a key, QEMU gives those instead of its name.
+    let options = name.strip_prefix("json:").and_then(|options| serde_json::from_str::<Value>(options).ok());
+    Ok(options.as_ref().and_then(|options| options["file"]["filename"].as_str()).unwrap_or(&name).into())
+}
+
+/// Returns a field of the top layer of a disk, found by its slot.
+fn top_layer(domain: &Domain, disk: &Path, field: &str) -> Result<String, CallFailure> {
     let missing = || CallFailure::refused(format!("the guest has no disk {}", disk.display()));
     let slot = *listing::attached(domain)?.disks.get(disk).ok_or_else(missing)?;
     // libvirt numbers disks by their target names, which correspond to slots.
@@ -36,7 +49,7 @@ fn node(domain: &Domain, disk: &Path) -> Result<String, CallFailure> {
     let blocks = execute(domain, "query-block", &json!({}))?;
     let of_slot = |block: &&Value| block["qdev"].as_str().is_some_and(|path| path.starts_with(&device));
     let block = blocks.as_array().into_iter().flatten().find(of_slot);
-    block.and_then(|block| block["inserted"]["node-name"].as_str()).map(str::to_owned).ok_or_else(missing)
+    block.and_then(|block| block["inserted"][field].as_str()).map(str::to_owned).ok_or_else(missing)
 }
 
 fn execute(domain: &Domain, command: &str, arguments: &Value) -> Result<Value, CallFailure> {

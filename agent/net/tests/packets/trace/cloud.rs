@@ -200,6 +200,8 @@ fn network(desired: DesiredNetwork) -> net::Network {
         members: group.members,
     });
     let nics = desired.nics.into_iter().map(|nic| net::LocalNic {
+        migration_peer: None,
+        standby: false,
         uid: nic.uid,
         mac: nic.mac.to_string().parse().unwrap(),
         addresses: nic.addresses,

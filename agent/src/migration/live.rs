@@ -1,0 +1,217 @@
+//! The source's live transfer of a running guest, up to the handover.
+//!
+//! ```text
+//!   target complete ──> SIGSTOP ──> libvirtd still waits? ──> ledger: handed over ──> SIGKILL ──> tell the target
+//! ```
+//!
+//! A stopped QEMU cannot be resumed by libvirt, so the ledger's record alone decides: after a crash before it, the guest continues
+//! here, and after a crash behind it, the guest has executed nothing that the target lacks.
+
+use super::channel::{Cancelled, Layout, Purpose};
+use super::relay::{self, TargetComplete};
+use super::source::{HandOverChannel, ProgressMeter};
+use super::{MigrationError, Migrations, Result};
+use crate::desired::migration::Migration;
+use crate::vm::definition::{self, target_name};
+use crate::vm::migration::SendRequest;
+use crate::vm::{GuestDisk, HypervisorError};
+use rustix::process::Signal;
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use uuid::Uuid;
+
+const POLL: Duration = Duration::from_millis(200);
+/// Time without progress after which the transfer is aborted. It covers the start of the target's QEMU.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time for libvirt to act on an abort, before its connections are cut.
+const ABORT_GRACE: Duration = Duration::from_secs(2);
+/// The longest pause that QEMU plans for. It doubles with each pass over the memory after the first few, up to the maximum.
+const FIRST_PAUSE_MS: u64 = 30;
+const MAX_PAUSE_MS: u64 = 500;
+const PASSES_AT_FIRST_PAUSE: u64 = 3;
+
+enum Event {
+    Complete(TargetComplete),
+    Ended(Result<(), HypervisorError>),
+}
+
+impl Migrations {
+    pub(super) fn send_guest(
+        self: &Arc<Self>,
+        migration: &Migration,
+        instance: Uuid,
+        overlaid: &[GuestDisk],
+        layout: &Layout,
+        handover: HandOverChannel,
+        meter: ProgressMeter<'_>,
+    ) -> Result<()> {
+        let (migrator, libvirt, host) =
+            (&self.context.migrator, &self.context.libvirt, &self.context.executor.host);
+        let qemu = libvirt
+            .qemu(instance)?
+            .ok_or_else(|| MigrationError::Other("the guest has stopped".to_owned()))?;
+        let moves = [
+            (host.data.root().to_owned(), layout.data_dir.clone()),
+            (host.images.directory().to_owned(), layout.image_dir.clone()),
+        ];
+        let mut definition = definition::relocated(&migrator.migratable_definition(instance)?, &moves);
+        for volume in &layout.flattened {
+            definition = definition::without_base_image(&definition, &format!("{volume}.qcow2"));
+        }
+        let (events, event) = mpsc::channel();
+        let owner = migrator.qemu_owner()?;
+        libvirt.create_sockets(migration.uid, owner)?;
+        let mut relays = JoinSet::new();
+        let mut listen = |purpose| {
+            let socket = self.socket(migration, instance, purpose);
+            let listener = socket.bind(owner)?;
+            listener.set_nonblocking(true)?;
+            relays.spawn_on(
+                self.clone().relay(migration.clone(), purpose, listener, events.clone()),
+                &self.runtime,
+            );
+            std::io::Result::Ok(socket.libvirt_path)
+        };
+        let request = SendRequest {
+            definition,
+            control_socket: listen(Purpose::Control)?,
+            memory_socket: listen(Purpose::Memory)?,
+            disks_socket: listen(Purpose::Disks)?,
+            disks: overlaid.iter().map(|disk| target_name(disk.slot)).collect(),
+            bandwidth_mib: self.bandwidth_mib(migration),
+        };
+        migrator.allow_pause(instance, FIRST_PAUSE_MS)?;
+        let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
+        std::thread::Builder::new()
+            .name("migration".to_owned())
+            .spawn(move || events.send(Event::Ended(migrator.send(instance, &request))).is_ok())?;
+        std::thread::scope(|scope| {
+            let (_watching, ended) = mpsc::channel();
+            let watcher = scope.spawn(move || self.watch(instance, relays, meter, &cancelled, &ended));
+            match event.recv() {
+                Ok(Event::Complete(complete)) => {
+                    qemu.signal(Signal::STOP)?;
+                    let handed_over = match complete.is_awaited() {
+                        true => self.hand_over(migration, handover),
+                        false => Err(MigrationError::Other("libvirt gave up at the last moment".to_owned())),
+                    };
+                    if self.record(migration.uid).is_some_and(|record| {
+                        record.progress == crate::ledger::migrations::MigrationProgress::Sending
+                    }) {
+                        qemu.signal(Signal::CONT)?;
+                    } else {
+                        complete.forward();
+                        // libvirtd removes its dead QEMU before it responds.
+                        _ = event.recv_timeout(ABORT_GRACE);
+                    }
+                    handed_over
+                }
+                Ok(Event::Ended(outcome)) => {
+                    drop(_watching);
+                    let unproven = "libvirt ended the migration without the target's confirmation";
+                    let why = watcher
+                        .join()
+                        .ok()
+                        .flatten()
+                        .map(str::to_owned)
+                        .or(outcome.err().map(|error| error.to_string()));
+                    Err(MigrationError::Other(why.unwrap_or_else(|| unproven.to_owned())))
+                }
+                Err(_) => Err(MigrationError::Other("the call of libvirt panicked".to_owned())),
+            }
+        })
+    }
+
+    /// Reports progress, lengthens the allowed pause, and aborts a transfer that is cancelled or stalled. Returns the reason for that.
+    fn watch(
+        &self,
+        instance: Uuid,
+        mut relays: JoinSet<()>,
+        mut meter: ProgressMeter<'_>,
+        cancelled: &Cancelled,
+        ended: &mpsc::Receiver<()>,
+    ) -> Option<&'static str> {
+        let migrator = &self.context.migrator;
+        let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), FIRST_PAUSE_MS);
+        let mut aborted: Option<(&'static str, Instant)> = None;
+        while ended.recv_timeout(POLL) == Err(mpsc::RecvTimeoutError::Timeout) {
+            let stalled = (advanced.elapsed() > STALL_TIMEOUT)
+                .then_some("the transfer made no progress for two minutes");
+            aborted = aborted.or_else(|| {
+                cancelled()
+                    .then_some("the migration was cancelled")
+                    .or(stalled)
+                    .map(|why| (why, Instant::now()))
+            });
+            if let Some((_, since)) = aborted {
+                if since.elapsed() > ABORT_GRACE {
+                    relays.abort_all();
+                }
+                migrator.abort(instance).ok();
+            } else if let Ok(Some(progress)) = migrator.progress(instance)
+                && progress.sent_bytes > sent_bytes
+            {
+                metrics::counter!("rempart_agent_migration_sent_bytes_total")
+                    .increment(progress.sent_bytes - sent_bytes);
+                (sent_bytes, advanced) = (progress.sent_bytes, Instant::now());
+                meter.report(
+                    meter.file_bytes + sent_bytes,
+                    meter.file_bytes + sent_bytes + progress.remaining_bytes,
+                );
+                let wanted = MAX_PAUSE_MS
+                    .min(FIRST_PAUSE_MS << progress.passes.saturating_sub(PASSES_AT_FIRST_PAUSE).min(8));
+                if wanted > pause_ms && migrator.allow_pause(instance, wanted).is_ok() {
+                    pause_ms = wanted;
+                }
+            }
+        }
+        aborted.map(|(why, _)| why)
+    }
+
+    /// Carries each connection to `listener` to the target.
+    async fn relay(
+        self: Arc<Self>,
+        migration: Migration,
+        purpose: Purpose,
+        listener: std::os::unix::net::UnixListener,
+        events: mpsc::Sender<Event>,
+    ) {
+        let Ok(listener) = tokio::net::UnixListener::from_std(listener) else { return };
+        let mut connections = JoinSet::new();
+        while let Ok((local, _)) = listener.accept().await {
+            let (migrations, migration, events) = (self.clone(), migration.clone(), events.clone());
+            connections.spawn(async move {
+                let open = move || migrations.open(&migration, purpose, migrations.cancelled(migration.uid));
+                let relayed = match tokio::task::spawn_blocking(open).await {
+                    Ok(Ok(peer)) if purpose == Purpose::Control => {
+                        relay::control(local, peer.stream, |complete| {
+                            drop(events.send(Event::Complete(complete)))
+                        })
+                        .await
+                    }
+                    Ok(Ok(peer)) => relay::bytes(local, peer.stream).await,
+                    Ok(Err(error)) => {
+                        return tracing::warn!(?purpose, %error, "cannot open a connection to the target");
+                    }
+                    Err(panic) => Err(panic.into()),
+                };
+                tracing::debug!(?purpose, ?relayed, "a connection ended");
+            });
+        }
+    }
+
+    pub(super) fn socket(
+        &self,
+        migration: &Migration,
+        instance: Uuid,
+        purpose: Purpose,
+    ) -> super::libvirt_paths::MigrationSocket {
+        let name = match purpose {
+            Purpose::Memory => "ram",
+            Purpose::Disks => "nbd",
+            Purpose::Control | Purpose::Files | Purpose::HandOver => "rpc",
+        };
+        self.context.libvirt.socket(migration.uid, instance, name)
+    }
+}

@@ -1,0 +1,183 @@
+//! The target's receipt of files.
+//!
+//! Invariants: the peer names no path, and sends only files of the migration's members; a file gets its name only once it is
+//! complete and synced; an existing volume file is never overwritten.
+
+use super::channel::{Channel, Layout, Offer, OfferedVolume};
+use super::files::{self, FileHead, FileRole};
+use super::{MigrationError, Migrations, Result};
+use crate::desired::migration::Migration;
+use crate::disk::image::ImageState;
+use crate::disk::saved_variables::{SavePoint, SavedVariables};
+use crate::disk::volume_path::VolumePath;
+use crate::disk::{DiskError, overlay, usage, volume};
+use crate::keys::VolumeKey;
+use crate::{console, durable, layout};
+use std::fs::{self, OpenOptions};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::PoisonError;
+
+impl Migrations {
+    /// Returns this host's path of a file of the migration.
+    pub(super) fn path_of(&self, migration: &Migration, role: &FileRole) -> Result<PathBuf> {
+        let host = &self.context.executor.host;
+        let foreign = || MigrationError::Other(format!("{role:?} is not a file of this migration"));
+        let instance = || migration.instance().ok_or_else(foreign);
+        let copied =
+            |uid| migration.volumes().find(|member| *member == (uid, false)).map(|_| uid).ok_or_else(foreign);
+        Ok(match role {
+            FileRole::Image(blob) => host.images.file(blob),
+            FileRole::Volume(uid) => self.context.disks.file(copied(*uid)?),
+            FileRole::SavedVariables(uid, snapshot) => {
+                SavedVariables::of(&host.data.volume_file(copied(*uid)?))
+                    .path(snapshot.map_or(SavePoint::Initial, SavePoint::Snapshot))
+            }
+            FileRole::Seed => host.data.seed_file(instance()?),
+            FileRole::UefiVariables => host.data.run_dir(instance()?).join("nvram.fd"),
+            FileRole::SerialLog => console::log::current(&host.data.run_dir(instance()?)),
+            FileRole::PreviousSerialLog => console::log::previous(&host.data.run_dir(instance()?)),
+        })
+    }
+
+    pub(super) fn receive_files(&self, migration: &Migration, channel: &mut Channel) -> Result<()> {
+        let lock = self.lock_of(migration.uid);
+        let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let offer: Offer = channel.receive()?;
+        let layout = self.accept_offer(migration, &offer);
+        channel.reply(layout)?;
+        let mut receive_all = || {
+            while let Some(head) = channel.receive::<Option<FileHead>>()? {
+                self.receive_file(migration, &offer, &head, channel)?;
+            }
+            self.complete_volumes(&offer)
+        };
+        let outcome = receive_all();
+        channel.reply(outcome)
+    }
+
+    fn accept_offer(&self, migration: &Migration, offer: &Offer) -> Result<Layout> {
+        let (executor, ledger) = (&self.context.executor, self.ledger());
+        if !offer.volumes.iter().map(|volume| volume.uid).eq(migration.volumes().map(|(uid, _)| uid)) {
+            return Err(MigrationError::Other(
+                "the source offers other volumes than the controllers named".to_owned(),
+            ));
+        }
+        for volume in &offer.volumes {
+            if let Some(key) = volume.key.as_deref().and_then(VolumeKey::from_text) {
+                executor.ledger.keys().learn(volume.uid, key);
+            }
+        }
+        let images = offer.volumes.iter().filter_map(|volume| volume.image.clone());
+        let mut missing_images: Vec<_> =
+            images.filter(|blob| executor.host.images.state(blob) != ImageState::Verified).collect();
+        missing_images.sort();
+        missing_images.dedup();
+        let is_flattened = |volume: &&OfferedVolume| {
+            volume.image.is_some()
+                && ledger.volumes.get(&volume.uid).is_some_and(|record| record.volume.pool.is_some())
+        };
+        Ok(Layout {
+            data_dir: executor.host.data.root().to_owned(),
+            image_dir: executor.host.images.directory().to_owned(),
+            missing_images,
+            flattened: offer.volumes.iter().filter(is_flattened).map(|volume| volume.uid).collect(),
+        })
+    }
+
+    fn receive_file(
+        &self,
+        migration: &Migration,
+        offer: &Offer,
+        head: &FileHead,
+        channel: &mut Channel,
+    ) -> Result<()> {
+        let path = self.path_of(migration, &head.role)?;
+        let directory = durable::parent(&path)?;
+        // Other migrations may be receiving the same image.
+        let unfinished = match head.role {
+            FileRole::Image(_) => durable::unfinished(&path.with_extension(migration.uid.to_string())),
+            _ => durable::unfinished(&path),
+        };
+        let mut receive = || {
+            if matches!(head.role, FileRole::SavedVariables(..)) {
+                layout::create_directory(directory, 0o700).map_err(DiskError::from)?;
+            }
+            check_space(directory, head.size_bytes)?;
+            durable::remove(&unfinished)?;
+            let file = OpenOptions::new()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&unfinished)
+                .map_err(DiskError::at(&path))?;
+            files::receive(channel, &file, head.size_bytes).map_err(DiskError::at(&path))?;
+            let images = &self.context.executor.host.images;
+            match &head.role {
+                FileRole::Image(blob) if images.state(blob) == ImageState::Verified => {}
+                FileRole::Image(blob) => images.admit_file(&unfinished, blob)?,
+                FileRole::Volume(uid) => {
+                    let offered = offer.volumes.iter().find(|volume| volume.uid == *uid);
+                    offered.map(|offered| self.attach_base_image(offered, &unfinished)).transpose()?;
+                    volume::finish(&unfinished, &path)?;
+                }
+                _ => fs::rename(&unfinished, &path).and_then(|()| durable::sync_directory(directory))?,
+            }
+            Ok(())
+        };
+        let outcome = receive();
+        durable::remove(&unfinished).ok();
+        outcome
+    }
+
+    /// Points a received file at this host's copy of its base image, or merges that image into a file in a storage pool.
+    fn attach_base_image(&self, offered: &OfferedVolume, path: &Path) -> Result<()> {
+        let executor = &self.context.executor;
+        let file = volume::read(path)?.filter(|file| file.base.is_some() == offered.image.is_some());
+        let file = file.ok_or_else(|| {
+            MigrationError::Other(format!("volume {} has an unexpected base image", offered.uid))
+        })?;
+        let Some(image) = &offered.image else { return Ok(()) };
+        overlay::set_base_image(path, &executor.host.images.file(image))?;
+        if self.ledger().volumes.get(&offered.uid).is_some_and(|record| record.volume.pool.is_some()) {
+            let key = executor.ledger.keys().of(offered.uid);
+            if !file.snapshots.is_empty() || file.encrypted && key.is_none() {
+                return Err(MigrationError::Other(format!(
+                    "volume {} can enter a storage pool only unlocked and without snapshots",
+                    offered.uid
+                )));
+            }
+            overlay::flatten(VolumePath { path, key: key.as_ref() })?;
+        }
+        Ok(())
+    }
+
+    /// Checks that every volume is readable, and prepares those that a running guest is about to open.
+    fn complete_volumes(&self, offer: &Offer) -> Result<()> {
+        let executor = &self.context.executor;
+        for offered in &offer.volumes {
+            let (path, key) =
+                (executor.host.data.volume_file(offered.uid), executor.ledger.keys().of(offered.uid));
+            volume::read(&path)?.ok_or_else(|| DiskError::at(&path)(std::io::ErrorKind::NotFound.into()))?;
+            if offered.has_overlay {
+                overlay::create(VolumePath { path: &path, key: key.as_ref() })?;
+            }
+            key.map(|key| executor.hypervisor.set_key(offered.uid, &key)).transpose()?;
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a file that would eat into the file system's reserve, which the guests on it need.
+fn check_space(directory: &Path, size_bytes: u64) -> Result<()> {
+    let disk = usage::of_file_system(directory)?;
+    let (needed_mib, free_mib) = (size_bytes >> 20, disk.free_mib.saturating_sub(disk.reserve_mib));
+    if needed_mib > free_mib {
+        let why = format!(
+            "not enough disk space in {}: {needed_mib} MiB needed, {free_mib} MiB free",
+            directory.display()
+        );
+        return Err(MigrationError::Other(why));
+    }
+    Ok(())
+}

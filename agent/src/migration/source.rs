@@ -1,0 +1,365 @@
+//! The source's steps: sending the files, handing over, and aborting.
+//!
+//! Invariants: the target hears of a handover only after the ledger holds it and the guest's QEMU here has been killed; an abort is
+//! safe at any point before that record, because nothing else lets the target run.
+
+use super::channel::{Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, lost};
+use super::files::{self, FileHead, FileRole, Throttle};
+use super::libvirt_paths::or_missing;
+use super::{MigrationError, Migrations, Result};
+use crate::desired::migration::{Migration, MigrationOrder};
+use crate::disk::volume_path::VolumePath;
+use crate::disk::{DiskError, Disks as _, overlay};
+use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
+use crate::ledger::power::PowerStep;
+use crate::vm::{Domain, GuestDisk, OffCause};
+use base64::Engine as _;
+use rustix::process::Signal;
+use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+/// Interval between progress reports, each of which is an entry in the controllers' log.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for the target to confirm a handover. The controllers tell it otherwise.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A connection that is ready for the handover, so that the guest's pause includes no handshake.
+pub(super) struct HandOverChannel {
+    channel: Channel,
+    /// The length of the serial log that the target has.
+    serial_log_bytes: u64,
+}
+
+/// Counts the bytes of a transfer, and reports them periodically.
+pub(super) struct ProgressMeter<'a> {
+    migrations: &'a Migrations,
+    uid: Uuid,
+    /// Bytes of the files sent so far.
+    pub(super) file_bytes: u64,
+    reported: Option<Instant>,
+}
+
+impl ProgressMeter<'_> {
+    pub(super) fn report(&mut self, sent_bytes: u64, total_bytes: u64) {
+        if self.reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            self.reported = Some(Instant::now());
+            self.migrations
+                .note_activity(self.uid, MigrationActivity::Sent(sent_bytes, total_bytes.max(sent_bytes)));
+        }
+    }
+}
+
+impl Migrations {
+    pub(super) fn send(self: &Arc<Self>, migration: &Migration) -> Result<()> {
+        self.record_progress(migration.uid, MigrationProgress::Sending, None)?;
+        let outcome = self.transfer(migration);
+        self.context.libvirt.remove_sockets(migration.uid).ok();
+        match outcome {
+            Err(error)
+                if self
+                    .record(migration.uid)
+                    .is_some_and(|record| record.progress == MigrationProgress::Sending) =>
+            {
+                tracing::warn!(%error, "the transfer failed");
+                self.record_progress(migration.uid, MigrationProgress::Aborting(error.to_string()), None)
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn transfer(self: &Arc<Self>, migration: &Migration) -> Result<()> {
+        let domain = migration.instance().map(|uid| self.domain(uid)).transpose()?.flatten();
+        let guest = domain.filter(|domain| domain.running);
+        if guest.is_some() != migration.live.is_some() {
+            return Err(MigrationError::Other(
+                "the guest has started or stopped since the request".to_owned(),
+            ));
+        }
+        let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
+        let overlaid = self.add_overlays(migration, guest.as_ref())?;
+        channel.send(&self.offer(migration, &overlaid)?).map_err(lost)?;
+        let layout: Layout = channel.outcome()?;
+        let mut meter = ProgressMeter { migrations: self, uid: migration.uid, file_bytes: 0, reported: None };
+        let sent = self.send_files(migration, &mut channel, &layout, &mut meter);
+        // A target that fails stops reading, and says why.
+        let serial_log_bytes = match sent {
+            Err(MigrationError::Io(error)) => {
+                return Err(channel.outcome::<()>().err().unwrap_or_else(|| lost(error)));
+            }
+            sent => sent?,
+        };
+        channel.outcome::<()>()?;
+        let handover = HandOverChannel {
+            channel: self.open(migration, Purpose::HandOver, self.cancelled(migration.uid))?,
+            serial_log_bytes,
+        };
+        match guest {
+            Some(guest) => self.send_guest(migration, guest.uuid, &overlaid, &layout, handover, meter),
+            None => self.hand_over(migration, handover),
+        }
+    }
+
+    /// Returns a test for whether the transfer should end. A restored cluster must find the members on one host.
+    pub(super) fn cancelled(self: &Arc<Self>, uid: Uuid) -> Cancelled {
+        let migrations = self.clone();
+        Arc::new(move || {
+            let ledger = migrations.ledger();
+            let order = ledger.migrations.get(&uid).and_then(|record| record.migration.order);
+            order != Some(MigrationOrder::Send) || ledger.inventory_stamp.is_some()
+        })
+    }
+
+    pub(super) fn open(
+        &self,
+        migration: &Migration,
+        purpose: Purpose,
+        cancelled: Cancelled,
+    ) -> Result<Channel> {
+        let address = migration
+            .peer_address
+            .ok_or_else(|| MigrationError::Other("the target has no address".to_owned()))?;
+        let connecting =
+            rempart_identity::host_to_host::connect(&self.context.credentials, address, &migration.peer_key);
+        let stream = self.runtime.block_on(connecting).map_err(|error| {
+            MigrationError::Other(format!(
+                "cannot connect to the target at {address}: {error}; allow this port between hosts"
+            ))
+        })?;
+        let mut channel = Channel::new(stream, self.runtime.clone(), cancelled);
+        channel.send(&Open { migration: migration.uid, purpose }).map_err(lost)?;
+        channel.outcome::<()>()?;
+        Ok(channel)
+    }
+
+    /// Makes the files to copy read-only, by giving a running guest overlays. Returns the disks that have one.
+    fn add_overlays(&self, migration: &Migration, guest: Option<&Domain>) -> Result<Vec<GuestDisk>> {
+        let (executor, ledger) = (&self.context.executor, self.ledger());
+        let mut attached = guest.map(|guest| guest.attached.disks.clone()).unwrap_or_default();
+        let mut disks = Vec::new();
+        for (volume, shared) in migration.volumes() {
+            let path = executor.host.data.volume_file(volume);
+            let slot = attached.remove(&path);
+            // An earlier attempt has left one.
+            while overlay::exists(&path) {
+                executor.merge_overlay(volume, slot.and(guest).map(|guest| guest.uuid))?;
+            }
+            let (Some(slot), Some(record)) = (slot, ledger.volumes.get(&volume)) else { continue };
+            if record.volume.encrypted && executor.ledger.keys().of(volume).is_none() {
+                let name = record
+                    .volume
+                    .origin
+                    .as_ref()
+                    .map_or_else(|| volume.to_string(), |origin| origin.reference.clone());
+                return Err(MigrationError::Other(format!(
+                    "this host no longer has the key of {name}; its tenant must unlock it again"
+                )));
+            }
+            disks.extend((!shared).then(|| GuestDisk {
+                path,
+                slot,
+                key: record.volume.encrypted.then_some(volume),
+                ..GuestDisk::default()
+            }));
+        }
+        if let Some(path) = attached.keys().next() {
+            return Err(MigrationError::Other(format!(
+                "the guest has the unknown disk {}; stop the instance first",
+                path.display()
+            )));
+        }
+        for disk in &disks {
+            let key = disk.key.and_then(|volume| executor.ledger.keys().of(volume));
+            overlay::create(VolumePath { path: &disk.path, key: key.as_ref() })?;
+            disk.key.zip(key).map(|(volume, key)| executor.hypervisor.set_key(volume, &key)).transpose()?;
+        }
+        if let Some(guest) = guest.filter(|_| !disks.is_empty()) {
+            self.context.migrator.use_overlays(guest.uuid, &disks)?;
+        }
+        Ok(disks)
+    }
+
+    fn offer(&self, migration: &Migration, overlaid: &[GuestDisk]) -> Result<Offer> {
+        let (executor, ledger) = (&self.context.executor, self.ledger());
+        let volume = |(uid, _)| {
+            let path = executor.host.data.volume_file(uid);
+            let missing = || DiskError::at(&path)(std::io::ErrorKind::NotFound.into());
+            let (file, record) =
+                self.context.disks.volume(uid)?.zip(ledger.volumes.get(&uid)).ok_or_else(missing)?;
+            let key = executor.ledger.keys().of(uid).filter(|_| record.volume.customer_key.is_some());
+            Ok(OfferedVolume {
+                uid,
+                image: file.base.and(record.volume.source.clone()),
+                has_overlay: overlaid.iter().any(|disk| disk.path == path),
+                key: key.map(|key| key.text().to_owned()),
+            })
+        };
+        Ok(Offer { volumes: migration.volumes().map(volume).collect::<Result<_>>()? })
+    }
+
+    /// Sends every file that the target needs. Returns the length of the serial log that was sent.
+    fn send_files(
+        &self,
+        migration: &Migration,
+        channel: &mut Channel,
+        layout: &Layout,
+        meter: &mut ProgressMeter<'_>,
+    ) -> Result<u64> {
+        let mut roles: Vec<FileRole> = layout.missing_images.iter().cloned().map(FileRole::Image).collect();
+        for (volume, _) in migration.volumes().filter(|(_, shared)| !shared) {
+            let snapshots = self.context.disks.volume(volume)?.map(|file| file.snapshots).unwrap_or_default();
+            roles.extend(
+                snapshots
+                    .into_keys()
+                    .map(Some)
+                    .chain([None])
+                    .map(|point| FileRole::SavedVariables(volume, point)),
+            );
+            roles.push(FileRole::Volume(volume));
+        }
+        if migration.instance().is_some() {
+            roles.extend([
+                FileRole::Seed,
+                FileRole::UefiVariables,
+                FileRole::PreviousSerialLog,
+                FileRole::SerialLog,
+            ]);
+        }
+        let mut files = Vec::new();
+        for role in roles {
+            let path = self.path_of(migration, &role)?;
+            let is_required = matches!(role, FileRole::Image(_) | FileRole::Volume(_));
+            let opened =
+                if is_required { File::open(&path).map(Some) } else { or_missing(open_no_follow(&path)) };
+            files.extend(opened.map_err(DiskError::at(&path))?.map(|file| (role, file)));
+        }
+        let ledger = self.ledger();
+        let hardware = migration
+            .live
+            .and(migration.instance())
+            .and_then(|uid| ledger.instances.get(&uid)?.instance.hardware.as_ref());
+        let allocated = files
+            .iter()
+            .filter_map(|(_, file)| file.metadata().ok())
+            .map(|found| found.len().min(found.blocks() * 512));
+        let total_bytes = allocated.sum::<u64>() + hardware.map_or(0, |hardware| hardware.memory_mib << 20);
+        let (mut throttle, mut serial_log_bytes) = (Throttle::new(self.bandwidth_mib(migration)), 0);
+        for (role, file) in files {
+            let size_bytes = file.metadata()?.len();
+            if role == FileRole::SerialLog {
+                serial_log_bytes = size_bytes;
+            }
+            channel.send(&Some(FileHead { role, size_bytes }))?;
+            files::send(channel, &file, size_bytes, &mut |bytes| {
+                meter.file_bytes += bytes;
+                meter.report(meter.file_bytes, total_bytes);
+                metrics::counter!("rempart_agent_migration_sent_bytes_total").increment(bytes);
+                throttle.pace(bytes);
+            })?;
+        }
+        channel.send(&None::<FileHead>)?;
+        Ok(serial_log_bytes)
+    }
+
+    pub(super) fn bandwidth_mib(&self, migration: &Migration) -> Option<u32> {
+        migration.bandwidth_mib.into_iter().chain(self.context.settings.migration_mib_per_second).min()
+    }
+
+    /// Gives the members away for good. A running guest's QEMU must be stopped already.
+    pub(super) fn hand_over(&self, migration: &Migration, channel: HandOverChannel) -> Result<()> {
+        if (channel.channel.cancelled)() {
+            return Err(MigrationError::Other("the migration was cancelled".to_owned()));
+        }
+        self.context.executor.ledger.lock().record_migration(
+            migration.uid,
+            MigrationProgress::HandedOver,
+            None,
+        )?;
+        self.release(migration, Some(channel))
+    }
+
+    /// Completes a handover: kills the guest's QEMU, and tells the target unless the controllers already do.
+    pub(super) fn release(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
+        self.unlink_shared(migration)?;
+        if let Some(qemu) =
+            migration.instance().map(|uid| self.context.libvirt.qemu(uid)).transpose()?.flatten()
+        {
+            qemu.signal(Signal::KILL)?;
+        }
+        self.context.executor.ledger.lock().note_activity(migration.uid, MigrationActivity::Killed);
+        let is_known = matches!(migration.order, Some(MigrationOrder::Keep | MigrationOrder::Discard));
+        let told = if is_known { Ok(()) } else { self.tell_target(migration, open) };
+        self.switch_networks(migration);
+        // Not earlier: the reconciler would compete with the guest's resumption for CPU time.
+        self.context.notify.notify_one();
+        told.and_then(|()| self.record_progress(migration.uid, MigrationProgress::Released, None))
+    }
+
+    fn tell_target(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
+        let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
+        let cancelled: Cancelled = Arc::new(move || Instant::now() > deadline);
+        let (mut channel, serial_log_bytes) = match open {
+            Some(HandOverChannel { channel, serial_log_bytes }) => (channel, serial_log_bytes),
+            None => (self.open(migration, Purpose::HandOver, cancelled.clone())?, u64::MAX),
+        };
+        channel.cancelled = cancelled;
+        let run_dir = migration.instance().map(|uid| self.context.executor.host.data.run_dir(uid));
+        let output = run_dir
+            .and_then(|run_dir| crate::console::log::since(&run_dir, serial_log_bytes).ok())
+            .unwrap_or_default();
+        channel
+            .send(&HandOver { serial_output: base64::engine::general_purpose::STANDARD.encode(output) })
+            .map_err(lost)?;
+        let networks = self.context.executor.networks.as_ref().zip(migration.live.and(migration.instance()));
+        channel
+            .send(&networks.map(|(networks, instance)| networks.connections_of(instance)).unwrap_or_default())
+            .map_err(lost)?;
+        self.switch_networks(migration);
+        channel.outcome()
+    }
+
+    /// Lets the members continue here after a failed or interrupted transfer.
+    pub(super) fn abort(&self, record: &MigrationRecord) -> Result<()> {
+        let migration = &record.migration;
+        let why = match &record.progress {
+            MigrationProgress::Aborting(why) => why.clone(),
+            MigrationProgress::Pending => {
+                return self.record_progress(
+                    migration.uid,
+                    MigrationProgress::Aborted("the migration was cancelled".to_owned()),
+                    None,
+                );
+            }
+            // Reported before the guest resumes, which may need the target's QEMU to release a shared file.
+            _ => {
+                return self.record_progress(
+                    migration.uid,
+                    MigrationProgress::Aborting("the source's agent restarted".to_owned()),
+                    None,
+                );
+            }
+        };
+        let mut power = None;
+        if let Some(instance) = migration.live.and(migration.instance()) {
+            self.context.libvirt.qemu(instance)?.map(|qemu| qemu.signal(Signal::CONT)).transpose()?;
+            if self.context.migrator.progress(instance)?.is_some() {
+                self.context.migrator.abort(instance)?;
+                return Err(MigrationError::Waiting("libvirt to end the migration"));
+            }
+            self.context.executor.hypervisor.unpause(instance)?;
+            let has_died = |domain: Domain| !domain.running && domain.off_cause == Some(OffCause::Crashed);
+            power = self
+                .power_record(migration, PowerStep::Starting)
+                .filter(|_| self.domain(instance).ok().flatten().is_some_and(has_died));
+        }
+        self.record_progress(migration.uid, MigrationProgress::Aborted(why), power)
+    }
+}
+
+/// Opens a file in a directory that QEMU can write to.
+fn open_no_follow(path: &std::path::Path) -> std::io::Result<File> {
+    use rustix::fs::{Mode, OFlags, open};
+    Ok(open(path, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
+}

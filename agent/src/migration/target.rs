@@ -1,0 +1,172 @@
+//! The target's steps: preparing, taking over, and proving its copy.
+//!
+//! Invariants: nothing that the host had before the migration is overwritten or discarded; the guest executes here only after the
+//! ledger holds the handover; a guest whose QEMU is lost after the handover is started once.
+
+use super::channel::{Channel, HandOver};
+use super::{MigrationError, Migrations, Result};
+use crate::desired::migration::Migration;
+use crate::desired::{Object, Presence};
+use crate::disk::{Disks as _, overlay};
+use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
+use crate::ledger::power::PowerStep;
+use crate::networks::GuestConnections;
+use crate::plan;
+use base64::Engine as _;
+use std::sync::{Arc, PoisonError};
+use uuid::Uuid;
+
+impl Migrations {
+    pub(super) fn prepare(self: &Arc<Self>, record: &MigrationRecord) -> Result<()> {
+        let migration = &record.migration;
+        let prepared = || {
+            if record.progress == MigrationProgress::Pending {
+                if let Some(object) = self.earlier_copy(migration)? {
+                    let why = format!(
+                        "it has a stale copy of {object}; quarantine that with rempart fleet orphans"
+                    );
+                    return self
+                        .record_progress(migration.uid, MigrationProgress::Refused(why), None)
+                        .map(|()| None);
+                }
+                self.record_progress(migration.uid, MigrationProgress::Accepted, None)?;
+            }
+            self.prepare_members(migration)?;
+            self.listen().map(Some)
+        };
+        let activity = match prepared() {
+            Ok(address) => address.map(MigrationActivity::Listening).unwrap_or_default(),
+            Err(error) => MigrationActivity::Failed(error.to_string()),
+        };
+        self.note_activity(migration.uid, activity);
+        Ok(())
+    }
+
+    /// Returns a member of which this host, or the storage pool that it is to enter, already has a copy.
+    fn earlier_copy(&self, migration: &Migration) -> Result<Option<Object>> {
+        let ledger = self.ledger();
+        for member in &migration.members {
+            let in_pool = match member.object {
+                Object::Volume(uid) if !member.shared => {
+                    let pool = ledger.volumes.get(&uid).and_then(|record| record.volume.pool.as_ref());
+                    pool.map(|pool| self.context.disks.link(uid, pool))
+                        .transpose()?
+                        .is_some_and(|link| link.has_file)
+                }
+                _ => false,
+            };
+            if in_pool || self.has_copy(member.object)? {
+                return Ok(Some(member.object));
+            }
+            // Discarding must not follow a link from an earlier stay into the file that the source uses.
+            if let Object::Volume(uid) = member.object {
+                crate::disk::pool::unlink(&self.context.executor.host.data.volume_file(uid))?;
+            }
+        }
+        Ok(None)
+    }
+
+    fn prepare_members(&self, migration: &Migration) -> Result<()> {
+        let (executor, ledger) = (&self.context.executor, self.ledger());
+        let unknown = |object| MigrationError::Other(format!("it has no valid desired state for {object}"));
+        for (uid, _) in migration.volumes() {
+            let record = ledger.volumes.get(&uid).ok_or_else(|| unknown(Object::Volume(uid)))?;
+            record.volume.pool.as_ref().map(|pool| executor.disks.create_link(uid, pool)).transpose()?;
+        }
+        let Some(uid) = migration.instance() else { return Ok(()) };
+        // The agent has restarted during the transfer, and everything is in place.
+        if self.domain(uid)?.is_some() {
+            return Ok(());
+        }
+        let guest =
+            ledger.instances.get(&uid).and_then(|record| plan::guest(&executor.host.data, &ledger, record));
+        executor.disks.create_run_dir(uid)?;
+        self.context.libvirt.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
+        executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
+        // A defined domain also keeps the reconciler from ever creating a missing volume anew.
+        Ok(executor.hypervisor.define(&guest.ok_or_else(|| unknown(Object::Instance(uid)))?)?)
+    }
+
+    /// Moves the taps of an incoming guest into their networks.
+    pub(super) fn attach_taps(&self, instance: Uuid) -> Result<()> {
+        let Some((networks, domain)) = self.context.executor.networks.as_ref().zip(self.domain(instance)?)
+        else {
+            return Ok(());
+        };
+        Ok(networks.attach_incoming(instance, &domain.attached.taps)?)
+    }
+
+    pub(super) fn receive_handover(&self, migration: &Migration, channel: &mut Channel) -> Result<()> {
+        let handover = match channel.receive::<HandOver>() {
+            Ok(handover) => handover,
+            // The source opens the connection in advance, and closes it if it aborts.
+            Err(_) => return Ok(()),
+        };
+        let output =
+            base64::engine::general_purpose::STANDARD.decode(handover.serial_output).unwrap_or_default();
+        if let Some(instance) = migration.instance().filter(|_| !output.is_empty()) {
+            crate::console::log::append(&self.context.executor.host.data.run_dir(instance), &output).ok();
+        }
+        let outcome = self.take_over_with(migration.uid, || channel.receive().unwrap_or_default());
+        channel.reply(outcome)
+    }
+
+    pub(super) fn take_over(&self, migration: &Migration) -> Result<()> {
+        self.take_over_with(migration.uid, GuestConnections::new)
+    }
+
+    /// Takes the members over. `connections` returns the guest's tracked connections, which follow the handover.
+    fn take_over_with(&self, uid: Uuid, connections: impl FnOnce() -> GuestConnections) -> Result<()> {
+        let (executor, lock) = (&self.context.executor, self.lock_of(uid));
+        let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
+        // The migration may have turned out cold since the connection was opened.
+        let Some(record) = self.record(uid) else { return Ok(()) };
+        let migration = &record.migration;
+        match record.progress {
+            MigrationProgress::Pending | MigrationProgress::Accepted => {
+                executor.ledger.lock().record_migration(uid, MigrationProgress::TakingOver, None)?
+            }
+            MigrationProgress::TakingOver => {}
+            _ => return Ok(()),
+        }
+        let mut power = None;
+        if let Some(instance) = migration.live.and(migration.instance()) {
+            let resumed = executor.hypervisor.unpause(instance);
+            executor
+                .networks
+                .iter()
+                .zip([connections()])
+                .for_each(|(networks, tracked)| networks.track(&tracked));
+            self.switch_networks(migration);
+            resumed?;
+            let is_running = self.domain(instance)?.is_some_and(|domain| domain.running);
+            power = self
+                .power_record(migration, if is_running { PowerStep::Settled } else { PowerStep::Starting });
+        }
+        self.switch_networks(migration);
+        self.record_progress(uid, MigrationProgress::TakenOver, power)
+    }
+
+    /// Records the arrival once the reconciler has merged the overlays, and has started a guest that lost its QEMU.
+    pub(super) fn confirm(&self, migration: &Migration) -> Result<()> {
+        let (ledger, data) = (self.ledger(), &self.context.executor.host.data);
+        for member in ledger.members_of(migration) {
+            if ledger.record(member).is_none_or(|record| record.desired_meta().presence == Presence::Absent) {
+                continue;
+            }
+            let is_proven = match member {
+                Object::Volume(uid) => {
+                    !overlay::exists(&data.volume_file(uid)) && self.context.disks.volume(uid)?.is_some()
+                }
+                Object::Instance(uid) => {
+                    ledger.power.get(&uid).is_none_or(|power| power.step != PowerStep::Starting)
+                }
+            };
+            if !is_proven {
+                return Err(MigrationError::Waiting("the volumes and the guest"));
+            }
+        }
+        migration.instance().map(|uid| self.context.libvirt.remove_logged_keys(uid)).transpose()?;
+        self.record_progress(migration.uid, MigrationProgress::Arrived, None)
+    }
+}

@@ -1,0 +1,143 @@
+//! Live migration through libvirt. The agents provide the sockets, so neither libvirt nor QEMU listens on a network.
+#![allow(unsafe_code)]
+
+use super::call::CallTimeout;
+use super::failure::CallFailure;
+use super::handle::DomainHandle;
+use super::link::{KEEPALIVE_COUNT, KEEPALIVE_INTERVAL_SECONDS};
+use super::{Libvirt, off_after_all};
+use crate::vm::definition;
+use crate::vm::migration::{Migrator, SendProgress, SendRequest};
+use crate::vm::{GuestDisk, HypervisorError};
+use std::mem::ManuallyDrop;
+use uuid::Uuid;
+use virt::connect::Connect;
+use virt::domain::{Domain, MigrateParameters};
+use virt::domain_snapshot::DomainSnapshot;
+use virt::error::{Error, ErrorNumber};
+use virt::sys;
+
+/// `PAUSED` leaves the handover to the agents. `UNSAFE` admits storage pools that libvirt does not recognise as shared: the hosts
+/// have compared their ids, and QEMU bypasses the page cache.
+const FLAGS: u32 = sys::VIR_MIGRATE_LIVE
+    | sys::VIR_MIGRATE_PEER2PEER
+    | sys::VIR_MIGRATE_PAUSED
+    | sys::VIR_MIGRATE_ABORT_ON_ERROR
+    | sys::VIR_MIGRATE_AUTO_CONVERGE
+    | sys::VIR_MIGRATE_UNSAFE;
+/// `VIR_MIGRATE_NON_SHARED_SYNCHRONOUS_WRITES` (libvirt 8.0): the copy converges however fast the guest writes.
+const SYNCHRONOUS_WRITES: u32 = 1 << 18;
+
+fn undefined<T>() -> Result<T, CallFailure> {
+    Err(CallFailure::refused("the domain is not defined"))
+}
+
+impl Migrator for Libvirt {
+    fn qemu_owner(&self) -> Result<(u32, u32), HypervisorError> {
+        let owner = self.call(CallTimeout::Query, |link| Ok(link.host()?.qemu_owner));
+        owner.map_err(CallFailure::for_host)
+    }
+
+    fn use_overlays(&self, uuid: Uuid, disks: &[GuestDisk]) -> Result<(), HypervisorError> {
+        let disks = disks.to_vec();
+        self.call_domain("add overlays", uuid, undefined(), move |domain| {
+            let attached = super::listing::attached(domain)?;
+            let xml = definition::write_overlays(&disks, attached.disks.values().copied())?;
+            let flags = sys::VIR_DOMAIN_SNAPSHOT_CREATE_DISK_ONLY
+                | sys::VIR_DOMAIN_SNAPSHOT_CREATE_ATOMIC
+                | sys::VIR_DOMAIN_SNAPSHOT_CREATE_NO_METADATA
+                | sys::VIR_DOMAIN_SNAPSHOT_CREATE_REUSE_EXT;
+            // `virt`'s destructor would panic if libvirt objected.
+            _ = ManuallyDrop::new(DomainSnapshot::create_xml(domain, &xml, flags)?).free();
+            Ok(())
+        })
+    }
+
+    fn migratable_definition(&self, uuid: Uuid) -> Result<String, HypervisorError> {
+        self.call_domain("describe", uuid, undefined(), |domain| {
+            Ok(domain.get_xml_desc(sys::VIR_DOMAIN_XML_MIGRATABLE)?)
+        })
+    }
+
+    fn send(&self, uuid: Uuid, request: &SendRequest) -> Result<(), HypervisorError> {
+        let has_disks = !request.disks.is_empty();
+        let parameters = MigrateParameters {
+            dest_xml: Some(request.definition.clone()),
+            uri: Some(format!("unix://{}", request.memory_socket)),
+            disks_uri: has_disks.then(|| format!("unix://{}", request.disks_socket)),
+            migrate_disks: request.disks.clone(),
+            bandwidth: request.bandwidth_mib.map(u64::from),
+            ..MigrateParameters::default()
+        };
+        let flags = FLAGS | if has_disks { sys::VIR_MIGRATE_NON_SHARED_INC | SYNCHRONOUS_WRITES } else { 0 };
+        let target = format!("qemu+unix:///system?socket={}", request.control_socket);
+        // libvirtd serves five calls of a connection at a time, and this one can take hours.
+        let sent = Connect::open(Some(self.supervisor.uri())).and_then(|mut connection| {
+            let sent =
+                connection.set_keep_alive(KEEPALIVE_INTERVAL_SECONDS, KEEPALIVE_COUNT).and_then(|_| {
+                    DomainHandle::new(Domain::lookup_by_uuid(&connection, uuid)?).migrate_to_uri3(
+                        Some(&target),
+                        parameters,
+                        flags,
+                    )
+                });
+            _ = connection.close();
+            sent
+        });
+        sent.map_err(|error| CallFailure::refused(error.message()).for_domain("migrate", uuid))
+    }
+
+    fn progress(&self, uuid: Uuid) -> Result<Option<SendProgress>, HypervisorError> {
+        self.call_domain("read a job", uuid, Ok(None), |domain| {
+            let stats = match domain.get_job_stats(0) {
+                Ok(stats) => stats,
+                // Between two phases, libvirt has a job but no statistics.
+                Err(error) if error.code() == ErrorNumber::OperationUnsupported => {
+                    return Ok(Some(SendProgress::default()));
+                }
+                Err(error) => return off_after_all(domain, error).map(|()| None),
+            };
+            Ok((stats.r#type != 0).then(|| SendProgress {
+                sent_bytes: stats.data_processed.unwrap_or_default(),
+                remaining_bytes: stats.data_remaining.unwrap_or_default(),
+                passes: stats.mem_iteration.unwrap_or_default(),
+            }))
+        })
+    }
+
+    fn allow_pause(&self, uuid: Uuid, milliseconds: u64) -> Result<(), HypervisorError> {
+        self.call_domain("limit the pause", uuid, Ok(()), move |domain| {
+            Ok(domain.migrate_set_max_downtime(milliseconds, 0).map(drop)?)
+        })
+    }
+
+    fn abort(&self, uuid: Uuid) -> Result<(), HypervisorError> {
+        self.call_domain("abort a migration", uuid, Ok(()), |domain| {
+            // SAFETY: `domain` is one of libvirt's.
+            if unsafe { sys::virDomainAbortJob(domain.as_ptr()) } == 0 {
+                return Ok(());
+            }
+            let error = Error::last_error();
+            if error.code() == ErrorNumber::OperationInvalid { Ok(()) } else { Err(error.into()) }
+        })
+    }
+}
+
+/// Finds the user and group of QEMU in libvirt's capabilities; root if they name none.
+pub(super) fn qemu_owner(capabilities: &str) -> (u32, u32) {
+    let parse = || {
+        let (_, model) = capabilities.split_once("<model>dac</model>")?;
+        let (label, _) = model.split_once("</baselabel>")?;
+        let (user, group) = label.rsplit_once('>')?.1.split_once(':')?;
+        user.parse().ok().zip(group.parse().ok())
+    };
+    parse().unwrap_or_default()
+}
+
+#[test]
+fn qemu_owner_is_the_base_label_of_the_dac_model() {
+    let capabilities = "<secmodel><model>apparmor</model></secmodel><secmodel><model>dac</model><doi>0</doi>\
+                        <baselabel type='kvm'>+64055:+64056</baselabel></secmodel>";
+    assert_eq!(qemu_owner(capabilities), (64055, 64056));
+    assert_eq!(qemu_owner("<host/>"), (0, 0));
+}
