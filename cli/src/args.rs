@@ -9,8 +9,8 @@ use crate::output::Format;
 use crate::session::ContextOverrides;
 use crate::{
     apply, argument, audit, backup, backup_schedule, change, cluster, console, context, create, dependence,
-    export, fleet, help, host, image, import, launch, mcp, net, nic, power, protection, public_ip, rebuild,
-    resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
+    export, fleet, help, host, image, import, launch, mcp, migration, net, nic, power, protection, public_ip,
+    rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
 
 const AFTER_HELP: &str = "\
@@ -212,6 +212,10 @@ you run rempart unprotect.")]
     Hosts,
     #[command(skip)]
     Host(host::Command),
+    /// Move an instance or volume to another host
+    Migrate(migration::Migrate),
+    #[command(skip)]
+    Migration(migration::Command),
     /// Manage the control plane: status, membership, backup and recovery
     #[command(subcommand)]
     Cluster(cluster::Command),

@@ -35,6 +35,12 @@ pub(crate) fn log_bytes(text: &str) -> Parsed<u32> {
     u32::try_from(count).map_err(|error| error.to_string())
 }
 
+/// Parses the bandwidth limit of a migration.
+pub(crate) fn mib_per_second(text: &str) -> Parsed<u32> {
+    let limit = integer_in_range(text, "MiB per second", 1, 1_000_000)?;
+    u32::try_from(limit).map_err(|error| error.to_string())
+}
+
 /// Parses a bare name.
 pub(crate) fn name(text: &str) -> Parsed<String> {
     check_name(text).map_err(|error| format!("a name {error}"))?;

@@ -8,10 +8,11 @@ mod rules;
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
-use rempart_api::{Kind, ResourceView, Timestamp, sku};
+use rempart_api::{Kind, ResourceView, Timestamp, Urn, sku};
 use serde_json::Value;
 
-use crate::quantity::{age, mebibytes};
+use crate::host::drain;
+use crate::quantity::{age, bytes, mebibytes};
 use crate::screen::Tone;
 use crate::table::Cell;
 
@@ -118,9 +119,9 @@ fn retention(row: &Row<'_>) -> Cell {
 
 fn state_cell(state: String) -> Cell {
     let tone = match state.as_str() {
-        "active" | "ready" | "on" => Tone::Good,
-        "error" | "unreachable" | "no-hypervisor" | "revoked" => Tone::Bad,
-        "off" | "" => Tone::Plain,
+        "active" | "ready" | "on" | "drained" | "succeeded" => Tone::Good,
+        "error" | "unreachable" | "no-hypervisor" | "revoked" | "blocked" | "failed" => Tone::Bad,
+        "off" | "finished" | "" => Tone::Plain,
         _ => Tone::Busy,
     };
     Cell { tone, ..state.into() }
@@ -164,6 +165,20 @@ fn disk_free(row: &Row<'_>) -> Cell {
         _ => Tone::Plain,
     };
     Cell { tone, ..format!("{} of {}", mebibytes(free), mebibytes(size)).into() }
+}
+
+/// Formats a part of the URN of a migration's instance or volume.
+fn subject(row: &Row<'_>, part: fn(&Urn) -> String) -> Cell {
+    let urn = row.status("/subject").as_str().and_then(|text| text.parse().ok());
+    urn.as_ref().map(part).unwrap_or_default().into()
+}
+
+/// Formats the bytes that a migration has sent, once their total is known.
+fn sent(row: &Row<'_>) -> Cell {
+    match ["/sentBytes", "/totalBytes"].map(|field| number(row.status(field))) {
+        [Some(sent), Some(total @ 1..)] => format!("{} of {}", bytes(sent), bytes(total)).into(),
+        _ => "".into(),
+    }
 }
 
 fn columns(kind: Kind) -> &'static [Column] {
@@ -318,6 +333,20 @@ fn columns(kind: Kind) -> &'static [Column] {
                 _ => row.age(serde_json::from_value(row.status("/since").clone()).ok()),
             }),
             ("DISK-FREE", disk_free),
+            ("DRAIN", |row| state_cell(drain::of(row.view).as_ref().map_or("", drain::summary).to_owned())),
+        ],
+        Kind::Migration => &[
+            NAME,
+            ("KIND", |row| subject(row, |urn| crate::kinds::word(urn.kind()).to_owned())),
+            ("RESOURCE", |row| subject(row, |urn| [urn.tenant(), urn.workspace(), urn.name()].join("/"))),
+            ("FROM", |row| format_value(row.status("/source")).into()),
+            ("TO", |row| format_value(row.status("/target")).into()),
+            ("MODE", |row| row.status("/live").as_bool().map_or("", crate::migration::mode).into()),
+            ("CAUSE", |row| format_value(row.status("/cause")).into()),
+            ("PHASE", |row| state_cell(format_value(row.status("/phase")))),
+            ("OUTCOME", |row| state_cell(format_value(row.status("/outcome")))),
+            ("SENT", sent),
+            AGE,
         ],
         Kind::SshKey => {
             &[NAME, STATE, AGE, ("FINGERPRINT", |row| format_value(row.status("/fingerprint")).into())]

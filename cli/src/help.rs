@@ -51,7 +51,18 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Account commands", &["context", "usage", "audit", "export", "import", "web"]),
     (
         "Operator commands",
-        &["status", "tenant", "host", "hosts", "fleet", "controller", "cluster", "sovereignty"],
+        &[
+            "status",
+            "tenant",
+            "host",
+            "hosts",
+            "migrate",
+            "migration",
+            "fleet",
+            "controller",
+            "cluster",
+            "sovereignty",
+        ],
     ),
     ("Other commands", &["mcp", "dependence", "completion", "version", HELP]),
 ];

@@ -1,7 +1,11 @@
-//! `rempart host`: operator commands for a single host.
+//! `rempart host`: operator commands for hosts.
+
+pub(crate) mod drain;
+mod update;
 
 use clap::Subcommand;
-use rempart_api::Kind;
+use rempart_api::fleet::HostStatus;
+use rempart_api::{Kind, ResourceView};
 
 use crate::args::{Consent, WaitOptions};
 use crate::argument;
@@ -22,7 +26,11 @@ pub(crate) enum Command {
         #[arg(value_parser = argument::target)]
         name: String,
     },
-    /// Resume placing resources on a host
+    /// Move all instances and volumes off a host, for maintenance
+    Drain(drain::Drain),
+    /// Drain, update and return hosts, one at a time
+    Update(update::Update),
+    /// Resume placing resources on a host, and end its drain
     #[command(after_help = "Example: rempart host uncordon host-1")]
     Uncordon {
         /// Name of the host
@@ -53,6 +61,8 @@ pub(crate) enum Command {
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
     let (name, action, outcome, question) = match command {
+        Command::Drain(args) => return drain::run(session, format, args).await,
+        Command::Update(args) => return Box::pin(update::run(session, format, args)).await,
         Command::Cordon { name } => (name, "cordon", "is cordoned and accepts no new resources", None),
         Command::Uncordon { name } => (name, "uncordon", "accepts instances again", None),
         Command::Revoke { name, consent } => (
@@ -86,4 +96,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         Format::Table => Ok(()),
         Format::Json | Format::Yaml => output::value(session.screen, format, &session.get(&urn).await?),
     }
+}
+
+fn status_of(host: &ResourceView) -> Result<HostStatus> {
+    host.status_as().map_err(|error| wait::unreadable_status(host, &error))
 }

@@ -31,6 +31,7 @@ mod launch;
 mod legacy;
 mod listing;
 mod mcp;
+mod migration;
 mod net;
 mod nic;
 mod nouns;
@@ -249,6 +250,8 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             resources::list(&open()?, format, rempart_api::Kind::Host, None, &ListOptions::default()).await
         }
         Command::Host(command) => host::run(&open()?, format, command).await,
+        Command::Migrate(migrate) => migration::migrate(&open()?, format, migrate).await,
+        Command::Migration(command) => migration::run(&open()?, format, command).await,
         Command::Cluster(command) => cluster::run(&open()?, format, command).await,
         Command::Fleet(command) => fleet::run(&open()?, format, command).await,
         Command::Context(_) | Command::Dependence(_) | Command::Completion { .. } | Command::Version => {

@@ -13,8 +13,8 @@ use crate::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::kinds::KindName;
 use crate::protection::{Protection, ProtectionArgs};
 use crate::{
-    backup, backup_schedule, cluster, console, create, host, image, launch, net, nic, power, public_ip,
-    rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
+    backup, backup_schedule, cluster, console, create, host, image, launch, migration, net, nic, power,
+    public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
 };
 #[cfg(test)]
 pub(crate) use help::equivalent;
@@ -70,6 +70,9 @@ pub(crate) enum Invocation {
     /// Manage hosts
     #[command(subcommand)]
     Host(HostVerb),
+    /// Manage migrations between hosts
+    #[command(subcommand)]
+    Migration(MigrationVerb),
     /// Manage controllers
     #[command(subcommand)]
     Controller(ControllerVerb),
@@ -191,6 +194,17 @@ pub(crate) enum HostVerb {
     Own(host::Command),
 }
 
+/// Subcommands of `migration`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum MigrationVerb {
+    #[command(flatten)]
+    Read(ReadVerb),
+    #[command(flatten)]
+    Own(migration::Command),
+    #[command(visible_alias = "rm")]
+    Delete(DeleteArgs),
+}
+
 /// Subcommands of `controller`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ControllerVerb {
@@ -240,6 +254,11 @@ impl From<Invocation> for Command {
             }
             Invocation::Host(HostVerb::Read(verb)) => verb.resolve(Kind::Host),
             Invocation::Host(HostVerb::Own(own)) => Command::Host(own),
+            Invocation::Migration(MigrationVerb::Read(verb)) => verb.resolve(Kind::Migration),
+            Invocation::Migration(MigrationVerb::Own(own)) => Command::Migration(own),
+            Invocation::Migration(MigrationVerb::Delete(args)) => {
+                ResourceVerb::Delete(args).resolve(Kind::Migration)
+            }
             Invocation::Controller(ControllerVerb::List) => Command::Cluster(cluster::Command::Status),
             Invocation::Controller(ControllerVerb::Member(member)) => {
                 Command::Cluster(cluster::Command::Member(member))

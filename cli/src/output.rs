@@ -10,6 +10,7 @@ use serde_json::json;
 
 use crate::columns::{headings, row};
 use crate::failure::{Failure, Result};
+use crate::host::drain;
 use crate::quantity::now_ms;
 use crate::screen::{Screen, sanitise};
 use crate::table::render;
@@ -48,13 +49,17 @@ pub(crate) fn list_across(
     }
 }
 
-/// Prints one resource. A table is followed by the message of the newest condition, if any.
+/// Prints one resource. A table is followed by the message of the newest condition, if any, and by the resources that are left
+/// on a draining host.
 pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
     match format {
         Format::Table => {
             let mut text = table(screen, kind, std::slice::from_ref(view), false);
             if let Some(why) = status_message(view) {
                 text.push_str(&format!("\n{}\n", sanitise(&why)));
+            }
+            for item in drain::of(view).iter().flat_map(|drain| &drain.remaining) {
+                text.push_str(&format!("{}\n", drain::describe(item)));
             }
             screen.print(&text)
         }

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::kinds;
 
 /// Unknown commands, with the commands to suggest for them.
-const COMMAND_SUGGESTIONS: [(&[&str], &str); 35] = [
+const COMMAND_SUGGESTIONS: [(&[&str], &str); 37] = [
     (&["ps", "instances", "vms"], "rempart list vms"),
     (&["describe", "inspect", "info"], "rempart explain KIND NAME, or rempart get KIND NAME -o yaml"),
     (&["show", "view", "cat"], "rempart get KIND NAME"),
@@ -43,7 +43,9 @@ const COMMAND_SUGGESTIONS: [(&[&str], &str); 35] = [
     (&["whoami", "who"], "rempart context show"),
     (&["token", "logout"], "rempart context add NAME --replace --token-file FILE"),
     (&["scp", "cp", "copy", "rsync"], "scp -o ProxyCommand=\"rempart ssh NAME --proxy\" FILE USER@NAME:/tmp"),
-    (&["cordon", "drain", "evacuate"], "rempart host cordon HOST"),
+    (&["cordon"], "rempart host cordon HOST"),
+    (&["drain", "evacuate", "maintenance"], "rempart host drain HOST"),
+    (&["live-migrate", "relocate"], "rempart migrate NAME --to HOST"),
     (&["uncordon"], "rempart host uncordon HOST"),
     (&["trace", "ping"], "rempart net trace FROM TO PORT"),
     (&["ui", "dashboard", "open", "browse"], "rempart web"),
@@ -111,7 +113,8 @@ fn command(unknown: &str, line: &[String], has_near_match: bool) -> Option<Failu
     }
     // `instance` is a command, but `instance reboot` is not.
     if at > 1 && kinds::parse(&line[at - 1]).is_some() {
-        let is_known_verb = equivalent_command(unknown).is_some() || VERBS.contains(&unknown);
+        let is_known_verb =
+            equivalent_command(unknown).is_some() || VERBS.contains(&unknown) || unknown == "migrate";
         if has_near_match && !is_known_verb {
             return None;
         }
@@ -148,6 +151,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Backup => format!("backup create {name} --volume VOLUME"),
         Kind::BackupSchedule => format!("backup-schedule set {name} --instance INSTANCE --at 02:30"),
         Kind::SshKey => format!("ssh-key add {name} FILE"),
+        Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),
         _ => {
             return format!(
@@ -205,12 +209,17 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         Some("create" | "new" | "add" | "import" | "upload") if kind == Kind::SshKey => {
             format!("rempart ssh-key add {name} FILE")
         }
+        Some("create" | "new" | "add" | "start") if kind == Kind::Migration => {
+            "rempart migrate NAME --to HOST".to_owned()
+        }
+        Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),
+        Some("migrate") if kind == Kind::BlockStorage => format!("rempart migrate {name} --volume"),
         Some("grow" | "resize" | "extend") if kind == Kind::BlockStorage => format!("rempart grow {name} GB"),
         Some("list" | "ls") | None => format!("rempart list {}", kinds::plural(kind)),
         Some(verb) if VERBS.contains(&verb) => {
             format!("rempart {} {word} {name}", verb.replace("show", "get"))
         }
-        // `drain` in `host drain` is a verb from another tool; `web-1` in `vm web-1` is a name.
+        // `evacuate` in `host evacuate` is a verb from another tool; `web-1` in `vm web-1` is a name.
         Some(other) => equivalent_command(other).unwrap_or_else(|| format!("rempart get {word} {other}")),
     })
 }
@@ -251,7 +260,9 @@ mod tests {
             ("rempart apply web.yaml", "rempart apply -f web.yaml"),
             ("rempart create -f web.yaml", "rempart apply -f FILE"),
             ("rempart delete -f web.yaml", "rempart delete KIND NAME"),
-            ("rempart host drain h1", "rempart host cordon HOST?"),
+            ("rempart host evacuate h1", "rempart host drain HOST?"),
+            ("rempart volume migrate data", "rempart migrate data --volume?"),
+            ("rempart migration create web-1", "rempart migrate NAME --to HOST?"),
             ("rempart vm web-1", "rempart get instance web-1?"),
             ("rempart quota", "rempart usage?"),
             ("rempart disk list", "rempart list volumes?"),

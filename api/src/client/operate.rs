@@ -1,4 +1,4 @@
-//! Installation-wide operator queries, the audit trail, dry runs, and sign-in links for the web console.
+//! Installation-wide operator queries, host drains, the audit trail, dry runs, and sign-in links for the web console.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -10,6 +10,7 @@ use crate::cluster;
 use crate::dry_run::{self, DryRun, DryRunAnswer, PlannedRequest, RightsQuery, Write};
 use crate::fleet::{PlacementQuery, Placements};
 use crate::installation::Installation;
+use crate::migration::{Drain, DrainFallback};
 use crate::portability::GuestIdentity;
 use crate::session::{self, SignInLink};
 use crate::{Problem, Urn};
@@ -23,6 +24,14 @@ impl Client {
     /// Returns the host placements of all tenants' resources. For operators.
     pub async fn placements(&self, query: &PlacementQuery) -> Result<Placements, ClientError> {
         self.get_with_query("/providers/rempart.fleet/v1/placements", query).await
+    }
+
+    /// Cordons a host and starts moving its instances and volumes away; the host's `status.drain` shows the progress. A repeated
+    /// request retries the resources that could not move. For operators.
+    pub async fn drain(&self, host: &Urn, fallback: DrainFallback) -> Result<(), ClientError> {
+        let url = format!("{}/drain", self.url(host));
+        let request = self.request(reqwest::Method::POST, &url).json(&Drain { fallback });
+        self.send_with_retries(request, &url, Idempotency::Idempotent).await.map(|_| ())
     }
 
     /// Returns a page of the audit trail, newest first: one tenant's for its administrators, or the whole trail for operators.

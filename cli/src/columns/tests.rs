@@ -109,6 +109,7 @@ fn host_row() {
         "0.1.0",
         "now",
         "50 GiB of 200 GiB",
+        "-",
     ];
     assert_eq!(line, expected);
 }
@@ -159,4 +160,16 @@ fn schedule_row_shows_time_of_day_and_retention() {
     let cells = row(Kind::BackupSchedule, &view(spec, Value::Null), NOW_MS);
     let texts: Vec<_> = cells[6..].iter().map(|cell| cell.text.as_str()).collect();
     assert_eq!(texts, ["(all)", "02:30 UTC", "7 daily, 6 monthly"]);
+}
+
+#[test]
+fn migration_row() {
+    let status = json!({
+        "subject": Urn::in_workspace(Kind::BlockStorage, "acme", "shop", "data").to_string(),
+        "source": "h1", "target": "h2", "live": false, "cause": "drain", "phase": "transferring",
+        "sentBytes": 1 << 20, "totalBytes": 1 << 30,
+    });
+    let text = table(Kind::Migration, json!({}), status);
+    let words: Vec<&str> = text.lines().nth(1).unwrap().split_whitespace().collect();
+    assert_eq!(words.join(" "), "x volume acme/shop/data h1 h2 cold drain transferring - 1 MiB of 1 GiB 10m");
 }

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 16] = [
+pub(super) const NOUNS: [&str; 17] = [
     "instance",
     "volume",
     "snapshot",
@@ -22,6 +22,7 @@ pub(super) const NOUNS: [&str; 16] = [
     "workspace",
     "tenant",
     "host",
+    "migration",
     "controller",
 ];
 
@@ -95,6 +96,9 @@ fn generic_help(verb: &str, kind: Kind) -> Option<(String, String)> {
         "label" => (format!("Set or remove labels on {one}"), "NAME tier=web old-label-"),
         "delete" if kind == Kind::Instance => {
             ("Delete instances but keep their volumes".to_owned(), "NAME --yes")
+        }
+        "delete" if kind == Kind::Migration => {
+            ("Delete the records of finished migrations".to_owned(), "NAME --yes")
         }
         "delete" => (format!("Delete {noun}s"), "NAME --yes"),
         "protect" => (format!("Protect {noun}s from deletion"), "NAME"),
