@@ -10,6 +10,8 @@ fn check(method: Method, path: &str) -> String {
             Call::Delete { urn, .. } => format!("delete {urn}"),
             Call::Power { urn, action, .. } => format!("{action:?} {urn}"),
             Call::Instance { urn, action, .. } => format!("want {} {urn}", action.name()),
+            Call::Host { urn, action: HostAction::Drain(_), .. } => format!("drain {urn}"),
+            Call::CancelMigration { urn } => format!("cancel {urn}"),
             Call::Host { urn, action, .. } => format!("{action:?} {urn}"),
             Call::Restore { urn, .. } => format!("restore {urn}"),
             Call::Fill { urn, .. } => format!("fill {urn}"),

@@ -1,6 +1,7 @@
 //! Checks every kind, verb, action, scope and type of caller against an independently written permission table, and proves that the
 //! comparison would detect a hole.
 
+use rempart_api::migration::DrainFallback;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, Scope, StringMap};
 use rempart_model::{
@@ -86,7 +87,9 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
     let planes = full_access || (acme && caller == REGION_ADMIN && (read || write));
     match kind {
         Kind::Region => read || (operates && write),
-        Kind::Host | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => operates,
+        Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
+            operates
+        }
         Kind::Tenant => {
             operates
                 || ([OWNER, ADMIN].contains(&caller) && scope_name == "acme" && operation == Operation::Get)
@@ -177,6 +180,8 @@ fn call(kind: Kind, scope_name: &str, operation: Operation) -> Call {
         Operation::Action("cordon") => host(HostAction::Cordon),
         Operation::Action("uncordon") => host(HostAction::Uncordon),
         Operation::Action("revoke") => host(HostAction::Revoke),
+        Operation::Action("drain") => host(HostAction::Drain(DrainFallback::Shutdown)),
+        Operation::Action("cancel") => Call::CancelMigration { urn },
         Operation::Action(other) => panic!("{kind} has an action {other:?} that this test does not try"),
     }
 }
