@@ -47,6 +47,13 @@ fn code_snippets(text: &str) -> Vec<String> {
 /// Returns the `rempart` commands in a snippet, each up to a pipe, a comment or the next command.
 fn commands(piece: &str) -> Vec<String> {
     let stripped = piece.split("  #").next().unwrap_or_default().replace("$(date +%F)", "today");
+    // The quoted command of `host update` is one argument.
+    let stripped = match stripped.split_once("--run '") {
+        Some((before, rest)) => {
+            format!("{before}--run {{host}}{}", rest.split_once('\'').unwrap_or_default().1)
+        }
+        None => stripped,
+    };
     let parts = stripped.split([';', '|', '>', '<', '&']).map(|part| part.trim().trim_start_matches("$ "));
     parts
         .filter(|part| part.starts_with("rempart "))

@@ -9,6 +9,7 @@ mod everyday;
 mod https;
 mod legacy;
 mod limits;
+mod migration;
 mod networks;
 mod nouns;
 mod rebuild;
