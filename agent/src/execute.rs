@@ -201,9 +201,7 @@ impl Executor {
                     return Err(ActionError::InUse { uid: *uid, domain: user.name });
                 }
                 self.disks.delete_volume(*uid)?;
-                if self.ledger.keys().forget(*uid).is_some() {
-                    self.hypervisor.forget_key(*uid)?;
-                }
+                self.forget_key(*uid)?;
             }
             Action::CaptureVolume { volume, image } => self.disks.create_capture(*volume, *image)?,
             Action::SendCapture { volume, epoch, image } => {

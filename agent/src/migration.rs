@@ -196,7 +196,10 @@ impl Migrations {
                         executor.disks.remove_run_dir(uid)?;
                         self.context.libvirt.remove_logged_keys(uid)?;
                     }
-                    // Without its link, this leaves a shared file alone.
+                    // The volume may have been linked here again meanwhile, so no deletion may follow a link.
+                    Object::Volume(uid) if migration.volumes().any(|member| member == (uid, true)) => {
+                        executor.forget_key(uid)?;
+                    }
                     Object::Volume(uid) => executor.run(&crate::plan::Action::DeleteVolume(uid))?,
                 }
             }

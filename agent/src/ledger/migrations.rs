@@ -115,6 +115,13 @@ impl LedgerSnapshot {
         holding.any(|record| self.members_of(&record.migration).any(|member| member == object))
     }
 
+    /// Returns whether the object is a member of a migration, held or not.
+    pub fn is_migrating(&self, object: Object) -> bool {
+        self.migrations
+            .values()
+            .any(|record| self.members_of(&record.migration).any(|member| member == object))
+    }
+
     /// Returns a desired network, with the NICs of migrating guests on the host that this one knows them to be on. The controllers
     /// hear of a handover later than its two hosts.
     pub fn network(&self, uid: Uuid) -> Option<Arc<Network>> {

@@ -46,6 +46,8 @@ pub(super) enum Purpose {
 /// The volumes that the source is about to send.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Offer {
+    /// The source's [`crate::desired::migration::Migration::live`], which the controllers fix when the transfer begins.
+    pub(super) live: Option<u64>,
     pub(super) volumes: Vec<OfferedVolume>,
 }
 

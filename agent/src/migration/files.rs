@@ -1,7 +1,8 @@
 //! Sends sparse files over a channel, byte for byte. Snapshots and encryption are part of a volume's file, so this needs no key.
 //!
-//! A file is a [`FileHead`], then extents of an offset, a length and the data, and last an extent of length 0.
+//! A file is a [`FileHead`], then extents of an offset, a length and the data, and last an extent of length 0. The target confirms it.
 
+use super::Result;
 use super::channel::Channel;
 use crate::desired::Blob;
 use rustix::fs::{SeekFrom, seek};
@@ -37,6 +38,8 @@ pub(super) enum FileRole {
 pub(super) struct FileHead {
     pub(super) role: FileRole,
     pub(super) size_bytes: u64,
+    /// Its size without holes.
+    pub(super) allocated_bytes: u64,
 }
 
 /// Sends the first `size_bytes` of a file, without its holes. Calls `sent` with the size of each extent.
@@ -44,16 +47,16 @@ pub(super) fn send(
     channel: &mut Channel,
     file: &File,
     size_bytes: u64,
-    sent: &mut impl FnMut(u64),
-) -> io::Result<()> {
+    sent: &mut impl FnMut(u64) -> Result<()>,
+) -> Result<()> {
     let mut buffer = vec![0; EXTENT_HEADER_BYTES + MAX_EXTENT_BYTES];
     let mut offset = 0;
     while offset < size_bytes {
         offset = match seek(file, SeekFrom::Data(offset)) {
             Err(rustix::io::Errno::NXIO) => break,
-            found => found?,
+            found => found.map_err(io::Error::from)?,
         };
-        let end = seek(file, SeekFrom::Hole(offset))?.min(size_bytes);
+        let end = seek(file, SeekFrom::Hole(offset)).map_err(io::Error::from)?.min(size_bytes);
         while offset < end {
             let length =
                 u32::try_from((end - offset).min(MAX_EXTENT_BYTES as u64)).map_err(io::Error::other)?;
@@ -63,10 +66,10 @@ pub(super) fn send(
             file.read_exact_at(&mut extent[EXTENT_HEADER_BYTES..], offset)?;
             channel.write(extent)?;
             offset += u64::from(length);
-            sent(length.into());
+            sent(length.into())?;
         }
     }
-    channel.write(&[0; EXTENT_HEADER_BYTES])
+    Ok(channel.write(&[0; EXTENT_HEADER_BYTES])?)
 }
 
 /// Receives the content of a file into an empty one, and syncs it.
@@ -137,7 +140,11 @@ mod tests {
         let mut sent = 0;
         std::thread::scope(|scope| {
             scope.spawn(|| receive(&mut far, &copy, size_bytes).unwrap());
-            send(&mut near, &original, size_bytes, &mut |bytes| sent += bytes).unwrap();
+            send(&mut near, &original, size_bytes, &mut |bytes| {
+                sent += bytes;
+                Ok(())
+            })
+            .unwrap();
         });
         let content = |file: &File| {
             let mut bytes = vec![0; size_bytes as usize];

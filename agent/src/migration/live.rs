@@ -12,6 +12,7 @@ use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
+use crate::ledger::migrations::MigrationProgress;
 use crate::vm::definition::{self, target_name};
 use crate::vm::migration::SendRequest;
 use crate::vm::{GuestDisk, HypervisorError};
@@ -96,15 +97,21 @@ impl Migrations {
                         true => self.hand_over(migration, handover),
                         false => Err(MigrationError::Other("libvirt gave up at the last moment".to_owned())),
                     };
-                    if self.record(migration.uid).is_some_and(|record| {
-                        record.progress == crate::ledger::migrations::MigrationProgress::Sending
-                    }) {
-                        qemu.signal(Signal::CONT)?;
-                    } else {
-                        complete.forward();
-                        // libvirtd removes its dead QEMU before it responds.
-                        _ = event.recv_timeout(ABORT_GRACE);
+                    let is_undecided = self
+                        .record(migration.uid)
+                        .is_some_and(|record| record.progress == MigrationProgress::Sending);
+                    if let Some(error) = handed_over.as_ref().err().filter(|_| is_undecided) {
+                        // A write that failed may have reached the disk, so only a recorded abort lets the guest continue.
+                        self.record_progress(
+                            migration.uid,
+                            MigrationProgress::Aborting(error.to_string()),
+                            None,
+                        )?;
+                        return Ok(qemu.signal(Signal::CONT)?);
                     }
+                    complete.forward();
+                    // libvirtd removes its dead QEMU before it responds.
+                    _ = event.recv_timeout(ABORT_GRACE);
                     handed_over
                 }
                 Ok(Event::Ended(outcome)) => {

@@ -46,14 +46,18 @@ impl Migrations {
         let offer: Offer = channel.receive()?;
         let layout = self.accept_offer(migration, &offer);
         channel.reply(layout)?;
-        let mut receive_all = || {
-            while let Some(head) = channel.receive::<Option<FileHead>>()? {
-                self.receive_file(migration, &offer, &head, channel)?;
+        while let Some(head) = channel.receive::<Option<FileHead>>()? {
+            let outcome = self.receive_file(migration, &offer, &head, channel);
+            channel.reply(outcome)?;
+        }
+        // The handover does not pass through the controllers, so this host must know by now whether to run the guest.
+        while self.record(migration.uid).is_some_and(|record| record.migration.live != offer.live) {
+            if (channel.cancelled)() {
+                return Ok(());
             }
-            self.complete_volumes(&offer)
-        };
-        let outcome = receive_all();
-        channel.reply(outcome)
+            std::thread::sleep(super::POLL);
+        }
+        channel.reply(self.complete_volumes(&offer))
     }
 
     fn accept_offer(&self, migration: &Migration, offer: &Offer) -> Result<Layout> {
@@ -103,7 +107,7 @@ impl Migrations {
             if matches!(head.role, FileRole::SavedVariables(..)) {
                 layout::create_directory(directory, 0o700).map_err(DiskError::from)?;
             }
-            check_space(directory, head.size_bytes)?;
+            check_space(directory, head.allocated_bytes)?;
             durable::remove(&unfinished)?;
             let file = OpenOptions::new()
                 .write(true)

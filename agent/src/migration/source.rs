@@ -9,7 +9,7 @@ use super::libvirt_paths::or_missing;
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::disk::volume_path::VolumePath;
-use crate::disk::{DiskError, Disks as _, overlay};
+use crate::disk::{DiskError, Disks as _, overlay, usage};
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::PowerStep;
 use crate::vm::{Domain, GuestDisk, OffCause};
@@ -107,8 +107,11 @@ impl Migrations {
         let migrations = self.clone();
         Arc::new(move || {
             let ledger = migrations.ledger();
-            let order = ledger.migrations.get(&uid).and_then(|record| record.migration.order);
-            order != Some(MigrationOrder::Send) || ledger.inventory_stamp.is_some()
+            let migration = ledger.migrations.get(&uid).map(|record| &record.migration);
+            // A target without a key has been revoked.
+            let is_wanted = migration
+                .is_some_and(|now| now.order == Some(MigrationOrder::Send) && !now.peer_key.is_empty());
+            !is_wanted || ledger.inventory_stamp.is_some()
         })
     }
 
@@ -170,6 +173,9 @@ impl Migrations {
                 path.display()
             )));
         }
+        if !disks.is_empty() {
+            self.check_space_for_overlays()?;
+        }
         for disk in &disks {
             let key = disk.key.and_then(|volume| executor.ledger.keys().of(volume));
             overlay::create(VolumePath { path: &disk.path, key: key.as_ref() })?;
@@ -179,6 +185,19 @@ impl Migrations {
             self.context.migrator.use_overlays(guest.uuid, &disks)?;
         }
         Ok(disks)
+    }
+
+    /// Fails before growing overlays fill this host's disk, which would pause its guests.
+    fn check_space_for_overlays(&self) -> Result<()> {
+        if usage::has_space_for_guests(&usage::of_file_system(
+            &self.context.executor.host.data.volumes_dir(),
+        )?) {
+            return Ok(());
+        }
+        Err(MigrationError::Other(
+            "the source has too little disk space for the guest's writes; free some, or migrate cold"
+                .to_owned(),
+        ))
     }
 
     fn offer(&self, migration: &Migration, overlaid: &[GuestDisk]) -> Result<Offer> {
@@ -196,7 +215,7 @@ impl Migrations {
                 key: key.map(|key| key.text().to_owned()),
             })
         };
-        Ok(Offer { volumes: migration.volumes().map(volume).collect::<Result<_>>()? })
+        Ok(Offer { live: migration.live, volumes: migration.volumes().map(volume).collect::<Result<_>>()? })
     }
 
     /// Sends every file that the target needs. Returns the length of the serial log that was sent.
@@ -247,17 +266,21 @@ impl Migrations {
         let total_bytes = allocated.sum::<u64>() + hardware.map_or(0, |hardware| hardware.memory_mib << 20);
         let (mut throttle, mut serial_log_bytes) = (Throttle::new(self.bandwidth_mib(migration)), 0);
         for (role, file) in files {
-            let size_bytes = file.metadata()?.len();
+            let (size_bytes, is_volume) = (file.metadata()?.len(), matches!(role, FileRole::Volume(_)));
             if role == FileRole::SerialLog {
                 serial_log_bytes = size_bytes;
             }
-            channel.send(&Some(FileHead { role, size_bytes }))?;
+            let allocated_bytes = size_bytes.min(file.metadata()?.blocks() * 512);
+            channel.send(&Some(FileHead { role, size_bytes, allocated_bytes }))?;
             files::send(channel, &file, size_bytes, &mut |bytes| {
                 meter.file_bytes += bytes;
                 meter.report(meter.file_bytes, total_bytes);
                 metrics::counter!("rempart_agent_migration_sent_bytes_total").increment(bytes);
                 throttle.pace(bytes);
+                if migration.live.is_some() && is_volume { self.check_space_for_overlays() } else { Ok(()) }
             })?;
+            // The target may need minutes to verify a file. Sending meanwhile would run into TCP's timeout.
+            channel.outcome::<()>()?;
         }
         channel.send(&None::<FileHead>)?;
         Ok(serial_log_bytes)
@@ -294,7 +317,9 @@ impl Migrations {
         self.switch_networks(migration);
         // Not earlier: the reconciler would compete with the guest's resumption for CPU time.
         self.context.notify.notify_one();
-        told.and_then(|()| self.record_progress(migration.uid, MigrationProgress::Released, None))
+        // A restored cluster does not list the migration, and waits for this host: it must not depend on the target.
+        told.or_else(|error| migration.order.map_or(Ok(()), |_| Err(error)))?;
+        self.record_progress(migration.uid, MigrationProgress::Released, None)
     }
 
     fn tell_target(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
@@ -348,7 +373,7 @@ impl Migrations {
                 self.context.migrator.abort(instance)?;
                 return Err(MigrationError::Waiting("libvirt to end the migration"));
             }
-            self.context.executor.hypervisor.unpause(instance)?;
+            self.context.executor.resume_after_commit(instance)?;
             let has_died = |domain: Domain| !domain.running && domain.off_cause == Some(OffCause::Crashed);
             power = self
                 .power_record(migration, PowerStep::Starting)

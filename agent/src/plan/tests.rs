@@ -283,6 +283,7 @@ impl Fixture {
                 let wanted = [ImageState::Missing, ImageState::Refused].map(Some).contains(&before);
                 assert!(wanted, "fetched over {before:?}");
             }
+            Action::MergeOverlay { volume, .. } => assert!(self.world.overlays.remove(volume), "no overlay"),
             Action::VerifyBase(blob) => _ = self.world.images.insert(blob.clone(), ImageState::Verified),
             Action::CreateVolume { volume, size_bytes, base } => {
                 let base = base.as_ref().map(|blob| {

@@ -134,7 +134,10 @@ fn had_file(input: PlanInput<'_>, volume: Uuid) -> Option<bool> {
 }
 
 fn create(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
-    if volume.pool.as_ref().is_some_and(|pool| pool.made) {
+    // A new file in place of a received one would pass for the proof after which the source deletes its copy.
+    if volume.pool.as_ref().is_some_and(|pool| pool.made)
+        || input.ledger.is_migrating(Object::Volume(volume.uid))
+    {
         return ObjectPlan::blocked(Obstacle::VolumeLost);
     }
     match had_file(input, volume.uid) {

@@ -15,7 +15,7 @@ use uuid::Uuid;
 pub struct ObservedMigration {
     /// The ledger's record.
     pub record: Arc<MigrationRecord>,
-    /// Whether no ordinary step works on a member. None begins while the record holds them.
+    /// Whether neither an ordinary step nor the abort of an earlier migration works on a member. None begins while the record holds them.
     pub is_quiet: bool,
 }
 
@@ -25,7 +25,13 @@ pub fn observe(ledger: &LedgerSnapshot, claimed: &BTreeSet<Claim>) -> BTreeMap<U
         let of_snapshots = record.migration.volumes().map(|(uid, _)| Claim::Snapshots(uid));
         let mut claims =
             record.migration.members.iter().map(|member| Claim::on(member.object)).chain(of_snapshots);
-        ObservedMigration { record: record.clone(), is_quiet: !claims.any(|claim| claimed.contains(&claim)) }
+        let subject = |record: &MigrationRecord| record.migration.members.first().map(|member| member.object);
+        let is_aborting = |other: &Arc<MigrationRecord>| {
+            matches!(other.progress, Progress::Aborting(_)) && subject(other) == subject(record)
+        };
+        let is_quiet =
+            !claims.any(|claim| claimed.contains(&claim)) && !ledger.migrations.values().any(is_aborting);
+        ObservedMigration { record: record.clone(), is_quiet }
     };
     ledger.migrations.iter().map(|(uid, record)| (*uid, observe(record))).collect()
 }

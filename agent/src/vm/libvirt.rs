@@ -244,6 +244,13 @@ impl Hypervisor for Libvirt {
         })
     }
 
+    fn direct_disks(&self, uuid: Uuid) -> Result<Vec<std::path::PathBuf>, HypervisorError> {
+        self.call_domain("list open disks", uuid, Ok(Vec::new()), |domain| {
+            commit::direct_disks(domain)
+                .or_else(|failure| if has_exited(domain) { Ok(Vec::new()) } else { Err(failure) })
+        })
+    }
+
     fn press_power_button(&self, uuid: Uuid) -> Result<(), HypervisorError> {
         self.call_domain("press the power button", uuid, Ok(()), |domain| {
             let press = || domain.shutdown_flags(sys::VIR_DOMAIN_SHUTDOWN_ACPI_POWER_BTN).map(drop);

@@ -64,6 +64,10 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn commit_overlay(&self, _uuid: Uuid, _disk: &Path) -> Result<bool, HypervisorError> {
         Ok(true)
     }
+    /// Returns the disks that a running guest writes to without an overlay, according to its QEMU.
+    fn direct_disks(&self, _uuid: Uuid) -> Result<Vec<PathBuf>, HypervisorError> {
+        Ok(Vec::new())
+    }
     /// Presses the ACPI power button. The guest may take its time, or ignore it. An off guest is left alone.
     fn press_power_button(&self, uuid: Uuid) -> Result<(), HypervisorError>;
     /// Turns a guest off at once, as pulling the plug would. An off guest is left alone.

@@ -174,6 +174,8 @@ fn agent_killed_at_every_step_creates_no_duplicates() {
     let mut all = kinds_of_steps();
     // Needs a full disk: `tests/tests/full_disk.rs` replaces the agent while a guest waits for free space.
     assert!(all.remove("resume after full disk"));
+    // Needs a second host: `tests/tests/migration/faults.rs` kills the agent and libvirtd while overlays are merged.
+    assert!(all.remove("merge overlay"));
     assert!(all.len() >= 20, "{all:?}");
     assert_eq!(all, &tried[0] | &tried[1], "an agent died at each kind of step");
     for (when, tried) in ["after", "during"].iter().zip(&tried).filter(|_| dies_twice) {

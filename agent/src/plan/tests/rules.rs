@@ -583,3 +583,23 @@ fn first_boot_is_marked_only_for_a_new_boot_volume_from_an_image() {
     fixture.world.domains.as_mut().unwrap().clear();
     check(&fixture, &["define"]);
 }
+
+#[test]
+fn volume_of_a_migration_is_never_created_anew() {
+    use crate::desired::migration::{Migration, MigrationMember, MigrationOrder};
+    use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
+    let migration = Migration {
+        uid: OTHER,
+        is_source: false,
+        order: Some(MigrationOrder::TakeOver),
+        members: vec![MigrationMember { object: Object::Volume(VOLUME), epoch: 1, shared: false }],
+        peer_key: String::new(),
+        peer_address: None,
+        live: None,
+        bandwidth_mib: None,
+    };
+    let (progress, activity) = (MigrationProgress::TakenOver, MigrationActivity::Idle);
+    let mut fixture = Fixture::desired();
+    fixture.ledger.migrations.insert(OTHER, MigrationRecord { migration, progress, activity }.into());
+    assert_eq!(obstacle(&fixture, Object::Volume(VOLUME)), Some(Obstacle::VolumeLost));
+}

@@ -6,7 +6,7 @@ use super::{listing, monitor};
 use crate::layout::overlay_file;
 use crate::vm::definition::target_name;
 use std::ffi::CString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use virt::domain::Domain;
 use virt::error::Error;
@@ -16,7 +16,7 @@ use virt::sys;
 const WAIT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 
-/// Continues the commit. Returns true once the guest writes to `disk` itself; if that began in this call, the guest is left paused.
+/// Continues the commit. Returns true once the guest writes to `disk` itself. The guest may be left paused, also after an error.
 pub(super) fn advance(domain: &Domain, disk: &Path) -> Result<bool, CallFailure> {
     let attached = listing::attached(domain)?;
     // libvirtd may have died while it switched files, so only QEMU knows which one is in use.
@@ -54,9 +54,19 @@ pub(super) fn advance(domain: &Domain, disk: &Path) -> Result<bool, CallFailure>
     if monitor::open_file(domain, disk)? == disk {
         return Ok(true);
     }
-    domain.resume()?;
     pivoted?;
     Err(CallFailure::refused("the commit failed at its end; is the disk full?"))
+}
+
+/// Returns the disks that QEMU writes to without an overlay.
+pub(super) fn direct_disks(domain: &Domain) -> Result<Vec<PathBuf>, CallFailure> {
+    let mut direct = Vec::new();
+    for disk in listing::attached(domain)?.disks.into_keys() {
+        if monitor::open_file(domain, &disk)? == disk {
+            direct.push(disk);
+        }
+    }
+    Ok(direct)
 }
 
 /// Returns whether a disk's job has caught up with the guest; `None` if it has no job.

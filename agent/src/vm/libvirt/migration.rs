@@ -9,6 +9,7 @@ use super::{Libvirt, off_after_all};
 use crate::vm::definition;
 use crate::vm::migration::{Migrator, SendProgress, SendRequest};
 use crate::vm::{GuestDisk, HypervisorError};
+use std::ffi::CStr;
 use std::mem::ManuallyDrop;
 use uuid::Uuid;
 use virt::connect::Connect;
@@ -89,19 +90,11 @@ impl Migrator for Libvirt {
 
     fn progress(&self, uuid: Uuid) -> Result<Option<SendProgress>, HypervisorError> {
         self.call_domain("read a job", uuid, Ok(None), |domain| {
-            let stats = match domain.get_job_stats(0) {
-                Ok(stats) => stats,
+            job_progress(domain).or_else(|error| match error.code() {
                 // Between two phases, libvirt has a job but no statistics.
-                Err(error) if error.code() == ErrorNumber::OperationUnsupported => {
-                    return Ok(Some(SendProgress::default()));
-                }
-                Err(error) => return off_after_all(domain, error).map(|()| None),
-            };
-            Ok((stats.r#type != 0).then(|| SendProgress {
-                sent_bytes: stats.data_processed.unwrap_or_default(),
-                remaining_bytes: stats.data_remaining.unwrap_or_default(),
-                passes: stats.mem_iteration.unwrap_or_default(),
-            }))
+                ErrorNumber::OperationUnsupported => Ok(Some(SendProgress::default())),
+                _ => off_after_all(domain, error).map(|()| None),
+            })
         })
     }
 
@@ -121,6 +114,32 @@ impl Migrator for Libvirt {
             if error.code() == ErrorNumber::OperationInvalid { Ok(()) } else { Err(error.into()) }
         })
     }
+}
+
+/// Returns the progress of a domain's job, if it has one. `virt`'s wrapper would free libvirt's memory with Rust's allocator.
+fn job_progress(domain: &Domain) -> Result<Option<SendProgress>, Error> {
+    let (mut kind, mut fields, mut count) = (0, std::ptr::null_mut(), 0);
+    // SAFETY: `domain` is one of libvirt's, and the other pointers are writable.
+    if unsafe {
+        sys::virDomainGetJobStats(domain.as_ptr(), &raw mut kind, &raw mut fields, &raw mut count, 0)
+    } < 0
+    {
+        return Err(Error::last_error());
+    }
+    let field = |name: &CStr| {
+        let mut value = 0;
+        // SAFETY: libvirt has returned `count` fields, and `name` ends with a NUL. A missing field leaves `value` alone.
+        unsafe { sys::virTypedParamsGetULLong(fields, count, name.as_ptr(), &raw mut value) };
+        value
+    };
+    let progress = (kind != 0).then(|| SendProgress {
+        sent_bytes: field(c"data_processed"),
+        remaining_bytes: field(c"data_remaining"),
+        passes: field(c"memory_iteration"),
+    });
+    // SAFETY: libvirt has allocated the fields, which are not used again.
+    unsafe { sys::virTypedParamsFree(fields, count) };
+    Ok(progress)
 }
 
 /// Finds the user and group of QEMU in libvirt's capabilities; root if they name none.
