@@ -211,7 +211,10 @@ async fn answer(
         let parsed = permissions_first(service, id, &caller, &call, parsed).await?;
         call.set_size(parsed);
     } else if let Call::Host { action: HostAction::Drain(_), .. } = call {
-        let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_drain(&bytes));
+        // A request without a body has no content type.
+        let is_empty = axum::body::HttpBody::is_end_stream(&body);
+        let bytes = if is_empty { Ok(bytes::Bytes::new()) } else { read(&head.headers, body).await };
+        let parsed = bytes.and_then(|bytes| body::parse_drain(&bytes));
         let drain = permissions_first(service, id, &caller, &call, parsed).await?;
         call.set_fallback(drain.fallback);
     } else if let Call::Unlock { urn, .. } = &call {
