@@ -34,6 +34,7 @@ mod interfaces;
 mod kubernetes;
 mod limits;
 mod lists;
+mod migration;
 mod networks;
 mod oidc;
 mod operate;

@@ -87,6 +87,19 @@ impl ExternalNetwork {
         run(&format!("nsenter --net={} {command}", self.namespace.display()))
     }
 
+    /// Opens a TCP connection from the external network.
+    ///
+    /// # Errors
+    /// If it is refused, or not accepted within two seconds.
+    pub fn connect_to(&self, address: std::net::SocketAddr) -> std::io::Result<TcpStream> {
+        let namespace = File::open(&self.namespace)?;
+        let connect = move || {
+            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+            TcpStream::connect_timeout(&address, std::time::Duration::from_secs(2))
+        };
+        std::thread::spawn(connect).join().expect("it does not panic")
+    }
+
     /// Forwards a loopback port in the external namespace to the same loopback port of this machine.
     ///
     /// # Errors

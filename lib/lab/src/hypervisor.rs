@@ -62,6 +62,21 @@ impl Hypervisor {
         self.script("stop-daemon").map(|_| ())
     }
 
+    /// Kills libvirtd, as a crash would; guests keep running.
+    ///
+    /// # Errors
+    /// If the processes cannot be listed.
+    pub fn kill_daemon(&self) -> anyhow::Result<()> {
+        for pid in self.processes()? {
+            let name = fs::read_to_string(format!("/proc/{}/comm", pid.as_raw_nonzero()));
+            if name.is_ok_and(|name| name == "libvirtd\n") {
+                // The process may have exited since it was listed.
+                let _ = kill_process(pid, Signal::KILL);
+            }
+        }
+        self.stop_daemon()
+    }
+
     /// Starts libvirtd again.
     ///
     /// # Errors
@@ -114,9 +129,12 @@ impl Hypervisor {
     /// Returns the state that libvirtd has recorded for a guest's QEMU ("paused" or "running"), or `None` if there is no QEMU. Reads
     /// libvirtd's status file, so it can be polled thousands of times a second.
     pub fn recorded_state(&self, uid: &str) -> Option<String> {
-        let notes = fs::read_to_string(self.dir.join(format!("run/qemu/rempart-{uid}.xml"))).ok()?;
-        let (_, from) = notes.split_once("<domstatus state='")?;
-        Some(from.split_once('\'')?.0.to_owned())
+        self.qemu(uid).recorded_state()
+    }
+
+    /// Returns a handle for a guest's QEMU, which need not exist.
+    pub fn qemu(&self, uid: &str) -> Qemu {
+        Qemu { stem: self.dir.join(format!("run/qemu/rempart-{uid}")) }
     }
 
     /// Stops or starts the `libvirt-guests` service, as systemd does at host shutdown and boot.
@@ -180,6 +198,39 @@ impl Drop for Hypervisor {
         if let Err(error) = self.script("stop") {
             eprintln!("stopping the hypervisor in {}: {error}", self.dir.display());
         }
+    }
+}
+
+/// A guest's QEMU on one hypervisor, observed through libvirtd's files.
+#[derive(Debug, Clone)]
+pub struct Qemu {
+    stem: PathBuf,
+}
+
+impl Qemu {
+    /// Returns the process, unless it has exited.
+    pub fn pid(&self) -> Option<Pid> {
+        let pid: i32 = fs::read_to_string(self.stem.with_extension("pid")).ok()?.trim().parse().ok()?;
+        let arguments = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+        let name = self.stem.file_name()?.to_str()?;
+        Pid::from_raw(pid).filter(|_| String::from_utf8_lossy(&arguments).contains(name))
+    }
+
+    /// See [`Hypervisor::recorded_state`].
+    pub fn recorded_state(&self) -> Option<String> {
+        let notes = fs::read_to_string(self.stem.with_extension("xml")).ok()?;
+        let (_, from) = notes.split_once("<domstatus state='")?;
+        Some(from.split_once('\'')?.0.to_owned())
+    }
+
+    /// Returns whether the process exists, and libvirtd lets its guest execute.
+    pub fn is_running(&self) -> bool {
+        self.recorded_state().is_some_and(|state| state == "running") && self.pid().is_some()
+    }
+
+    /// Kills the process, and returns whether there was one.
+    pub fn kill(&self) -> bool {
+        self.pid().is_some_and(|pid| kill_process(pid, Signal::KILL).is_ok())
     }
 }
 

@@ -17,6 +17,6 @@ pub use cluster::{Cluster, Controller, Layout, free_port};
 pub use daemon::{Daemon, binary, metrics, process_tree, pss_kib, run};
 pub use external_network::{ExternalNetwork, POOL, ROUTER};
 pub use files::{is_packaged, repository, target_directory};
-pub use hypervisor::{Agent, Hypervisor, console, remove_networks, write_secret};
+pub use hypervisor::{Agent, Hypervisor, Qemu, console, remove_networks, write_secret};
 pub use image::{TinyImage, built_image, publish_image, sha256_of, tiny_image};
 pub use wait::{WAIT_TIMEOUT, try_until_some, until, until_accepted, until_some};

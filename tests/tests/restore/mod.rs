@@ -28,13 +28,13 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// An operator's backup keys and commands.
-struct Operator {
+pub(crate) struct Operator {
     dir: tempfile::TempDir,
     public_key: String,
 }
 
 impl Operator {
-    fn new() -> Operator {
+    pub(crate) fn new() -> Operator {
         let dir = tempfile::tempdir().expect("a directory");
         let mut command = Command::new(binary("rempart-controller").expect("it is built"));
         let output =
@@ -43,7 +43,7 @@ impl Operator {
         Operator { public_key: text(&output.stdout).trim().to_owned(), dir }
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
@@ -54,7 +54,7 @@ impl Operator {
         command.output().expect("it runs")
     }
 
-    fn back_up(&self, layout: &Layout, id: usize, to: &str) -> Output {
+    pub(crate) fn back_up(&self, layout: &Layout, id: usize, to: &str) -> Output {
         let token = layout.token("operator").expect("a token");
         self.rempart(
             &layout.url(id),
@@ -63,7 +63,7 @@ impl Operator {
         )
     }
 
-    fn restore(&self, layout: &Layout, id: usize, more: &[&str]) -> Output {
+    pub(crate) fn restore(&self, layout: &Layout, id: usize, more: &[&str]) -> Output {
         let mut command = Command::new(binary("rempart-controller").expect("it is built"));
         command.arg("restore").arg("--backup").arg(self.file("backup.age"));
         command.arg("--identity").arg(self.file("key")).arg("--root-key").arg(self.file("root.key"));
@@ -95,7 +95,7 @@ async fn restoration(operator: &Client) -> Result<Restoration, String> {
 }
 
 /// Returns a client of the restored controller, retrying until its token is issued in a later second than the restore.
-async fn client(cluster: &Cluster, id: usize, subject: &str) -> Client {
+pub(crate) async fn client(cluster: &Cluster, id: usize, subject: &str) -> Client {
     until_some("a token that counts", WAIT_TIMEOUT, || async {
         let client = cluster.client(id, subject).map_err(|error| error.to_string())?;
         let probe = client.get(&Urn::global(Kind::Region, "local")).await;

@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,7 @@ pub(crate) struct Fixture {
     pub(crate) external: ExternalNetwork,
     started: Instant,
     pub(crate) cluster: Cluster,
-    _dir: tempfile::TempDir,
+    pub(crate) dir: tempfile::TempDir,
 }
 
 pub(crate) struct Host {
@@ -41,6 +42,11 @@ pub(crate) struct Guest {
 
 impl Fixture {
     pub(crate) async fn open() -> Fixture {
+        Fixture::open_with(1, |_, _| {}).await
+    }
+
+    /// Opens the fixture with `replicas` controllers. `configure` gets each agent, and the fixture's directory.
+    pub(crate) async fn open_with(replicas: usize, configure: impl Fn(&mut Agent, &Path)) -> Fixture {
         let began = Instant::now();
         // The path must be short, because it contains the guests' unix sockets.
         let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a temporary directory");
@@ -51,7 +57,7 @@ impl Fixture {
         let hypervisors = starting.map(|one| one.join().expect("no panic").expect("a hypervisor"));
         let networks = hypervisors.each_ref().map(Hypervisor::network);
         let external = ExternalNetwork::connect(dir.path(), networks).expect("a wire");
-        let layout = Layout::new(&dir.path().join("c"), 1).expect("ports");
+        let layout = Layout::new(&dir.path().join("c"), replicas).expect("ports");
         let cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
         let mut hosts = Vec::new();
         for (number, hypervisor) in (1..).zip(hypervisors) {
@@ -61,6 +67,7 @@ impl Fixture {
             agent.environment = ExternalNetwork::settings(number, &hypervisor.network());
             // Confine one agent as its systemd unit would.
             agent.confined = number == 2;
+            configure(&mut agent, dir.path());
             let daemon = Some(agent.start().expect("it starts"));
             hosts.push(Host { agent, daemon, hypervisor });
         }
@@ -72,7 +79,7 @@ impl Fixture {
         let pool = json!({ "spec": { "blocks": POOL } });
         operator.put(&Urn::global(Kind::AddressPool, "lab"), &pool).await.expect("a pool");
         alice.put(&Urn::in_tenant(Kind::Workspace, "acme", "w"), &json!({})).await.expect("a workspace");
-        let fixture = Fixture { alice, operator, hosts, external, started: began, cluster, _dir: dir };
+        let fixture = Fixture { alice, operator, hosts, external, started: began, cluster, dir };
         fixture.wait_until_connected().await;
         fixture
     }
@@ -187,6 +194,16 @@ impl Fixture {
         Guest { name: name.to_owned(), uid, host, agent: self.hosts[host].agent.clone() }
     }
 
+    /// Returns the guest as it is after a migration to the host at this index.
+    pub(crate) fn moved(&self, guest: &Guest, host: usize) -> Guest {
+        Guest {
+            name: guest.name.clone(),
+            uid: guest.uid.clone(),
+            host,
+            agent: self.hosts[host].agent.clone(),
+        }
+    }
+
     fn domain(&self, name: &str) -> Option<(String, usize)> {
         self.hosts.iter().enumerate().find_map(|(position, host)| {
             let domains = host.hypervisor.domains().expect("virsh answers");
@@ -248,6 +265,12 @@ fn merge(mut spec: Value, more: Value) -> Value {
 }
 
 impl Host {
+    /// Kills the agent and starts it again.
+    pub(crate) fn restart_agent(&mut self) {
+        self.daemon.take().expect("it runs").kill();
+        self.daemon = Some(self.agent.start().expect("it starts"));
+    }
+
     /// Namespaces of the networks that the agent keeps.
     fn networks(&self) -> Vec<String> {
         let prefix = format!("{}-", rempart_agent::config::namespace_prefix(&self.agent.data_dir));
@@ -274,6 +297,11 @@ pub(crate) fn address(guest: &Guest) -> String {
 }
 
 impl Guest {
+    /// Returns the number of boots in the serial log.
+    pub(crate) fn boots(&self) -> usize {
+        console(&self.agent, &self.uid).matches("tiny: ready").count()
+    }
+
     /// Waits until the guest prints `text` on its console, and returns that line.
     pub(crate) async fn wait_for_console(&self, text: &str) -> String {
         self.wait_for_console_within(WAIT_TIMEOUT, text).await

@@ -1,7 +1,7 @@
 //! Tests guest networking with real hypervisors: two linked hosts, and an external network with a peer on it.
 
 mod debian;
-mod fixture;
+pub(crate) mod fixture;
 mod hot_plug;
 mod login;
 mod revocation;

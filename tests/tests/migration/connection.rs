@@ -1,0 +1,107 @@
+//! A guest's shell at the other end of one TCP connection from the external network, and a workload that writes through it.
+
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::sync::mpsc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use rempart_tests::{WAIT_TIMEOUT, sha256_of, until_some};
+
+use crate::traffic::fixture::{Fixture, Guest};
+
+pub(super) const PORT: u16 = 2323;
+/// The first sector of the records, beyond the partitions of a boot volume.
+const FIRST_SECTOR: usize = 500_000;
+
+pub(super) struct Connection(BufReader<TcpStream>);
+
+impl Connection {
+    /// Starts a shell server in the guest, and connects to it at the guest's public address.
+    pub(super) async fn open(fixture: &Fixture, guest: &Guest, address: &str) -> Connection {
+        guest
+            .command(&format!("(setsid nc -ll -p {PORT} -e /bin/sh >/dev/null 2>&1 </dev/null &)"), "")
+            .await;
+        let address = format!("{address}:{PORT}").parse().expect("an address");
+        let stream = until_some("the guest to accept a connection", WAIT_TIMEOUT, || async {
+            fixture.external.connect_to(address).map_err(|error| error.to_string())
+        })
+        .await;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
+        stream.set_nodelay(true).expect("no delay");
+        Connection(BufReader::new(stream))
+    }
+
+    /// Runs a command line that prints one line, and returns that.
+    pub(super) fn try_run(&mut self, line: &str) -> io::Result<String> {
+        self.0.get_mut().write_all(format!("{line}\n").as_bytes())?;
+        let mut answer = String::new();
+        match self.0.read_line(&mut answer)? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(answer.trim_end().to_owned()),
+        }
+    }
+
+    #[track_caller]
+    pub(super) fn run(&mut self, line: &str) -> String {
+        self.try_run(line).unwrap_or_else(|error| panic!("the connection is lost: {line}: {error}"))
+    }
+
+    /// Asserts that each of the guest's disks has the first `count` records, bypassing its page cache.
+    #[track_caller]
+    pub(super) fn check_records(&mut self, count: usize) {
+        let records: Vec<u8> = (0..count).flat_map(|number| format!("{number:512}").into_bytes()).collect();
+        let sums = self.run(&format!(
+            "echo 3 >/proc/sys/vm/drop_caches; echo $({EACH_DISK} dd if=$d skip={FIRST_SECTOR} count={count} 2>/dev/null \
+             | sha256sum; done | sort -u)"
+        ));
+        assert_eq!(sums, format!("{} -", sha256_of(&records)), "after {count} records");
+    }
+
+    /// Writes and syncs the record `number` on each disk.
+    pub(super) fn write_record(&mut self, number: usize) -> io::Result<()> {
+        let sector = FIRST_SECTOR + number;
+        let answer = self.try_run(&format!(
+            "printf %512d {number} >/run/r; e=; {EACH_DISK} dd if=/run/r of=$d seek={sector} conv=fsync 2>/dev/null || e=$d; done; \
+             echo synced$e"
+        ))?;
+        assert_eq!(answer, "synced");
+        Ok(())
+    }
+}
+
+/// Begins a shell loop over the guest's volumes, in `$d`. The seed is read-only.
+const EACH_DISK: &str = "for b in /sys/block/vd*; do read r <$b/ro; [ $r = 1 ] && continue; d=/dev/${b##*/};";
+
+/// A thread that writes numbered records through a connection.
+pub(super) struct Writer {
+    stop: mpsc::Sender<()>,
+    thread: JoinHandle<(io::Result<Connection>, usize)>,
+}
+
+impl Writer {
+    /// Writes the records from `count` on.
+    pub(super) fn start(mut connection: Connection, mut count: usize) -> Writer {
+        let (stop, stopped) = mpsc::channel();
+        let thread = std::thread::spawn(move || {
+            loop {
+                let is_last =
+                    stopped.recv_timeout(Duration::from_millis(200)) != Err(mpsc::RecvTimeoutError::Timeout);
+                if let Err(error) = connection.write_record(count) {
+                    return (Err(error), count);
+                }
+                count += 1;
+                if is_last {
+                    return (Ok(connection), count);
+                }
+            }
+        });
+        Writer { stop, thread }
+    }
+
+    /// Writes one more record. Returns the connection, unless it was lost, and the number of records that the guest has synced.
+    pub(super) fn finish(self) -> (io::Result<Connection>, usize) {
+        drop(self.stop);
+        self.thread.join().expect("every write succeeds")
+    }
+}

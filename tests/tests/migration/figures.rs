@@ -1,0 +1,109 @@
+//! Measures live migrations, compared with `virsh migrate` of the same guest.
+
+#![allow(clippy::print_stdout)] // figures are printed
+
+use std::time::{Duration, Instant};
+
+use rempart_tests::{Qemu, WAIT_TIMEOUT};
+use serde_json::json;
+
+use super::connection::Connection;
+use super::scenario::{Scenario, with_pool};
+use crate::traffic::fixture::Fixture;
+
+/// An odd number, for the median.
+const ROUNDS: usize = 5;
+/// Memory that the guest fills before it moves.
+const FILLED_MIB: u32 = 700;
+
+/// The seconds until the guest runs on the target, and those for which it was paused, according to the two libvirtds.
+fn time_switch(source: Qemu, target: Qemu) -> std::thread::JoinHandle<[f64; 2]> {
+    let start = Instant::now();
+    let until = move |fact: &dyn Fn() -> bool| {
+        while !fact() {
+            assert!(start.elapsed() < WAIT_TIMEOUT, "the guest did not move");
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        start.elapsed().as_secs_f64()
+    };
+    let runs = |qemu: &Qemu| qemu.recorded_state().is_some_and(|state| state == "running");
+    std::thread::spawn(move || {
+        let (paused, resumed) = (until(&|| !runs(&source)), until(&|| runs(&target)));
+        [resumed, resumed - paused]
+    })
+}
+
+fn copies(scenario: &Scenario, source: usize) -> [Qemu; 2] {
+    [source, 1 - source].map(|position| scenario.fixture.hosts[position].hypervisor.qemu(&scenario.guest.uid))
+}
+
+fn median<const N: usize>(rounds: &[[f64; N]]) -> [f64; N] {
+    std::array::from_fn(|column| {
+        let mut values: Vec<f64> = rounds.iter().map(|round| round[column]).collect();
+        values.sort_by(f64::total_cmp);
+        values[values.len() / 2]
+    })
+}
+
+/// Returns the medians of the time, the pause, and the longest wait for a reply on the open connection.
+async fn measure(scenario: &mut Scenario) -> [f64; 3] {
+    let mut rounds = Vec::new();
+    for _ in 0..ROUNDS {
+        let mut connection = Connection::open(&scenario.fixture, &scenario.guest, &scenario.address).await;
+        let (stop, stopped) = std::sync::mpsc::channel::<()>();
+        let silence = std::thread::spawn(move || {
+            let mut longest = Duration::ZERO;
+            while stopped.recv_timeout(Duration::from_millis(20))
+                == Err(std::sync::mpsc::RecvTimeoutError::Timeout)
+            {
+                let start = Instant::now();
+                assert_eq!(connection.run("echo x"), "x");
+                longest = longest.max(start.elapsed());
+            }
+            longest.as_secs_f64()
+        });
+        let [source, target] = copies(scenario, scenario.guest.host);
+        let switch = time_switch(source, target);
+        let migration = scenario.request(json!({})).await;
+        let [time, pause] = tokio::task::block_in_place(|| switch.join()).expect("it moves");
+        assert_eq!(scenario.finished(&migration).await["outcome"], "succeeded");
+        drop(stop);
+        rounds.push([time, pause, silence.join().expect("the connection stays open")]);
+    }
+    median(&rounds)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "figures, not a test: make bench"]
+async fn live_migration_compared_with_virsh() {
+    let mut scenario = Scenario::open(Fixture::open_with(1, with_pool).await, "le500", None).await;
+    let fill = format!(
+        "mkdir /fill; mount -t tmpfs -o size=90% none /fill; yes | head -c 1m >/run/m; i=0; \
+         while [ $((i+=1)) -le {FILLED_MIB} ]; do cat /run/m; done >/fill/f; echo $?"
+    );
+    assert_eq!(scenario.connection().run(&fill), "0");
+    let [time, pause, silence] = measure(&mut scenario).await;
+    println!("local volume: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s");
+    scenario.migrate(json!({ "pool": "nas" })).await;
+    let [time, pause, silence] = measure(&mut scenario).await;
+    println!("shared pool: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s");
+
+    // Both hypervisors see the source's files, so libvirt alone can move the guest, in clear text.
+    scenario.fixture.hosts.iter_mut().for_each(|host| host.daemon.take().expect("it runs").kill());
+    let rounds = (0..ROUNDS).map(|round| {
+        let from = (scenario.guest.host + round) % 2;
+        let ([source, target], hosts) = (copies(&scenario, from), &scenario.fixture.hosts);
+        let (uri, address) = (hosts[1 - from].hypervisor.uri(), format!("tcp://192.168.70.{}", 2 - from));
+        let switch = time_switch(source, target);
+        let arguments = ["migrate", "--live", "--p2p", "--unsafe", &scenario.guest.uid, &uri, &address];
+        hosts[from].hypervisor.virsh(&arguments).expect("libvirt moves it");
+        switch.join().expect("it moves")
+    });
+    let [bare_time, bare_pause] = median(&rounds.collect::<Vec<_>>());
+    println!("virsh migrate: {bare_time:.2} s, paused for {bare_pause:.3} s");
+    println!(
+        "shared pool: {:.2} times the time, {:.2} times the pause",
+        time / bare_time,
+        pause / bare_pause
+    );
+}

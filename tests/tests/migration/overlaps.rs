@@ -1,0 +1,148 @@
+//! Tests migrations together with other operations, a busy guest, an older agent and a restored control plane.
+
+use rempart_api::{Kind, Urn};
+use rempart_tests::{WAIT_TIMEOUT, instance, released_programs, until, until_some, volume};
+use serde_json::json;
+
+use super::faults::{Phase, wait_for};
+use super::scenario::{NAME, Scenario, files, host, rempart};
+use crate::restore::{Operator, client};
+use crate::traffic::fixture::Fixture;
+
+/// Starts a migration that is too slow to end by itself, and waits until it transfers memory.
+async fn crawl(scenario: &Scenario) -> Urn {
+    let migration = scenario.request(json!({ "bandwidthMiB": 2 })).await;
+    wait_for(scenario, Phase::Memory);
+    migration
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_operations_end_a_migration_or_follow_it() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("safe")).await;
+    let backups = tempfile::tempdir().expect("a place for backups");
+    let target = json!({ "spec": { "place": backups.path(), "sameDisk": true } });
+    scenario.fixture.operator.put(&Urn::global(Kind::BackupTarget, "main"), &target).await.expect("a target");
+    rempart(&scenario.fixture, "backup create first --volume data --timeout 120");
+
+    // A snapshot, a backup and growth wait for the end.
+    scenario.start_writing();
+    let migration = scenario.request(json!({ "bandwidthMiB": 30 })).await;
+    wait_for(&scenario, Phase::Memory);
+    rempart(&scenario.fixture, &format!("snapshot create during --instance {NAME} --no-wait"));
+    rempart(&scenario.fixture, "backup create second --volume data --no-wait");
+    scenario.fixture.put(&volume("data"), json!({ "sizeGB": 2, "skuRef": "skus/safe" })).await;
+    assert_eq!(scenario.finished(&migration).await["outcome"], "succeeded");
+    let fixture = &scenario.fixture;
+    for (kind, name) in [(Kind::Snapshot, "during"), (Kind::Backup, "first"), (Kind::Backup, "second")] {
+        let is_done = |status: &serde_json::Value| status["state"] == "active";
+        fixture.wait_for_status(&fixture.in_workspace(kind, name), "to be taken", is_done).await;
+    }
+    fixture.wait_for_status(&volume("data"), "to have grown", |status| status["sizeGB"] == 2).await;
+    scenario.assert_undisturbed().await;
+    assert_eq!(scenario.connection().run("cat /sys/block/vd*/size | grep -c 4194304"), "1");
+    scenario.fixture.log_progress("a snapshot, a backup and growth have followed a migration");
+
+    scenario.start_writing();
+    let migration = crawl(&scenario).await;
+    scenario.wait_for_operator(&migration, |status| status["sentBytes"].as_u64() > Some(0)).await;
+    scenario.fixture.operator.act(&migration, "cancel").await.expect("accepted");
+    assert_eq!(scenario.finished(&migration).await["outcome"], "cancelled");
+    scenario.assert_undisturbed().await;
+    scenario.fixture.log_progress("a migration was cancelled");
+
+    let migration = crawl(&scenario).await;
+    scenario.start_writing();
+    assert!(scenario.stop_writing(), "the overlay has the newest record");
+    rempart(&scenario.fixture, &format!("stop {NAME} --timeout 120"));
+    assert_eq!(scenario.finished(&migration).await["outcome"], "superseded");
+    scenario.assert_on_one_host().await;
+    let migration = scenario.request(json!({})).await;
+    assert_eq!(scenario.finished(&migration).await["outcome"], "succeeded");
+    scenario.fixture.alice.act(&instance(NAME), "start").await.expect("accepted");
+    scenario.reconnect().await;
+    scenario.fixture.log_progress("a stop has ended a migration");
+
+    for name in ["snapshot during", "backup first", "backup second"] {
+        rempart(&scenario.fixture, &format!("delete {name} --yes"));
+    }
+    let migration = crawl(&scenario).await;
+    scenario.fixture.remove(NAME).await;
+    rempart(&scenario.fixture, "delete volume data --yes");
+    assert_eq!(scenario.finished(&migration).await["outcome"], "superseded");
+    for host in &scenario.fixture.hosts {
+        until("no volume to be left", WAIT_TIMEOUT, || {
+            files(&host.agent.data_dir.join("volumes")).is_empty()
+        })
+        .await;
+        assert!(host.hypervisor.domains().expect("virsh answers").is_empty());
+    }
+    scenario.fixture.wait_for_network_cleanup().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn guest_that_dirties_memory_quickly_arrives() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", None).await;
+    let fill = "head -c 8m /dev/urandom >/run/kept; \
+                (while :; do dd if=/dev/zero bs=1M count=64 | tr '\\0' x | dd of=/run/dirty bs=1M conv=notrunc; done) >/dev/null 2>&1 & \
+                (while :; do cp /run/dirty /run/copy; done) >/dev/null 2>&1 & sha256sum /run/kept";
+    let sum = scenario.connection().run(fill);
+    scenario.migrate(json!({ "bandwidthMiB": 40 })).await;
+    assert_eq!(scenario.connection().run("sha256sum /run/kept"), sum);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_of_7a0139e_is_named_until_it_is_upgraded() {
+    let Some(programs) = released_programs("7a0139e") else { return };
+    let released = |agent: &mut rempart_tests::Agent, _: &std::path::Path| {
+        agent.program = Some(programs.join("rempart-agent"))
+    };
+    let mut scenario = Scenario::open(Fixture::open_with(1, released).await, "le500", Some("safe")).await;
+    let source = scenario.guest.host;
+    scenario.start_writing();
+    scenario.fixture.operator.act(&host(source), "drain").await.expect("accepted");
+    for (position, reason) in [(source, "upgrade it first"), (1 - source, "its agent is too old")] {
+        let is_blocked = |status: &serde_json::Value| {
+            status["drain"]["remaining"][0]["message"].to_string().contains(reason)
+        };
+        scenario.wait_for_operator(&host(source), is_blocked).await;
+        scenario.fixture.hosts[position].agent.program = None;
+        scenario.fixture.hosts[position].restart_agent();
+    }
+    // The released agent started this guest.
+    scenario.wait_for_operator(&host(source), |status| status["drain"]["remaining"] == json!([])).await;
+    scenario.follow();
+    scenario.assert_undisturbed().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_control_plane_follows_a_guest_that_has_moved() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", None).await;
+    let (keys, layout) = (Operator::new(), &scenario.fixture.cluster.layout);
+    assert!(keys.back_up(layout, 1, "backup.age").status.success());
+    std::fs::copy(layout.cluster_dir().join("root.key"), keys.file("root.key")).expect("the root key");
+    scenario.migrate(json!({})).await;
+
+    // The backup knows neither that migration nor this one.
+    scenario.start_writing();
+    crawl(&scenario).await;
+    let cluster = &mut scenario.fixture.cluster;
+    cluster.kill(1);
+    cluster.layout.ports.push(cluster.layout.ports[0]);
+    let restored = keys.restore(&cluster.layout, 2, &[]);
+    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
+    cluster.layout.bootstrap_with(2);
+    cluster.start_controller(2).expect("it starts");
+    cluster.ready(2).await.expect("it serves");
+    scenario.fixture.operator = client(cluster, 2, "operator").await;
+    scenario.fixture.alice = client(&scenario.fixture.cluster, 2, "alice").await;
+    until_some("the cluster to open", WAIT_TIMEOUT, || async {
+        let restored =
+            scenario.fixture.operator.replicas().await.map_err(|error| error.to_string())?.restored;
+        restored.as_ref().and_then(|restored| restored.opened_at).ok_or(format!("{restored:?}"))
+    })
+    .await;
+    scenario.wait_until_settled("on").await;
+    assert!(scenario.stop_writing(), "the connection was lost");
+    let found = scenario.fixture.operator.explain(&instance(NAME)).await.expect("it exists");
+    assert_eq!(found.host.as_deref(), Some(host(scenario.guest.host).name()), "{found:?}");
+}
