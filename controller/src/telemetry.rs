@@ -14,12 +14,13 @@ use rempart_model::{Detail, Object, STEPS, Spec, State, overdue, volumes_without
 
 use crate::fleet::Fleet;
 use crate::raft::Node;
-use crate::replica::Replica;
+use crate::replica::{Replica, now};
 use crate::store::Store;
 use crate::store::projection::{Health, Projection};
 
 pub mod exposure;
 pub mod hosts;
+mod migrations;
 pub mod server;
 mod sockets;
 #[cfg(test)]
@@ -77,7 +78,7 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Sets every gauge, and returns the per-host series, which come and go with their hosts.
+    /// Sets every gauge, and returns the series that are computed for one scrape: those of hosts and migrations.
     pub fn collect(&self) -> ScrapeMetrics {
         self.collect_consensus();
         self.collect_postgres();
@@ -89,7 +90,11 @@ impl Telemetry {
             census.publish();
         }
         drop(counted);
-        hosts::capacity(&self.replica.state())
+        let state = self.replica.state();
+        let mut series = hosts::capacity(&state);
+        let stored = state.of_kind(Kind::Migration).filter_map(|object| Some(&object.migration()?.progress));
+        migrations::add_series(&mut series, &stored.collect::<Vec<_>>(), now());
+        series
     }
 
     fn collect_consensus(&self) {

@@ -121,8 +121,31 @@ groups:
         annotations:
           summary: '{{ $value }} volumes have no recent backup despite a backup schedule'
           symptom: docs/operating/symptoms.md#backups-missing
+      - alert: RempartDrainBlocked
+        expr: >-
+          max by (host, zone) (rempart_host_drain_guests) > 0
+          unless max by (host, zone) (rempart_host_drain_resources{state=~"waiting|migrating"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The drain of host {{ $labels.host }} cannot move {{ $value }} running guests'
+          symptom: docs/operating/symptoms.md#drain-blocked
+      - alert: RempartMigrationStuck
+        expr: max by (step) (rempart_objects_overdue{kind="migration"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} migrations are overdue in step {{ $labels.step }}'
+          symptom: docs/operating/symptoms.md#migration-stuck
+      - alert: RempartMigrationsFail
+        expr: max(rempart_migrations_finished_last_hour{outcome="failed"}) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} migrations have failed in the last hour'
+          symptom: docs/operating/symptoms.md#migrations-fail
       - alert: RempartOverdue
-        expr: sum by (kind, step) (max without (instance) (rempart_objects_overdue{step!~"awaiting-host|awaiting-key"})) > 0
+        expr: >-
+          sum by (kind, step) (max without (instance) (rempart_objects_overdue{kind!="migration",step!~"awaiting-host|awaiting-key"})) > 0
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -3,6 +3,7 @@
 
 use rempart_api::Kind;
 use rempart_api::fleet::{HostState, HostStatus};
+use rempart_api::migration::{DrainItemState, DrainStatus};
 use rempart_daemon::metrics::ScrapeMetrics;
 use rempart_model::{Object, Spec, State, host_status};
 
@@ -18,6 +19,13 @@ const AMOUNTS: [Amount; 3] = [
         let bytes = |mib: Option<u64>| mib.map(|mib| mib << 20);
         (bytes(host.allocatable.disk_mib), bytes(host.allocated.disk_mib))
     }),
+];
+
+const DRAIN_STATES: [(DrainItemState, &str); 4] = [
+    (DrainItemState::Waiting, "waiting"),
+    (DrainItemState::Migrating, "migrating"),
+    (DrainItemState::Blocked, "blocked"),
+    (DrainItemState::Stopped, "stopped"),
 ];
 
 /// Returns the series of all hosts.
@@ -43,7 +51,24 @@ pub(super) fn capacity<'a>(state: &'a State) -> ScrapeMetrics {
         hosts.iter().filter(|host| !matches!(host.2.host_state, HostState::Joining | HostState::Revoked));
     passing.gauge("rempart_host_up", expected.map(|host| one(host, host.2.reachable.into())));
     pools(state, &mut passing);
+    let draining =
+        hosts.iter().filter_map(|(host, zone, status)| Some((*host, *zone, status.drain.as_ref()?)));
+    drains(&draining.collect::<Vec<_>>(), &mut passing);
     passing
+}
+
+/// Adds the series of the hosts that are being drained, each given with its name and zone.
+pub(super) fn drains(draining: &[(&str, &str, &DrainStatus)], passing: &mut ScrapeMetrics) {
+    let guests =
+        draining.iter().map(|(host, zone, drain)| ([("host", *host), ("zone", *zone)], drain.running));
+    passing.gauge("rempart_host_drain_guests", guests);
+    let resources = draining.iter().flat_map(|(host, zone, drain)| {
+        DRAIN_STATES.map(|(state, label)| {
+            let count = drain.remaining.iter().filter(|item| item.state == state).count();
+            ([("host", *host), ("zone", *zone), ("state", label)], count as u64)
+        })
+    });
+    passing.gauge("rempart_host_drain_resources", resources);
 }
 
 /// Adds the storage pool series, as each host sees them.

@@ -1,4 +1,18 @@
+use rempart_api::Timestamp;
+use rempart_api::migration::{
+    DrainFallback, DrainItem, DrainItemState, DrainStatus, MigrationOutcome, MigrationPhase,
+    MigrationProgress,
+};
+
 use super::*;
+
+fn assert_series(metrics: &ScrapeMetrics, expected: &[&str]) {
+    // Only the debug form shows the text, with escaped quotes and line breaks.
+    let text = format!("{metrics:?}").replace("\\\"", "").replace("\\n", "\n");
+    for line in expected {
+        assert!(text.lines().any(|found| found == *line), "{line} is not in\n{text}");
+    }
+}
 
 #[test]
 fn host_is_counted_once_by_its_most_severe_state() {
@@ -8,4 +22,57 @@ fn host_is_counted_once_by_its_most_severe_state() {
         assert_eq!(phase(phase_of), name);
     }
     assert_eq!(Census::of(&State::default()), Census::default());
+}
+
+#[test]
+fn migrations_are_counted_by_phase_and_for_an_hour_by_outcome() {
+    let minute = |minute: i64| Timestamp::from_unix_ms(minute * 60_000);
+    let migration = |phase, outcome, since| MigrationProgress {
+        phase,
+        outcome,
+        since: minute(since),
+        ..MigrationProgress::default()
+    };
+    let failed = Some(MigrationOutcome::Failed);
+    let stored = [
+        migration(MigrationPhase::Transferring, None, 0),
+        migration(MigrationPhase::CleaningUp, failed, 99),
+        migration(MigrationPhase::Finished, failed, 41),
+        migration(MigrationPhase::Finished, failed, 40),
+    ];
+    let mut metrics = ScrapeMetrics::default();
+    migrations::add_series(&mut metrics, &stored.each_ref(), minute(100));
+    assert_series(
+        &metrics,
+        &[
+            "rempart_migrations{phase=queued} 0",
+            "rempart_migrations{phase=transferring} 1",
+            "rempart_migrations{phase=cleaning-up} 1",
+            "rempart_migrations_finished_last_hour{outcome=succeeded} 0",
+            "rempart_migrations_finished_last_hour{outcome=failed} 1",
+        ],
+    );
+}
+
+#[test]
+fn drain_is_exported_with_its_remaining_resources() {
+    let item =
+        DrainItem { resource: "vm".to_owned(), state: DrainItemState::Blocked, message: String::new() };
+    let drain = DrainStatus {
+        since: Timestamp::from_unix_ms(0),
+        fallback: DrainFallback::None,
+        settled: true,
+        running: 1,
+        remaining: vec![item; 2],
+    };
+    let mut metrics = ScrapeMetrics::default();
+    hosts::drains(&[("h1", "a", &drain)], &mut metrics);
+    assert_series(
+        &metrics,
+        &[
+            "rempart_host_drain_guests{host=h1,zone=a} 1",
+            "rempart_host_drain_resources{host=h1,zone=a,state=blocked} 2",
+            "rempart_host_drain_resources{host=h1,zone=a,state=migrating} 0",
+        ],
+    );
 }

@@ -83,6 +83,7 @@ async fn request_id_appears_in_all_logs_down_to_libvirt() {
                 "rempart_oidc_fetches_",
                 "_backup_",
                 "_pool_",
+                "rempart_agent_migration_",
             ];
             let is_rare = rare.iter().any(|part| name.contains(part));
             assert!(

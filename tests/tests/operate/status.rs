@@ -188,3 +188,12 @@ fn alerts_and_dashboard_use_only_documented_metrics() {
         assert!(symptoms.contains(&format!("\n## {}\n", heading.replace('-', " "))), "{heading}");
     }
 }
+
+#[test]
+fn migration_alerts_fire_only_for_their_symptoms() {
+    let cases = repository().join("tests/tests/operate/migration-alerts.yml");
+    let output = Command::new("promtool").args(["test", "rules"]).arg(cases).output();
+    let output = output.expect("scripts/setup installs promtool");
+    let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    assert!(output.status.success(), "{out}{err}");
+}

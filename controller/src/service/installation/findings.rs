@@ -13,6 +13,8 @@ use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 
 use super::Host;
 
+mod migrations;
+
 /// The inputs from which findings are computed.
 pub(super) struct FindingInputs<'a> {
     pub(super) now: Timestamp,
@@ -43,6 +45,8 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     }
     check_hosts(facts, &mut findings);
     check_storage_pools(facts, &mut findings);
+    migrations::check_drains(facts, &mut findings);
+    migrations::check_deadlines(facts, &mut findings);
     check_resources(facts, &mut findings);
     findings.sort_by_key(|finding| finding.urgency);
     findings
@@ -367,10 +371,11 @@ fn check_resources(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         let next = "Check that the backup target has free space and that the hosts can reach it; the agents' logs show the errors";
         add_finding(findings, Urgency::Soon, "backups-missing", message, next);
     }
-    // Lost hosts are reported above; steps owned by a tenant are that tenant's concern.
+    // Lost hosts and migrations are reported above; steps owned by a tenant are that tenant's concern.
     let already_reported = ["awaiting-host", "host-unreachable", "hypervisor-away", "host-revoked"];
     let ours =
         facts.overdue.iter().filter(|one| one.owner != "tenant" && !already_reported.contains(&&*one.step));
+    let ours = ours.filter(|one| migrations::migration_name(one).is_none());
     let mut steps: BTreeMap<&str, Vec<&OverdueResource>> = BTreeMap::new();
     ours.for_each(|one| steps.entry(&one.step).or_default().push(one));
     for (step, overdue) in steps {

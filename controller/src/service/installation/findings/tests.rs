@@ -1,5 +1,6 @@
 use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, ReplicaStatus, StateDigest};
 use rempart_api::fleet::{HostReport, HostResources, HostStatus};
+use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
 
 use super::*;
 
@@ -200,4 +201,49 @@ fn overdue_work_is_reported_by_step_unless_the_tenant_must_act() {
     (fixture.waiting, fixture.without_backup) = (2, 3);
     assert_eq!(fixture.symptoms(), ["instances-wait", "backups-missing", "overdue"]);
     assert!(fixture.findings()[2].message.starts_with("2 resources are past"));
+}
+
+#[test]
+fn drain_needs_an_operator_only_once_it_has_settled_with_running_guests() {
+    let finding_for = |settled, running, states: &[DrainItemState]| {
+        let item = |state: &DrainItemState| DrainItem {
+            resource: "vm".to_owned(),
+            state: *state,
+            message: String::new(),
+        };
+        let remaining = states.iter().map(item).collect();
+        let mut drained = host("h2", HostState::Cordoned);
+        drained.2.drain =
+            Some(DrainStatus { since: at(300), fallback: DrainFallback::None, settled, running, remaining });
+        let mut fixture = Fixture::healthy();
+        fixture.hosts.push(drained);
+        let Finding { urgency, message, .. } = fixture.findings().remove(0);
+        (fixture.symptoms().join(" "), urgency, message)
+    };
+    let note = |message: &str| ("host-draining".to_owned(), Urgency::Note, message.to_owned());
+    assert_eq!(
+        finding_for(false, 2, &[DrainItemState::Migrating, DrainItemState::Blocked]),
+        note("Host h2 has been draining for 5 min. Resources left: 2.")
+    );
+    assert_eq!(
+        finding_for(true, 0, &[DrainItemState::Blocked]),
+        note("Host h2 is drained and runs no guests.")
+    );
+    let (symptom, urgency, message) =
+        finding_for(true, 1, &[DrainItemState::Blocked, DrainItemState::Stopped]);
+    assert_eq!((&*symptom, urgency), ("drain-blocked", Urgency::Soon));
+    assert!(message.ends_with("cannot move: 1. Running guests: 1."), "{message}");
+}
+
+#[test]
+fn overdue_migration_is_reported_once_as_stuck() {
+    let mut fixture = Fixture::healthy();
+    fixture.overdue.push(OverdueResource {
+        reference: "rempart.fleet/v1/migrations/web-1".to_owned(),
+        step: "transferring".to_owned(),
+        owner: "agent".to_owned(),
+        since: at(3600),
+    });
+    assert_eq!(fixture.symptoms(), ["migration-stuck"]);
+    assert_eq!(fixture.findings()[0].message, "Migrations past their deadline: web-1.");
 }
