@@ -25,9 +25,10 @@ pub struct Resource {
     pub outputs: Vec<Attribute>,
 }
 
-/// The resource types of all kinds.
-pub static RESOURCES: LazyLock<Vec<Resource>> =
-    LazyLock::new(|| Kind::table().iter().map(Resource::from_info).collect());
+/// The resource types of all kinds except migrations, which are single operations and have no state to maintain.
+pub static RESOURCES: LazyLock<Vec<Resource>> = LazyLock::new(|| {
+    Kind::table().iter().filter(|info| info.kind != Kind::Migration).map(Resource::from_info).collect()
+});
 
 /// Operations with a configurable timeout, written as `30s`, `10m` or `1h`.
 pub const TIMEOUTS: [&str; 3] = ["create", "update", "delete"];
