@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use rempart_api::{Timestamp, Urn, json};
+use rempart_api::{Kind, Timestamp, Urn, json};
 use rempart_model::{AgreedDigest, ApplyResult, Command, DigestCommand, Envelope, Outcome, State, planted};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -169,6 +169,10 @@ impl Applier {
             // It may have passed to another host.
             if let Some(volume) = change.before.as_deref().filter(|before| before.pool().is_some()) {
                 self.changes.note(volume);
+            }
+            // The other host of a migration must stop trusting a revoked key.
+            if change.urn.kind() == Kind::Host {
+                self.state.migrations_of(change.urn.name()).for_each(|(object, _)| self.changes.note(object));
             }
             self.recent.record(index, &change.urn);
             self.state.dependents_of(change).iter().for_each(|urn| self.recent.record(index, urn));

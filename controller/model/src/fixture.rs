@@ -1,5 +1,6 @@
 //! A small cloud to test with.
 
+mod migrations;
 mod specs;
 mod workflows;
 
@@ -9,6 +10,7 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+pub(crate) use self::migrations::{migrating_host, migration};
 pub(crate) use self::specs::*;
 use crate::answer::{Answer, Outcome};
 use crate::command::{

@@ -32,9 +32,11 @@ pub(crate) use plan::{MigrationPlan, awaited_change};
 
 use crate::apply::is_settled;
 use crate::explain::is_on;
-use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object};
+use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize};
+use crate::placement::has_capacity;
 use crate::refusal::Refusal;
 use crate::state::State;
+use crate::version::ClusterVersion;
 
 /// The next change of a migration that needs no report from a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,6 +109,21 @@ impl State {
         detail: &'a MigrationDetail,
     ) -> impl Iterator<Item = &'a Arc<Object>> {
         detail.members.iter().filter_map(|member| self.by_uid(member.uid))
+    }
+
+    /// Returns whether an object is a member of an unfinished migration. If so, both hosts may still have a copy of it.
+    pub fn is_in_unfinished_migration(&self, uid: Uuid) -> bool {
+        let mut unfinished = self.migrations.iter().filter_map(|(_, urn)| self.get(urn)?.migration());
+        unfinished.any(|detail| detail.members.iter().any(|member| member.uid == uid))
+    }
+
+    /// Returns whether `object` has moved away from `host` for good, so that a copy there is an orphan like any other.
+    pub(crate) fn has_left(&self, object: &Object, host: &str) -> bool {
+        self.core.version >= ClusterVersion::WITH_MIGRATIONS
+            && object.placement().is_some_and(|placement| *placement.host != *host)
+            && object.pool().is_none()
+            && !matches!(&object.detail, Detail::Volume(volume) if volume.gone)
+            && !self.is_in_unfinished_migration(object.uid)
     }
 
     /// Updates the index of unfinished migrations when `new` replaces `old`.
@@ -195,6 +212,16 @@ impl State {
             _ => user.is_copy_in_flight(),
         };
         self.referrers(&object.urn).find(reads_volume).map(|user| user.urn.to_string())
+    }
+
+    /// Returns the size that an instance waits for, if its current host has the capacity after all.
+    pub(crate) fn awaited_size_that_fits(&self, object: &Object) -> Option<PendingSize> {
+        let Detail::Instance(instance) = &object.detail else { return None };
+        let (size, hardware) = instance.awaited.as_ref()?.size.zip(instance.hardware.as_ref())?;
+        let more =
+            (size.vcpus.saturating_sub(hardware.vcpus), size.memory_mib.saturating_sub(hardware.memory_mib));
+        let fits = has_capacity(self, &object.placement()?.host, more);
+        (fits && object.incoming().is_none() && !object.is_deleting()).then_some(size)
     }
 
     /// Returns the migrations of one instance or volume, newest first.

@@ -310,6 +310,8 @@ pub(crate) fn frees_capacity(old: Option<&Object>, new: Option<&Object>) -> bool
         Spec::Host(_) => old.and_then(HostOffer::of) != HostOffer::of(new),
         // The volume may now use less of its storage pool, or be free to move to another host.
         Spec::BlockStorage(_) => new.pool().is_some(),
+        // Its pooled volumes are free to move to another host again.
+        Spec::Migration(_) => new.status.state != rempart_api::Phase::Creating,
         Spec::InstanceSku(_) => differs(new),
         Spec::Instance(_) => new.placement().is_none() && !new.is_deleting() && differs(new),
         _ => false,

@@ -85,6 +85,14 @@ fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> 
     let guest = guest_on(detail, left.uid);
     let adoptable = row.is_none() && guest.is_none() && is_adoptable(left);
     let (repair, mut message) = match row {
+        Some(row) if state.has_left(row, host) => {
+            let (repair, next) = match (left.running, quarantined) {
+                (true, _) => (None, "A running guest uses it; shut that down on the host"),
+                (false, true) => (Some(Repair::Remove), "It is quarantined, and can be removed"),
+                (false, false) => (Some(Repair::Quarantine), "Quarantine it before migrating the resource to this host"),
+            };
+            (repair, format!("It is a stale copy of {}, which is on another host. {next}.", row.urn))
+        }
         Some(row) => {
             let advice = "is its resource, but is bound to another host or to none. No action is available while that resource \
                 exists.";

@@ -62,7 +62,7 @@ impl State {
         volume.pool().is_some_and(|pool| pool.made)
             && detail.work.is_done()
             && detail.capture.is_none()
-            && volume.incoming().is_none()
+            && !self.is_in_unfinished_migration(volume.uid)
             && !self.referrers(&volume.urn).any(|user| holds(user))
     }
 

@@ -208,10 +208,14 @@ fn end_migration(object: &mut Object, now: Timestamp) {
         Detail::Migration(detail) if detail.progress.phase != MigrationPhase::Finished => {
             let progress = &mut detail.progress;
             (progress.phase, progress.since) = (MigrationPhase::Finished, now);
-            progress.outcome = Some(MigrationOutcome::Failed);
-            progress.failure =
-                Some("the control plane was restored from a backup, unless it had moved by then".to_owned());
-            object.status.enter(Phase::Error, now);
+            if progress.outcome.is_none() {
+                progress.outcome = Some(MigrationOutcome::Failed);
+                progress.failure = Some(
+                    "the control plane was restored from a backup, unless it had moved by then".to_owned(),
+                );
+            }
+            let has_moved = progress.outcome == Some(MigrationOutcome::Succeeded);
+            object.status.enter(if has_moved { Phase::Active } else { Phase::Error }, now);
         }
         _ => {}
     }

@@ -22,7 +22,9 @@ pub(super) fn orders(state: &State, host: &str) -> OrphanOrders {
                 .report
                 .leftovers
                 .iter()
-                .filter(|left| state.by_uid(left.uid).is_some_and(|volume| volume.has_passed_from(host)));
+                .filter(|left| state.by_uid(left.uid).is_some_and(|volume| volume.has_passed_from(host)))
+                // A migration deletes its own copies and links.
+                .filter(|left| !state.is_in_unfinished_migration(left.uid));
             all.orders.extend(
                 passed.map(|left| OrphanOrder {
                     uid: left.uid.to_string(),

@@ -79,6 +79,10 @@ impl ChangeTracker {
         if let Some(placement) = object.placement() {
             self.note_for(&placement.host, &object.urn);
         }
+        if let Some(incoming) = object.incoming() {
+            // The target gets the object as a part of its migrations.
+            self.note_for(&incoming.placement.host, &Urn::global(Kind::Migration, ""));
+        }
         if let Some(migration) = object.migration() {
             self.note_for(&migration.progress.source, &object.urn);
             self.note_for(&migration.progress.target, &object.urn);

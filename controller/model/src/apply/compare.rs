@@ -236,7 +236,8 @@ impl Tx {
                     instance.stay_off();
                 }
                 if item.running {
-                    // A pending resize or rebuild still needs its stop.
+                    // A pending resize or rebuild still needs its stop, unlike a cold migration that the restore has ended.
+                    instance.pending.take_if(|change| change.size.is_none() && change.boot_volume.is_none());
                     instance.power.on = instance.pending.is_none();
                     instance.off_cause = None;
                 } else if item.off_cause.is_some() || item.going {
@@ -359,12 +360,16 @@ impl Tx {
             let Some(host) = before.placement().map(|placement| &placement.host) else { continue };
             let is_remote =
                 |volume: &&Object| volume.placement().is_some_and(|placement| placement.host != *host);
-            let remote = self.state.linked(&before, Kind::BlockStorage).skip(1).filter(is_remote);
+            let remote = self.state.linked(&before, Kind::BlockStorage).filter(is_remote);
             let remote: Vec<_> = remote.map(|volume| volume.uid).collect();
             let mut object = (*before).clone();
-            if let Detail::Instance(instance) = &mut object.detail
-                && instance.awaited_volumes() != remote
-            {
+            let Detail::Instance(instance) = &mut object.detail else { continue };
+            // A detached volume can have moved only after the guest released it.
+            let detaching = instance.leaving.len();
+            instance
+                .leaving
+                .retain(|disk| self.state.get(&disk.volume).is_none_or(|volume| !is_remote(&&**volume)));
+            if instance.awaited_volumes() != remote || instance.leaving.len() != detaching {
                 instance.change_awaited(|awaited| awaited.volumes = remote);
                 self.advance_generation(object);
             }

@@ -25,7 +25,7 @@ impl Tx {
         let (on, runs) = (instance.power.on, instance.power_state == PowerState::On);
         match &command.action {
             InstanceAction::Start if on && !failed => {}
-            InstanceAction::Stop if !is_on(&object) && !failed => {}
+            InstanceAction::Stop if !is_on(&object) && !failed && !self.is_stopped_by_drain(&object) => {}
             InstanceAction::Start => self.set_power(object, true, false)?,
             InstanceAction::Stop => self.set_power(object, false, false)?,
             InstanceAction::Restart => self.set_power(object, true, runs)?,

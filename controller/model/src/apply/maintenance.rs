@@ -71,6 +71,17 @@ impl Tx {
         self.restart_after_migration(uid);
     }
 
+    /// Makes a resize that waits for a migration on the current host, if that has gained the capacity.
+    pub(super) fn resize_without_migration(&mut self, uid: Uuid) -> Result<(), Refusal> {
+        let Some(object) = self.state.by_uid(uid) else { return Ok(()) };
+        let Some(size) = self.state.awaited_size_that_fits(object) else { return Ok(()) };
+        let mut object = (**object).clone();
+        if let Detail::Instance(instance) = &mut object.detail {
+            instance.change_awaited(|awaited| awaited.size = None);
+        }
+        self.resize_here(object, size)
+    }
+
     /// Gives a volume to the instance that waited for it.
     fn attach_arrived(&mut self, volume: &Object) {
         let user = self.state.referrers(&volume.urn).find(|user| user.urn.kind() == Kind::Instance);
@@ -110,6 +121,16 @@ impl Tx {
         }
     }
 
+    /// Returns whether the end of a drain would start this instance.
+    pub(super) fn is_stopped_by_drain(&self, object: &Object) -> bool {
+        let Detail::Instance(instance) = &object.detail else { return false };
+        let mut drains = self.state.of_kind(Kind::Host).filter_map(|host| match &host.detail {
+            Detail::Host(host) => host.drain.as_deref(),
+            _ => None,
+        });
+        drains.any(|drain| drain.stopped.get(&object.uid) == Some(&instance.power.generation))
+    }
+
     pub(super) fn shut_down_for_drain(&mut self, uid: Uuid) -> Result<(), Refusal> {
         let stale = || Refusal::conflict("the instance or the drain of its host has changed");
         let mut object = (**self.state.by_uid(uid).ok_or_else(stale)?).clone();
@@ -118,10 +139,8 @@ impl Tx {
         let (Detail::Instance(instance), Detail::Host(detail)) = (&object.detail, &mut host.detail) else {
             return Err(stale());
         };
-        let drain = detail
-            .drain
-            .as_mut()
-            .filter(|drain| drain.fallback == DrainFallback::Shutdown && instance.power.on);
+        let is_due = instance.power.on && object.incoming().is_none();
+        let drain = detail.drain.as_mut().filter(|drain| drain.fallback == DrainFallback::Shutdown && is_due);
         drain.ok_or_else(stale)?.stopped.insert(uid, instance.power.generation + 1);
         self.write(host);
         let message = "The operator shut the guest down for maintenance of its host. It will be started again afterwards.";

@@ -16,8 +16,10 @@ use crate::migration::{MigrationPlan, MigrationStep};
 use crate::object::{
     AbortRequest, Detail, IncomingPlacement, MigrationDetail, MigrationMember, Object, Placement,
 };
+use crate::placement::SpaceRequest;
 use crate::planted;
 use crate::refusal::Refusal;
+use crate::transition::{Step, current_step};
 
 /// Number of finished migrations that are kept.
 const MAX_FINISHED: usize = 500;
@@ -29,7 +31,10 @@ impl Tx {
                 self.migration_cause = *cause;
                 return self.create(put, None);
             }
-            MigrationCommand::Advance(uid) => self.advance_migration(*uid),
+            MigrationCommand::Advance(uid) => {
+                self.advance_migration(*uid);
+                self.resize_without_migration(*uid)?;
+            }
             MigrationCommand::Cancel(urn) => return self.cancel_migration(urn),
             MigrationCommand::Report { host, migrations } => {
                 if self.state.host_detail(host).is_none_or(|host| host.is_revoked()) {
@@ -91,6 +96,20 @@ impl Tx {
             Detail::Migration(Box::new(MigrationDetail { progress, members, ..MigrationDetail::default() }));
         object.status.enter(Phase::Creating, self.now);
         Ok(self.write(object))
+    }
+
+    /// Returns whether the target of their migration has space for these volumes to grow, each by the given number of GB.
+    pub(super) fn has_space_on_target<'a>(
+        &self,
+        growth: impl IntoIterator<Item = (&'a Object, u32)>,
+    ) -> bool {
+        let (mut target, mut space) = (None, SpaceRequest::default());
+        for (volume, more_gb) in growth {
+            let Some(incoming) = volume.incoming() else { continue };
+            target = Some(&incoming.placement.host);
+            space.add(incoming.pool.as_ref(), more_gb);
+        }
+        target.is_none_or(|host| space.check_on(&self.state, host).is_ok())
     }
 
     fn cancel_migration(&mut self, urn: &Urn) -> Outcome {
@@ -198,6 +217,7 @@ impl Tx {
 
     /// Follows the source's handover: the members are now placed on the target.
     fn switch_hosts(&mut self, uid: Uuid, detail: &MigrationDetail) {
+        self.restart_deadlines(detail);
         self.change_migration(uid, |detail| {
             let progress = &mut detail.progress;
             (progress.phase, progress.outcome) =
@@ -211,12 +231,33 @@ impl Tx {
     /// Leaves the members on the source, and has the target delete its copy.
     fn roll_back(&mut self, uid: Uuid, outcome: MigrationOutcome, reason: &str) {
         let Some(detail) = self.migration_detail(uid) else { return };
+        self.restart_deadlines(&detail);
         self.change_migration(uid, |MigrationDetail { progress, .. }| {
             (progress.phase, progress.outcome) = (MigrationPhase::CleaningUp, Some(outcome));
             progress.failure = Some(reason.to_owned());
         });
         self.change_members(&detail, |member| _ = member.work_mut().map(|work| work.set_incoming(None)));
         self.restart_after_migration(detail.subject());
+    }
+
+    /// Restarts the deadlines of the steps that waited for a transfer, which would otherwise expire as soon as it ends.
+    fn restart_deadlines(&mut self, detail: &MigrationDetail) {
+        let state = self.state.clone();
+        let related = state.members_of(detail).flat_map(|member| {
+            let capture =
+                if let Detail::Volume(volume) = &member.detail { volume.capture.as_ref() } else { None };
+            let image = capture.and_then(|capture| state.by_uid(capture.image));
+            state.referrers(&member.urn).chain(image).chain([member])
+        });
+        let waiting = related.filter(|object| {
+            matches!(object.status.state, Phase::Creating | Phase::Updating | Phase::Deleting)
+                && current_step(&state, object).is_some_and(|current| current.step == Step::AwaitingMigration)
+        });
+        for object in waiting {
+            let mut object = (**object).clone();
+            object.status.enter(object.status.state, self.now);
+            self.write(object);
+        }
     }
 
     fn finish_migration(&mut self, uid: Uuid) {

@@ -10,9 +10,8 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{OrphanAction, OrphanCommand, ReleaseCommand};
-use crate::object::{Detail, HostDetail, Object};
+use crate::object::{Detail, HostDetail};
 use crate::refusal::{Refusal, RefusalClass};
-use crate::version::ClusterVersion;
 
 /// Maximum number of pending orders per host.
 const MAX_ORDERS: usize = 64;
@@ -20,18 +19,9 @@ const MAX_ORDERS: usize = 64;
 impl Tx {
     pub(super) fn order_orphan(&mut self, command: &OrphanCommand) -> Outcome {
         let host = &command.host;
-        // A stale copy of a resource that has moved to another host is an orphan like any other.
-        let has_moved = |object: &Object| {
-            self.state.core.version >= ClusterVersion::WITH_MIGRATIONS
-                && object.placement().is_some_and(|placement| *placement.host != **host)
-                && object.pool().is_none()
-                && !matches!(&object.detail, Detail::Volume(volume) if volume.gone)
-                && self
-                    .state
-                    .migrations_of(host)
-                    .all(|(_, detail)| detail.members.iter().all(|member| member.uid != object.uid))
-        };
-        if let Some(object) = self.state.by_uid(command.uid).filter(|object| !has_moved(object)) {
+        if let Some(object) =
+            self.state.by_uid(command.uid).filter(|object| !self.state.has_left(object, host))
+        {
             return Err(Refusal::conflict(format!(
                 "{} on {host} belongs to {}; to remove it, have that resource deleted",
                 command.uid, object.urn

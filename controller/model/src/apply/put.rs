@@ -232,6 +232,12 @@ impl Tx {
             }
             _ => None,
         };
+        if let Some(Spec::BlockStorage(old)) = old
+            && new.size_gb > old.size_gb
+            && !self.has_space_on_target([(&*object, new.size_gb - old.size_gb)])
+        {
+            object.check_not_migrating()?;
+        }
         let Detail::Volume(detail) = &mut object.detail else { return Ok(()) };
         if let Some(image) = image
             && let (Spec::Image(spec), Detail::Image(image_detail)) = (&image.spec, &image.detail)

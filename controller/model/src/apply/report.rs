@@ -219,11 +219,13 @@ impl Tx {
     pub(super) fn transition(&self, object: &mut Object) {
         let Detail::Instance(instance) = &object.detail else { return };
         let settled = is_converged(instance);
+        // An instance that waits for a migration must leave state `error`, in which it cannot be migrated.
+        let is_step_done = is_settled(instance);
         let failed = instance.work.observed().obstacle().is_some();
         let status = &mut object.status;
         // A timeout failure lasts until the step completes; a failure reported by the host lasts until the host stops reporting it.
         let expired = object.overdue.as_ref().is_some_and(|overdue| overdue.step.has_failed());
-        if status.state == Phase::Error && !failed && (settled || !expired) {
+        if status.state == Phase::Error && !failed && (is_step_done || !expired) {
             status.enter(resume_phase(status), self.now);
         }
         match status.state {

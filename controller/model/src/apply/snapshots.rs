@@ -69,6 +69,10 @@ impl Tx {
                  its volumes; delete another snapshot first"
             )));
         }
+        let growth = volumes.iter().zip(&members).map(|(volume, member)| (&**volume, member.size_gb));
+        if !self.has_space_on_target(growth) {
+            volumes.iter().try_for_each(|volume| volume.check_not_migrating())?;
+        }
         for volume in &members {
             self.change_volume(volume.uid, |detail| detail.snapshots_gb += volume.size_gb);
         }
@@ -122,6 +126,11 @@ impl Tx {
         if self.state.referrers(urn).any(|user| is_awaited(user)) {
             let why = format!("{urn} is being moved to another host; try again in a few minutes");
             return Err(Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()]));
+        }
+        // The move merges the image into the volume, which is impossible once a snapshot depends on it.
+        let enters_pool = detail.pool.is_none() && volume.incoming().is_some_and(|to| to.pool.is_some());
+        if enters_pool && detail.content.is_some() {
+            volume.check_not_migrating()?;
         }
         // A copy would keep the boot volume that a rebuild is about to delete.
         self.state.referrers(urn).try_for_each(|user| user.check_not_rebuilding())?;

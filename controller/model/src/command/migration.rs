@@ -13,7 +13,8 @@ use super::PutCommand;
 pub enum MigrationCommand {
     /// The leader creates a migration for a drain, an attachment or a resize.
     Create(Box<PutCommand>, MigrationCause),
-    /// The leader found that the migration with this uid can enter its next phase. Verified when applied.
+    /// The leader found that the migration with this uid can enter its next phase, or that the instance with it no longer needs
+    /// a migration for its new size. Verified when applied.
     Advance(Uuid),
     /// An operator cancels a migration.
     Cancel(Urn),

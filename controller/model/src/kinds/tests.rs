@@ -52,7 +52,8 @@ fn sample(schema: &Value, pointer: &str, mut declared: FieldRules, leaves: &mut 
         .filter(|constant| !constant.is_null())
         .collect();
     let properties = keyword("properties").and_then(Value::as_object);
-    let (value, other) = if properties.is_some_and(|all| all.contains_key("resource")) {
+    let is_reference = !pointer.is_empty() && properties.is_some_and(|all| all.contains_key("resource"));
+    let (value, other) = if is_reference {
         (json!("a"), json!("b"))
     } else if let Some(items) = keyword("items") {
         return json!([sample(items, &format!("{pointer}/0"), declared, leaves)]);

@@ -40,7 +40,8 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
     if let Some(migration) = subject.incoming().and_then(|incoming| state.by_uid(incoming.migration)) {
         return DrainAction::None(DrainItemState::Migrating, format!("migration {}", migration.urn.name()));
     }
-    if drain.stopped.contains_key(&subject.uid) && !is_on(subject) {
+    let is_stopped = matches!(&subject.detail, Detail::Instance(instance) if drain.stopped.get(&subject.uid) == Some(&instance.power.generation));
+    if is_stopped && !is_on(subject) {
         return DrainAction::None(
             DrainItemState::Stopped,
             "starts again when the host is uncordoned".to_owned(),

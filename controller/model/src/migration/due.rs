@@ -17,7 +17,7 @@ const RETRY_MS: i64 = 5_000;
 /// An entry that the leader should propose.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DueMigration {
-    /// Advance the migration with this uid.
+    /// Advance the migration with this uid, or resize the instance with it on its current host.
     Advance(Uuid),
     /// Create a migration.
     Create {
@@ -64,10 +64,9 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
     }
     let mut due = Vec::new();
     for object in state.in_flight() {
-        if state.migration_step(object).is_some() {
+        if state.migration_step(object).is_some() || state.awaited_size_that_fits(object).is_some() {
             due.push(DueMigration::Advance(object.uid));
-        }
-        if let Some((spec, cause)) = awaited_change(object)
+        } else if let Some((spec, cause)) = awaited_change(object)
             && let Ok(plan) = MigrationPlan::new(state, &spec, cause)
             && may_retry(state, plan.subject, now)
             && let Ok(host) = plan.choose()

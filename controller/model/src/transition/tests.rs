@@ -1,3 +1,4 @@
+use rempart_api::migration::MigrationPhase;
 use rempart_api::standing::{Standing, StandingStep};
 use rempart_api::{Kind, Phase, Urn};
 use serde_json::json;
@@ -156,6 +157,22 @@ fn world_in_step(step: Step) -> (World, Urn) {
             world.apply(Command::Resume(ResumeCommand { without: Vec::new() })).unwrap();
             image()
         }
+        Step::AwaitingMigration
+        | Step::PreparingMigration
+        | Step::Transferring
+        | Step::FinishingMigration => {
+            world = World::migrating(match step {
+                Step::PreparingMigration => MigrationPhase::Preparing,
+                Step::FinishingMigration => MigrationPhase::Confirming,
+                _ => MigrationPhase::Transferring,
+            });
+            if step == Step::AwaitingMigration {
+                world.updated(&volume("boot"), volume_spec(2));
+                volume("boot")
+            } else {
+                migration("m")
+            }
+        }
         Step::DetachingVolume => {
             world.upgrade(3);
             world.created(&volume("data"), volume_spec(1));
@@ -259,7 +276,7 @@ fn explain_describes_every_step() {
                 i64::try_from(step.deadline_seconds * 1000).unwrap()
             );
         }
-        if urn.kind() != Kind::Host {
+        if !matches!(urn.kind(), Kind::Host | Kind::Migration) {
             let (status, _) = explained(&world, &urn, TENANT);
             assert!(!serde_json::to_string(&status).unwrap().contains("h1"), "{status:?}");
         }

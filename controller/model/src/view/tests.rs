@@ -92,6 +92,15 @@ fn populated() -> (World, Vec<Urn>) {
         &bucket,
         json!({"place": "s3://bucket", "endpoint": "https://e", "accessKeyId": "a", "secretAccessKey": "s"}),
     );
+    world.upgrade(4);
+    for host in ["h1", "h2"] {
+        world.join(host, "a", migrating_host());
+    }
+    for name in ["m", "back"] {
+        world.migrate(name, &volume("boot"), json!({})).unwrap();
+        world.settle();
+    }
+    urns.push(migration("m"));
     urns.extend([bucket, pool, nic, public, group, rule, snapshot, target, backup, schedule]);
     urns.extend([
         Urn::in_tenant(Kind::InstanceSku, "t1", "seca.dxs"),
@@ -179,6 +188,7 @@ fn every_status_matches_its_api_type() {
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::Backup => status_round_trip::<BackupStatus>(&view),
+            Kind::Migration => status_round_trip::<rempart_api::migration::MigrationStatus>(&view),
             Kind::Tenant | Kind::WorkspaceQuota => status_round_trip::<UsageStatus>(&view),
             // Beside the history, all of `HostStatus`.
             Kind::Host => {

@@ -69,6 +69,7 @@ labels!(command_label, COMMANDS, Command {
     Revert => "revert",
     Unlock => "unlock",
     Backup => "backup",
+    Migration => "migration",
 });
 
 labels!(spec_label, SPECS, Spec {
@@ -102,6 +103,7 @@ labels!(spec_label, SPECS, Spec {
     BackupSchedule => "backup-schedule",
     BackupBucket => "backup-bucket",
     SshKey => "ssh-key",
+    Migration => "migration",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -377,6 +379,7 @@ fn samples() -> Vec<Envelope> {
         .chain(of_disks)
         .chain(backups)
         .chain(crate::workflows::batches())
+        .chain(crate::migrations::commands())
         .map(envelope)
         .collect()
 }
@@ -875,6 +878,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             quiesce: false,
             bucket_ref: None,
         })),
+        crate::migrations::spec(),
     ]
 }
 

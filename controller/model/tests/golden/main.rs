@@ -8,6 +8,7 @@
 
 mod entries;
 mod history;
+mod migrations;
 mod rows;
 mod workflows;
 

@@ -36,6 +36,7 @@ labels!(detail_label, DETAILS, Detail {
     Snapshot => "snapshot",
     Backup => "backup",
     BackupTarget => "backup-target",
+    Migration => "migration",
 });
 
 labels!(answer_label, ANSWERS, RecordedAnswer {
@@ -226,6 +227,7 @@ fn objects() -> Vec<Object> {
                 }
                 Kind::Snapshot => Detail::Snapshot(Box::new(snapshot())),
                 Kind::Backup => Detail::Backup(Box::new(backup())),
+                Kind::Migration => Detail::Migration(Box::default()),
                 _ => Detail::None,
             };
             Object {
@@ -393,6 +395,7 @@ fn objects() -> Vec<Object> {
     objects.extend(imported(&objects));
     objects.extend(of_format_2);
     objects.extend(crate::workflows::rows(&objects));
+    objects.extend(crate::migrations::rows(&objects));
     objects
 }
 

@@ -90,7 +90,8 @@ fn unknown_fields_have_no_effect() {
         // A workspace's spec is free-form data.
         if urn.kind() != Kind::Workspace {
             add_internal(&mut more["spec"], &mut added);
-            assert!(added >= INTERNAL.len(), "{urn}");
+            // The spec of a migration has a field `host`.
+            assert!(added + usize::from(urn.kind() == Kind::Migration) >= INTERNAL.len(), "{urn}");
         }
         more["metadata"] = json!({ "name": urn.name() });
         for parent in ["/metadata", ""] {

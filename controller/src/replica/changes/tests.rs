@@ -70,3 +70,13 @@ fn host_change_notifies_only_its_watchers() {
     drop(second);
     assert!(changes.watched().is_empty(), "ended subscriptions are removed");
 }
+
+#[test]
+fn change_of_a_migrating_volume_notifies_the_target() {
+    let changes = Arc::new(ChangeTracker::default());
+    let text = include_str!("../../../model/testdata/golden/rows/0089-block-storage.json");
+    let target = changes.subscribe("h2");
+    changes.note(&Object::read(text).expect("a row of a volume"));
+    changes.publish();
+    assert_eq!(target.take(), [Urn::global(Kind::Migration, "")].into());
+}

@@ -1,0 +1,201 @@
+//! Drains.
+
+use rempart_api::migration::{DrainFallback, DrainItemState, MigrationCause};
+
+use super::*;
+use crate::migration::drain_status;
+
+impl World {
+    fn drain(&mut self, fallback: DrainFallback) {
+        self.host_action("h1", HostAction::Drain(fallback)).unwrap();
+    }
+
+    /// Returns the state and the message of the only resource that the settled drain of `h1` has left.
+    #[track_caller]
+    fn left_by_drain(&self) -> (DrainItemState, String) {
+        let status = drain_status(&self.state, "h1").unwrap();
+        assert!(status.settled && status.remaining.len() == 1, "{status:?}");
+        (status.remaining[0].state, status.remaining[0].message.clone())
+    }
+
+    /// Fails every transfer, and waits out the delays between the attempts.
+    fn fail_transfers(&mut self, attempts: usize) {
+        for _ in 0..attempts {
+            self.clock += 600_000;
+            self.lead();
+            let (running, _) = self.state.migrations_of("h1").next().unwrap();
+            let name = running.urn.name().to_owned();
+            self.migration_event("h2", &name, MigrationEvent::Refused("disk full".into()));
+            self.migration_event("h2", &name, MigrationEvent::Discarded);
+        }
+        self.clock += 600_000;
+    }
+
+    fn shut_down_by_drain() -> World {
+        let mut world = World::for_migrations();
+        world.host_action("h2", HostAction::Cordon).unwrap();
+        world.drain(DrainFallback::Shutdown);
+        world.settle();
+        world
+    }
+}
+
+#[test]
+fn drain_empties_a_host_within_its_parallel_limit() {
+    let mut world = World::for_migrations();
+    let others = ["a", "b"].map(|name| world.run_on("h1", name, json!({})));
+    let unattached = world.volume_on("h1", "unattached");
+    world.stop(&others[1]).unwrap();
+    world.report("h1");
+    for _ in 0..4 {
+        world.drain(DrainFallback::None);
+        world.lead();
+    }
+    let status = drain_status(&world.state, "h1").unwrap();
+    assert_eq!(
+        (world.migrations().len(), status.settled, status.running, status.remaining.len()),
+        (2, false, 2, 4)
+    );
+    world.settle();
+    let status = drain_status(&world.state, "h1").unwrap();
+    assert_eq!((status.settled, status.running, status.remaining), (true, 0, Vec::new()));
+    assert_eq!(
+        world.migrations().iter().map(|progress| progress.cause).collect::<Vec<_>>(),
+        [MigrationCause::Drain; 4]
+    );
+    world.assert_runs_on(&others[0], "h2");
+    assert_eq!((world.power_state(&others[1]).as_str(), world.host_of(&unattached)), ("off", "h2"));
+    world.deleted(&host("h1"));
+}
+
+#[test]
+fn drain_is_unsettled_while_the_host_takes_part_in_a_migration() {
+    for (phase, drained) in PHASES.into_iter().flat_map(|phase| [(phase, "h1"), (phase, "h2")]) {
+        let mut world = World::migrating(phase);
+        world.join("h3", "a", migrating_host());
+        world.host_action(drained, HostAction::Drain(DrainFallback::None)).unwrap();
+        assert!(!drain_status(&world.state, drained).unwrap().settled, "{phase:?}");
+        world.settle();
+        assert_eq!(drain_status(&world.state, drained).unwrap().remaining, [], "{phase:?}");
+        assert_eq!(world.power_state(&vm()), "on");
+    }
+}
+
+#[test]
+fn blocked_guest_keeps_running_and_moves_once_it_can() {
+    let mut world = World::for_migrations();
+    world.change_host("h2", |host| host.vcpus = 0);
+    world.drain(DrainFallback::Cold);
+    world.settle();
+    let why = "no host can take it (h2: has insufficient vCPUs)".to_owned();
+    assert_eq!(world.left_by_drain(), (DrainItemState::Blocked, why));
+    world.assert_runs_on(&vm(), "h1");
+    world.change_host("h2", |host| host.vcpus = 4);
+    world.settle();
+    assert_eq!(world.events(&vm()), ["LiveMigrated"]);
+}
+
+#[test]
+fn drain_gives_up_after_three_failures_until_it_is_repeated() {
+    let mut world = World::for_migrations();
+    world.drain(DrainFallback::None);
+    world.fail_transfers(3);
+    assert_eq!(world.lead(), 0);
+    assert!(world.left_by_drain().1.contains("3 migrations failed"));
+    world.drain(DrainFallback::None);
+    world.settle();
+    world.assert_runs_on(&vm(), "h2");
+}
+
+#[test]
+fn failed_migration_is_retried_after_a_delay() {
+    let mut world = World::for_migrations();
+    world.drain(DrainFallback::None);
+    world.fail_transfers(1);
+    world.clock -= 600_000;
+    assert_eq!(world.lead(), 0);
+    world.clock += 5_000;
+    assert_eq!(world.lead(), 1);
+}
+
+#[test]
+fn cold_fallback_follows_failed_live_migrations() {
+    let mut world = World::for_migrations();
+    world.drain(DrainFallback::Cold);
+    world.fail_transfers(3);
+    world.settle();
+    world.assert_runs_on(&vm(), "h2");
+    assert_eq!(
+        world.migrations().iter().map(|progress| progress.live).collect::<Vec<_>>(),
+        [true, true, true, false]
+    );
+}
+
+#[test]
+fn drain_does_not_repeat_a_cancelled_migration() {
+    let mut world = World::for_migrations();
+    world.drain(DrainFallback::None);
+    world.lead();
+    let name = world.state.of_kind(Kind::Migration).next().unwrap().urn.name().to_owned();
+    world.cancel(&name).unwrap();
+    world.settle();
+    assert_eq!(world.left_by_drain(), (DrainItemState::Blocked, format!("migration {name} was cancelled")));
+}
+
+#[test]
+fn uncordon_starts_the_guests_that_the_drain_shut_down() {
+    let uncordons: [fn(&mut World); 2] = [
+        |world| _ = world.host_action("h1", HostAction::Uncordon),
+        |world| world.updated(&host("h1"), json!({"zone": "a"})),
+    ];
+    for uncordon in uncordons {
+        let mut world = World::shut_down_by_drain();
+        world.drain(DrainFallback::None);
+        assert_eq!(world.left_by_drain().0, DrainItemState::Stopped);
+        assert_eq!(drain_status(&world.state, "h1").unwrap().running, 0);
+        assert!(world.events(&vm()).contains(&"StoppedForMaintenance".to_owned()));
+        uncordon(&mut world);
+        world.settle();
+        world.assert_runs_on(&vm(), "h1");
+        assert_eq!(drain_status(&world.state, "h1"), None);
+    }
+}
+
+#[test]
+fn uncordon_respects_a_stop_or_a_suspension() {
+    let changes: [fn(&mut World); 2] = [
+        |world| _ = world.instance_action(&vm(), InstanceAction::Stop),
+        |world| {
+            world.updated(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "suspended": true}))
+        },
+    ];
+    for change in changes {
+        let mut world = World::shut_down_by_drain();
+        change(&mut world);
+        world.host_action("h1", HostAction::Uncordon).unwrap();
+        world.settle();
+        assert_eq!(world.power_state(&vm()), "off");
+    }
+}
+
+#[test]
+fn shutdown_fallback_spares_a_guest_that_only_has_to_wait() {
+    let mut world = World::migrating(Preparing);
+    world.cancel("m").unwrap();
+    world.drain(DrainFallback::Shutdown);
+    assert_eq!(world.lead(), 0, "the only target is still cleaning up");
+    world.settle();
+    world.clock += 5_000;
+    world.settle();
+    world.assert_runs_on(&vm(), "h2");
+}
+
+#[test]
+fn outdated_shutdown_is_refused() {
+    let mut world = World::for_migrations();
+    let shut_down = crate::DueMigration::ShutDown(world.get(&vm()).uid).command(uuid::Uuid::nil());
+    refused(world.apply(shut_down.clone()), RefusalClass::Conflict, "has changed");
+    world.drain(DrainFallback::Shutdown);
+    world.lead();
+    refused(world.apply(shut_down), RefusalClass::Conflict, "has changed");
+}
