@@ -4,8 +4,8 @@ use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Urn, protection};
 use rempart_model::{
-    BatchStep, Command, Detail, HardwareDisk, InstanceDetail, Object, ObjectChange, ObjectReport, OffCause,
-    PendingChange, PowerAction, Spec, State,
+    BatchStep, Command, Detail, HardwareDisk, InstanceDetail, MigrationCommand, Object, ObjectChange,
+    ObjectReport, OffCause, PendingChange, PowerAction, Spec, State,
 };
 
 /// An applied entry, with the states around it.
@@ -95,6 +95,17 @@ impl AppliedEntry<'_> {
         None
     }
 
+    /// Returns whether the entry may change an instance on behalf of a migration or drain.
+    fn continues_migration(&self, object: &Object) -> bool {
+        let ends_drain = self.changes.iter().any(|change| {
+            change
+                .before
+                .as_ref()
+                .is_some_and(|host| matches!(&host.detail, Detail::Host(host) if host.drain.is_some()))
+        });
+        object.urn.kind() == Kind::Instance && (matches!(self.command, Command::Migration(_)) || ends_drain)
+    }
+
     /// Checks that only requests raise resource versions, by one each, and that modification times change only with them.
     fn check_version(&self, before: &Object, after: &Object) {
         let urn = &after.urn;
@@ -112,6 +123,8 @@ impl AppliedEntry<'_> {
             _ if target == Some(urn) => (1, 1),
             // A wind-down stands in for individual requests.
             Command::WindDown(_) => (0, 1),
+            // A migration or drain stops, resizes and starts its instance, or gives it a volume.
+            _ if self.continues_migration(before) => (0, 4),
             // The change and the start that follows it count as one request each.
             Command::Report(_) if pending(before).is_some() => (0, 2),
             // Unlike a PUT, a start or a deletion may have nothing to do.
@@ -127,11 +140,13 @@ impl AppliedEntry<'_> {
         assert_eq!(before.created_at, after.created_at, "{urn}");
     }
 
-    /// Checks that an object stays on its host, and a disk in its slot.
+    /// Checks that an object stays on its host unless a migration hands it over, and a disk in its slot.
     fn check_assignment(&self, before: &Object, after: &Object) {
         let urn = &after.urn;
-        if let (Some(before), Some(after)) = (before.placement(), after.placement()) {
-            assert_eq!(before, after, "{urn} moved");
+        if let (Some(old), Some(new)) = (before.placement(), after.placement()) {
+            let is_handed_over = matches!(self.command, Command::Migration(_))
+                && before.incoming().is_some_and(|incoming| incoming.placement == *new);
+            assert!(old == new || is_handed_over, "{urn} moved from {old:?} to {new:?}");
         }
         // One PUT of a batch may detach a volume, and the next attach it again.
         let puts = self.steps(urn).into_iter().filter(|step| matches!(step, BatchStep::Put(_))).count();
@@ -151,6 +166,10 @@ impl AppliedEntry<'_> {
                 panic!("{sku} is no SKU")
             };
             let wanted = (sku.vcpu, u64::from(sku.ram) << 10);
+            if let Some(size) = instance(after).and_then(|instance| instance.awaited.as_ref()?.size) {
+                assert_eq!((size.vcpus, size.memory_mib), wanted, "{urn}: its awaited size");
+                continue;
+            }
             let pending_size = pending(after).and_then(|pending| pending.size);
             let size = pending_size.map(|size| (size.vcpus, size.memory_mib));
             assert_eq!(size.unwrap_or((hardware.vcpus, hardware.memory_mib)), wanted, "{urn}: its new size");
@@ -194,6 +213,10 @@ impl AppliedEntry<'_> {
             Command::Instance(command) => command.action == InstanceAction::Stop,
             Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),
             Command::WindDown(_) => true,
+            Command::Migration(command) => {
+                **command == MigrationCommand::ShutDown(object.uid)
+                    || self.after.is_suspended(object.urn.tenant())
+            }
             // Off already, for a reason its host knows, or gone.
             Command::Compare(compare) => {
                 !compare.things.iter().any(|item| item.uid == object.uid && item.running)

@@ -10,6 +10,8 @@ use rempart_model::{
 };
 use uuid::Uuid;
 
+use crate::migration::protocol::{MigratingHost, MigrationRecords, offers};
+
 /// The hypervisor's state of a guest.
 #[derive(Debug, Default)]
 struct Guest {
@@ -33,13 +35,65 @@ pub(crate) struct SimulatedHost {
     pub(crate) broken: BTreeSet<Uuid>,
     /// Objects whose desired state predates a restore of the cluster. Their generations may decrease until they are resynchronised.
     of_before: BTreeSet<Uuid>,
+    migrations: MigrationRecords,
+}
+
+fn uid_and_epoch(desired: &DesiredObject) -> (Uuid, u64) {
+    match desired {
+        DesiredObject::Volume(volume) => (volume.uid, volume.epoch),
+        DesiredObject::Instance(instance) => (instance.uid, instance.epoch),
+    }
+}
+
+impl MigratingHost for SimulatedHost {
+    fn records(&mut self) -> &mut MigrationRecords {
+        &mut self.migrations
+    }
+
+    fn epoch(&self, uid: Uuid) -> Option<u64> {
+        self.ledger.get(&uid).map(|(desired, _)| uid_and_epoch(desired).1)
+    }
+
+    fn has_copy(&self, uid: Uuid) -> bool {
+        self.volumes.contains(&uid) || self.guests.contains_key(&uid)
+    }
+
+    fn is_running(&self, uid: Uuid) -> bool {
+        self.runs(uid) == Some(true)
+    }
+
+    fn store_volume(&mut self, uid: Uuid) {
+        self.volumes.insert(uid);
+    }
+
+    fn kill_guest(&mut self, uid: Uuid) {
+        self.guests.entry(uid).and_modify(|guest| guest.running = false);
+    }
+
+    fn resume_guest(&mut self, uid: Uuid, power_generation: u64) {
+        self.guests.insert(uid, Guest { running: true, executed: power_generation, ..Guest::default() });
+    }
+
+    fn discard(&mut self, uid: Uuid) {
+        self.ledger.remove(&uid);
+        self.guests.remove(&uid);
+        self.volumes.remove(&uid);
+    }
 }
 
 impl SimulatedHost {
     /// Receives the desired state of the objects that `heard` selects.
     pub(crate) fn receive(&mut self, state: &State, host: &str, selected: impl Fn(usize) -> bool) {
+        // The migrations arrive in one message with their members.
+        let offers = offers(state, host);
+        self.migrations.accept(&offers);
+        for desired in offers.into_iter().flat_map(|offer| offer.incoming) {
+            self.ledger.insert(uid_and_epoch(&desired).0, (desired, false));
+        }
+        let members: Vec<_> = state.migrations_of(host).flat_map(|(_, detail)| &detail.members).collect();
         for (position, object) in state.on_host(host).enumerate() {
-            let Some(desired) = state.desired(object).filter(|_| selected(position)) else { continue };
+            let is_sent = selected(position) || members.iter().any(|member| member.uid == object.uid);
+            let Some(desired) = state.desired(object).filter(|_| is_sent) else { continue };
             if let (Some((DesiredObject::Instance(old), _)), DesiredObject::Instance(new)) =
                 (self.ledger.get(&object.uid), &desired)
                 && !self.of_before.contains(&object.uid)
@@ -60,7 +114,8 @@ impl SimulatedHost {
         // Remove guests before volumes, and create volumes before guests.
         for pass in ["remove guests", "volumes", "guests"] {
             for (desired, reconciled) in ledger.values_mut() {
-                match (desired, pass) {
+                match (&*desired, pass) {
+                    _ if self.is_held(desired) => {}
                     (DesiredObject::Instance(instance), "remove guests") if !instance.present => {
                         self.guests.remove(&instance.uid);
                         *reconciled = true;
@@ -84,6 +139,15 @@ impl SimulatedHost {
             }
         }
         self.ledger = ledger;
+    }
+
+    fn is_held(&self, desired: &DesiredObject) -> bool {
+        let (uid, epoch) = uid_and_epoch(desired);
+        self.migrations.holds(uid, epoch)
+    }
+
+    pub(crate) fn running_guests(&self) -> impl Iterator<Item = Uuid> {
+        self.guests.iter().filter(|(_, guest)| guest.running).map(|(uid, _)| *uid)
     }
 
     fn run(&mut self, instance: &DesiredInstance) {
@@ -166,6 +230,7 @@ impl SimulatedHost {
 
     /// Simulates a power cycle of the host. Returns true if a guest was running.
     pub(crate) fn reboot(&mut self) -> bool {
+        self.migrations.interrupt();
         let mut any = false;
         for guest in self.guests.values_mut() {
             any |= guest.running;
@@ -176,7 +241,11 @@ impl SimulatedHost {
 
     /// Returns reports for the processed objects that `said` selects.
     pub(crate) fn report(&self, selected: impl Fn(usize) -> bool) -> Vec<ObjectReport> {
-        let reconciled = self.ledger.iter().filter(|(_, (_, reconciled))| *reconciled).enumerate();
+        let reconciled = self
+            .ledger
+            .iter()
+            .filter(|(_, (desired, reconciled))| *reconciled && !self.is_held(desired))
+            .enumerate();
         reconciled
             .filter(|(position, _)| selected(*position))
             .map(|(_, (uid, (desired, _)))| match desired {

@@ -9,6 +9,10 @@ pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectC
     for change in changes {
         let Some(object) = &change.after else { continue };
         let Some(placement) = object.placement() else { continue };
+        if let Some(target) = object.incoming().map(|incoming| &incoming.placement.host) {
+            let host = before.get(&Urn::global(Kind::Host, target)).expect("it was there before");
+            check_limits(host, before.allocated(target), after.allocated(target));
+        }
         let host = before.get(&Urn::global(Kind::Host, &placement.host)).expect("it was there before");
         let placed = change.before.as_ref().and_then(|before| before.placement()).is_none();
         if placed && object.urn.kind() == Kind::Instance {

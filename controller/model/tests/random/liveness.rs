@@ -17,6 +17,9 @@ const ROUNDS: usize = 3;
 /// The maximum with snapshots, backups or pending changes. Each of their steps takes a round, and they hold other resources.
 const ROUNDS_WITH_COPIES: usize = 12;
 
+/// The maximum with migrations, which take about six rounds each and may be queued.
+const ROUNDS_WITH_MIGRATIONS: usize = 60;
+
 /// Makes all hosts reachable, healthy and large, and checks that the system converges.
 pub(crate) fn recover(world: &mut World) {
     let hosts: Vec<(String, String)> = world
@@ -45,20 +48,28 @@ pub(crate) fn recover(world: &mut World) {
         matches!(object.urn.kind(), Kind::Snapshot | Kind::Backup) || pending(object).is_some()
     };
     let rounds = if world.log.state.objects().any(takes_steps) { ROUNDS_WITH_COPIES } else { ROUNDS };
+    let rounds = if world.has_migrations { ROUNDS_WITH_MIGRATIONS } else { rounds };
     for _ in 0..rounds {
         let before = world.log.state.clone();
+        world.lead_migrations();
         while world.wind_down() {}
         for _ in 0..world.log.state.waiting().count() {
             world.place_waiting();
         }
         drive_all(world, &hosts);
-        if world.log.state.objects().eq(before.objects()) {
+        world.check_copies();
+        // A host may take a step of a migration that it reports only in the next round.
+        let is_migrating = world.log.state.in_flight().any(|object| object.migration().is_some());
+        if world.log.state.objects().eq(before.objects()) && !is_migrating {
             break;
         }
     }
     let settled: Vec<_> = world.log.state.objects().cloned().collect();
     drive_all(world, &hosts);
     assert!(world.log.state.objects().eq(settled.iter()), "it never comes to rest");
+    if world.has_migrations {
+        world.check_migrations_ended();
+    }
     check_converged(world);
 }
 
@@ -72,6 +83,7 @@ fn drive_all(world: &mut World, hosts: &[(String, String)]) {
 /// Returns the expected final phase of an object that is not an instance.
 fn expected(state: &State, object: &Object) -> Phase {
     let source = match &object.detail {
+        Detail::Migration(migration) if migration.progress.failure.is_some() => return Phase::Error,
         Detail::Image(image) => image.source.as_ref(),
         _ => None,
     };

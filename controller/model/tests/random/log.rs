@@ -275,6 +275,7 @@ impl Log {
                 InstanceAction::Resize(_) => "resized",
                 _ => "wanted",
             }),
+            (Ok(_), Command::Migration(_)) => note("migration"),
             (Ok(_), Command::Batch(_)) => note("batch"),
             (Ok(_), Command::Fill(_)) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
@@ -312,6 +313,7 @@ impl Log {
             (Ok(_), Command::Report(_)) => note("report that changed something"),
         }
         for change in &applied.changes {
+            crate::migration::event(change).into_iter().for_each(&mut note);
             match (&change.before, &change.after) {
                 (Some(before), None) if before.is_deleting() => note("gone after its deletion"),
                 (Some(before), Some(after))
@@ -393,20 +395,20 @@ const REFUSALS: [(&str, &str); 10] = [
     ("is attached to", "attached elsewhere"),
 ];
 
-/// Returns whether an object's generation was raised, and whether the host's work is unchanged. The comparison ignores power (which
+/// Returns whether an object's generation or epoch was raised, and whether the host's work is unchanged. The comparison ignores power (which
 /// has its own generation), fields used only for logs or adoption, and volumes that are being deleted.
 fn compared(before: &DesiredObject, after: &DesiredObject) -> (bool, bool) {
     match (before, after) {
         (DesiredObject::Volume(before), DesiredObject::Volume(after)) => {
             let DesiredVolume { generation, request_id, ref origin, .. } = *before;
             let work = DesiredVolume { generation, request_id, origin: origin.clone(), ..after.clone() };
-            (after.generation > generation, work == *before || !after.present)
+            (after.generation > generation || after.epoch > before.epoch, work == *before || !after.present)
         }
         (DesiredObject::Instance(before), DesiredObject::Instance(after)) => {
             let DesiredInstance { generation, request_id, ref origin, ref power, .. } = **before;
             let (origin, power) = (origin.clone(), power.clone());
             let work = DesiredInstance { generation, request_id, origin, power, ..(**after).clone() };
-            (after.generation > generation, work == **before)
+            (after.generation > generation || after.epoch > before.epoch, work == **before)
         }
         _ => (false, false),
     }

@@ -8,6 +8,7 @@ mod host;
 mod hosts;
 mod liveness;
 mod log;
+mod migration;
 mod operation;
 mod restore;
 mod spec;
@@ -21,6 +22,7 @@ use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy};
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 
+use crate::migration::migration_operation;
 use crate::operation::{Operation, network_operation, operation};
 use crate::workflow::workflow_operation;
 use crate::world::World;
@@ -52,6 +54,7 @@ fn run_scenario(mut world: World, operations: &[Operation]) -> World {
             world.log.take_snapshot();
         }
         world.perform(operation);
+        world.check_copies();
     }
     liveness::recover(&mut world);
     world.log.check_replay();
@@ -111,6 +114,12 @@ fn random_network_logs_keep_invariants() {
 fn random_workflow_logs_keep_invariants() {
     let logs = vec(workflow_operation(), 1..=LENGTH_WITH_WORKFLOWS);
     run(CASES / 3, logs, |log| count_events(World::with_workflows(), &log), &workflow::EXERCISED);
+}
+
+#[test]
+fn random_migration_logs_keep_invariants() {
+    let logs = vec(migration_operation(), 1..=LENGTH_WITH_WORKFLOWS);
+    run(CASES / 10, logs, |log| count_events(World::with_migrations(), &log), &migration::EXERCISED);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 
+use crate::migration::MigrationOperation;
 use crate::workflow::WorkflowOperation;
 
 /// A kind of resource that can be put and deleted.
@@ -209,6 +210,8 @@ pub(crate) enum Operation {
     },
     /// A workflow, or another event that needs cluster version 4.
     Workflow(WorkflowOperation),
+    /// An event of a migration or drain.
+    Migration(MigrationOperation),
     /// A new leader's first entry.
     Blank,
     /// Time passes, or a new leader's clock is behind.

@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 pub(crate) use operation::{WorkflowOperation, workflow_operation};
-use request::{IMAGE, WorkflowRequest, existing, request};
+pub(crate) use request::existing;
+use request::{IMAGE, WorkflowRequest, request};
 
 use crate::changes::{is_meant_to_run, pending};
 use crate::operation::ResourceId;
@@ -177,7 +178,7 @@ impl World {
     }
 
     /// Returns the PUT that repeats a resource with an edited spec.
-    fn edited(&mut self, urn: &Urn, edit: impl FnOnce(&mut Value)) -> Box<PutCommand> {
+    pub(crate) fn edited(&mut self, urn: &Urn, edit: impl FnOnce(&mut Value)) -> Box<PutCommand> {
         let old = self.log.state.get(urn).unwrap().clone();
         let mut spec = old.spec.to_json();
         edit(&mut spec);

@@ -4,20 +4,23 @@ use std::collections::BTreeMap;
 
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::fleet::{HostReport, HypervisorHealth, Leftover, LeftoverPart, Virtualization};
+use rempart_api::migration::MigrationSupport;
 use rempart_api::{Kind, Reference, StringMap, Timestamp, Urn};
 use rempart_model::{
     BackupCommand, BackupEvent, BackupTask, CaptureCommand, ClusterVersion, Command, DeleteCommand,
-    DigestCommand, EnrolCommand, ExpireCommand, ExpiredObject, Failure, FillCommand, FoundCommand,
-    HostAction, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, Object, ObjectReport,
-    OffCause, OrphanAction, OrphanCommand, Outcome, PlaceCommand, PowerAction, PowerCommand, PutCommand,
-    RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, Spec, TimeoutPolicy,
-    TokenUse, UpgradeCommand, VolumeReport, WindDownCommand, backup_task, current_step, placement,
+    DigestCommand, DueMigration, EnrolCommand, ExpireCommand, ExpiredObject, Failure, FillCommand,
+    FoundCommand, HostAction, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, Object,
+    ObjectReport, OffCause, OrphanAction, OrphanCommand, Outcome, PlaceCommand, PowerAction, PowerCommand,
+    PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, Spec,
+    TimeoutPolicy, TokenUse, UpgradeCommand, VolumeReport, WindDownCommand, backup_task, current_step,
+    placement,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::host::SimulatedHost;
 use crate::log::Log;
+use crate::migration::protocol::PeerLink;
 use crate::operation::Operation;
 use crate::spec::{blob, name_of_host, spec, storage_sku, urn};
 use crate::workflow::PlannedWorkflow;
@@ -29,6 +32,10 @@ pub(crate) struct World {
     pub(crate) id_counter: u128,
     /// Workflows that were planned, but not proposed yet.
     pub(crate) deferred: Vec<PlannedWorkflow>,
+    /// Whether the hosts support migrations.
+    pub(crate) has_migrations: bool,
+    /// The leader's entries for migrations that were due, but not proposed yet.
+    pub(crate) due: Vec<DueMigration>,
     /// Expiry time of each token.
     tokens: BTreeMap<u8, Timestamp>,
     /// Overdue objects, as they were when the leader noticed them.
@@ -43,6 +50,8 @@ impl World {
             hosts: BTreeMap::new(),
             id_counter: 0,
             deferred: Vec::new(),
+            has_migrations: false,
+            due: Vec::new(),
             tokens: BTreeMap::new(),
             overdue: Vec::new(),
         };
@@ -304,6 +313,7 @@ impl World {
                 assert!(object.is_none() || outcome.is_err(), "something with a row is touched");
             }
             Operation::Workflow(ref operation) => self.perform_workflow(operation),
+            Operation::Migration(ref operation) => self.perform_migration(operation),
             Operation::Blank => self.log.skip(),
             Operation::Clock { milliseconds } => self.log.pass(i64::from(milliseconds)),
         }
@@ -319,6 +329,7 @@ impl World {
     }
 
     fn report(&mut self, host: u8, selected: impl Fn(usize) -> bool) {
+        self.report_migrations(&name_of_host(host));
         let objects = self.host(host).report(selected);
         if objects.is_empty() {
             return;
@@ -372,6 +383,7 @@ impl World {
     /// Brings a host fully up to date, and reports the objects that `said` selects.
     pub(crate) fn drive(&mut self, host: u8, selected: impl Fn(usize) -> bool) {
         self.receive(host, |_| true);
+        self.step_migrations(&name_of_host(host), PeerLink::Working);
         self.host(host).work();
         self.report(host, selected);
         self.deposit(host);
@@ -447,6 +459,7 @@ impl World {
             virtualization: Virtualization { uefi: true, ..Virtualization::default() },
             hypervisor: HypervisorHealth { available: healthy, ..HypervisorHealth::default() },
             leftovers: leftovers(size),
+            migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
             ..HostReport::default()
         };
         let uid = self.mint();
@@ -542,7 +555,8 @@ impl World {
     }
 
     fn forge(&mut self, host: u8, pick: u8, bits: u16, offset: i8) {
-        let Some(object) = self.any_object(pick) else { return };
+        // A host that lies about its copies defeats any migration.
+        let Some(object) = self.any_object(pick).filter(|_| !self.has_migrations) else { return };
         let bit = |position: u16| bits >> position & 1 == 1;
         let failure = (bits & 0x0f == 1).then(|| Failure {
             reason: "Forged".into(),

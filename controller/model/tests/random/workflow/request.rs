@@ -32,7 +32,7 @@ impl WorkflowRequest {
 }
 
 /// Returns one of the tenant's resources of this kind.
-pub(super) fn existing(state: &State, kind: Kind, pick: u8) -> Option<Urn> {
+pub(crate) fn existing(state: &State, kind: Kind, pick: u8) -> Option<Urn> {
     let all: Vec<_> = state.of_tenant(kind, "t1").collect();
     all.get(usize::from(pick) % all.len().max(1)).map(|object| object.urn.clone())
 }
