@@ -27,6 +27,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
 pub(super) const OPERATOR_PAGES: &[&str] = &[
     "/region",
     "/region/hosts",
+    "/region/migrations",
     "/region/tenants",
     "/region/catalogue",
     "/region/pools",
@@ -59,7 +60,7 @@ const AUDIT_SCRIPT: &str = "return (async () => {
     return found;
 })()";
 
-async fn check(fixture: &Fixture, axe: &str, path: &str, with_dialogs: bool) {
+pub(super) async fn check(fixture: &Fixture, axe: &str, path: &str, with_dialogs: bool) {
     let browser = &fixture.browser;
     fixture.go(path).await;
     let ready = "return Boolean(document.querySelector('h1')) && !document.querySelector('.waiting')";

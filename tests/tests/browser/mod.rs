@@ -18,6 +18,7 @@ mod documents;
 mod enforced;
 mod forms;
 mod long_list;
+mod migration;
 mod permissions;
 mod side_effects;
 mod workflows;

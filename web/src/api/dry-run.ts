@@ -3,7 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { localiseMessage } from "../messages";
 import { t } from "../locales";
-import { Problem, call, type Request } from "./call";
+import { Problem, call, problemOf, type Request } from "./call";
 import { apiPath } from "./path";
 import type { Verdict, ResourceWrite } from "./resource";
 import { useTick } from "./tick";
@@ -65,4 +65,28 @@ export async function checkFields(all: readonly ResourceWrite[]): Promise<void> 
     .map(({ pointer, nearest }) => ({ pointer: `/spec${pointer}`, reason: t.unknownField(nearest) }));
   const message = fieldErrors.map(({ pointer, reason }) => `${pointer.slice(1).replaceAll("/", ".")} ${reason}`).join(" ");
   if (fieldErrors.length) throw new Problem(422, message, fieldErrors);
+}
+
+/** The pause in typing after which a write is checked. */
+const SETTLE_MS = 200;
+
+/** Checks a write whenever it changes. `refusal` is the error that it would get, or the error of the dry run itself. */
+export function useRefusal(write: ResourceWrite | undefined): { checked: boolean; refusal: unknown } {
+  const key = JSON.stringify(write);
+  const [answer, setAnswer] = useState<{ key: string; refusal: unknown }>();
+  // The answer also depends on the state of other resources.
+  const tick = useTick();
+  useEffect(() => {
+    if (!write) return;
+    let stale = false;
+    const check = async () => {
+      const problem = (await dryRun("writes", { writes: [{ path: apiPath(write.ref), body: write.body }] }))[0]?.problem;
+      return problem && problemOf({ status: problem.status, statusText: problem.title }, JSON.stringify(problem));
+    };
+    const show = (refusal: unknown) => stale || setAnswer({ key, refusal });
+    const timer = setTimeout(() => void check().then(show, show), SETTLE_MS);
+    return () => ((stale = true), clearTimeout(timer));
+  }, [key, tick]);
+  const checked = answer !== undefined && answer.key === key;
+  return { checked, refusal: checked ? answer.refusal : undefined };
 }

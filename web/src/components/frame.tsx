@@ -41,6 +41,7 @@ export function tenantEntries(tenant: string, workspace: string): Entry[] {
 export const operatorEntries = (): Entry[] => [
   ["/region", t.nav.status],
   ["/region/hosts", t.nav.hosts],
+  ["/region/migrations", t.nav.migrations],
   ["/region/tenants", t.nav.tenants],
   ["/region/catalogue", t.nav.catalogue],
   ["/region/pools", t.nav.addressPools],

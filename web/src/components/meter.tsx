@@ -9,11 +9,14 @@ interface Props {
   show?: (amount: number) => string;
   /** Whether the limit is the healthy value, so that anything less is shown as a fault. */
   whole?: boolean;
+  /** Whether the amount is progress towards the limit, so that approaching it is no warning. */
+  progress?: boolean;
 }
 
-export function Meter({ label, used, limit, show = number, whole }: Props) {
+export function Meter({ label, used, limit, show = number, whole, progress }: Props) {
   const share = !limit ? (limit === 0 && used ? 100 : 0) : Math.min(100, (100 * used) / limit);
-  const tone = whole ? (used === limit ? "good" : "bad") : share >= 100 ? "bad" : share >= 80 ? "busy" : "good";
+  const usageTone = share >= 100 ? "bad" : share >= 80 ? "busy" : "good";
+  const tone = whole ? (used === limit ? "good" : "bad") : progress ? "good" : usageTone;
   return (
     <div class="meter">
       <span>{label}</span>
@@ -24,7 +27,7 @@ export function Meter({ label, used, limit, show = number, whole }: Props) {
       {limit !== undefined && (
         <span
           class={`bar ${tone}`}
-          role="meter"
+          role={progress ? "progressbar" : "meter"}
           aria-label={label}
           aria-valuemin={0}
           aria-valuemax={limit}

@@ -39,6 +39,7 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
   "service-account": { en: ["service account", "Service accounts"], fr: ["compte de service", "Comptes de service"] },
   tenant: { en: ["tenant", "Tenants"], fr: ["organisation", "Organisations"] },
   host: { en: ["host", "Hosts"], fr: ["hôte", "Hôtes"] },
+  migration: { en: ["migration", "Migrations"], fr: ["migration", "Migrations"] },
   region: { en: ["region", "Region"], fr: ["région", "Région"] },
   "address-pool": { en: ["address pool", "Address pools"], fr: ["pool d’adresses", "Pools d’adresses"] },
   "backup-target": { en: ["backup target", "Backup targets"], fr: ["cible de sauvegarde", "Cibles de sauvegarde"] },

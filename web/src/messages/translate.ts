@@ -24,8 +24,11 @@ function pattern(text: string, translation: string): Pattern {
   return { texts: quoted.length > 1 ? texts : texts.slice(1), translation, literalLength: parts.join("").length };
 }
 
+/** Matches two words in a row, or a final "is": `{} cordoned` must not take the verb of `is cordoned` for a name. */
+const PROSE = /[^,;:\s] \p{Ll}{2,}|\p{Ll}{2,} [^\s]|(?:^| )is$/u;
+
 /** Returns whether a value holds only names, numbers or lists of them, rather than prose. */
-const isPlain = (value: string) => !/[^,;:\s] \p{Ll}{2,}|\p{Ll}{2,} [^\s]/u.test(value.replace(/"(?:[^"\\]|\\.)*"/g, '""'));
+const isPlain = (value: string) => !PROSE.test(value.replace(/"(?:[^"\\]|\\.)*"/g, '""'));
 
 export type Translate = (text: string) => string | undefined;
 

@@ -35,6 +35,8 @@ export const routes: readonly Route[] = [
   ["/document", () => import("./document").then((file) => file.Document)],
   ["/region", () => region().then((file) => file.Status)],
   ["/region/hosts", () => region().then((file) => file.Hosts)],
+  ["/region/hosts/:name", () => region().then((file) => file.HostDetail)],
+  ["/region/migrations", () => region().then((file) => file.Migrations)],
   ["/region/tenants", () => region().then((file) => file.Tenants)],
   ["/region/catalogue", () => region().then((file) => file.Catalogue)],
   ["/region/pools", () => region().then((file) => file.Pools)],

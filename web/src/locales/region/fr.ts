@@ -93,4 +93,66 @@ export const region: typeof en = {
     "Les fichiers sont conservés, mais aucune restauration ne sera possible tant que la cible n’aura pas été recréée sous le même nom.",
   rootKeyWarning:
     "Conservez une copie de root.key en lieu sûr. Si ce fichier est perdu avec tous les contrôleurs, aucune sauvegarde ne pourra être restaurée.",
+
+  // Drains
+  hostedResources: "Instances et volumes",
+  noHostedResources: "Cet hôte n’héberge ni instance ni volume.",
+  inMaintenance: "en maintenance",
+  drain: "Évacuer",
+  drainHint:
+    "L’hôte sera isolé, puis ses instances et ses volumes seront déplacés vers d’autres hôtes. Les instances allumées sont migrées à chaud.",
+  drainAgainHint: "Cette action modifie la solution de repli de l’évacuation et relance les migrations échouées ou annulées.",
+  endDrainHint:
+    "L’évacuation prendra fin et les instances qu’elle a arrêtées redémarreront. Les instances migrées restent sur leur nouvel hôte.",
+  fallback: "Si la migration à chaud est impossible",
+  fallbacks: { none: "Laisser l’instance allumée", cold: "Migrer à froid", shutdown: "Arrêter l’instance" },
+  fallbackHints: {
+    none: "Aucune instance n’est arrêtée. Celles qui ne peuvent pas être déplacées sont signalées.",
+    cold: "L’instance est arrêtée, déplacée, puis redémarrée. Son service est interrompu pendant ce temps.",
+    shutdown: "L’instance reste éteinte jusqu’à la réintégration de l’hôte. Son service est interrompu pendant ce temps.",
+  },
+  drainProgress: "Avancement de l’évacuation",
+  drainStages: {
+    active: "L’évacuation est en cours. Ne redémarrez pas encore l’hôte.",
+    blocked:
+      "L’évacuation est bloquée et des instances sont encore allumées. Corrigez les causes ci-dessous ou relancez-la avec une autre solution de repli.",
+    done: "Aucune instance n’est allumée : l’hôte peut être redémarré. Réintégrez-le après la maintenance.",
+  },
+  runningGuests: "Instances allumées",
+  resourcesLeft: "Ressources restantes",
+  drainItemStates: { waiting: "en attente", migrating: "migration en cours", blocked: "déplacement impossible", stopped: "arrêtée" },
+
+  // Migrations
+  migrate: "Migrer",
+  migrateTitle: "Migrer une instance ou un volume",
+  migrateHint: "Une instance est déplacée avec ses volumes et conserve ses adresses. En cas d’échec, elle reste sur son hôte.",
+  migrationResourceHint: "Nom complet ou UID. Saisissez une partie du nom pour obtenir des suggestions.",
+  migrationResourceRequired: "Choisissez une instance ou un volume.",
+  targetHost: "Hôte cible",
+  automaticHost: "Automatique (le plus de mémoire libre)",
+  storagePool: "Pool de stockage",
+  samePool: "Inchangé",
+  localDisk: "Disque local de l’hôte cible",
+  bandwidthLimit: "Limite de débit (Mio/s)",
+  coldMigration: "Migration à froid",
+  coldMigrationHint: "Une instance allumée est arrêtée pendant le déplacement, puis redémarrée.",
+  checkingMigration: "Vérification en cours…",
+  migrationPossible: "La migration est possible.",
+  migrationRefused: "La migration est impossible avec ces paramètres.",
+  noMigrations: "Aucune migration pour le moment. Évacuez un hôte, ou migrez une instance ou un volume.",
+  showMore: "Afficher plus",
+  migrationModes: { live: "à chaud", cold: "à froid" },
+  migrationCauses: { operator: "manuelle", drain: "évacuation", attachment: "attachement de volume", resize: "redimensionnement" },
+  migrationPhases: {
+    preparing: "préparation",
+    queued: "en file d’attente",
+    stopping: "arrêt en cours",
+    transferring: "transfert",
+    confirming: "confirmation",
+    "cleaning-up": "nettoyage",
+    finished: "terminée",
+  },
+  migrationOutcomes: { succeeded: "réussie", failed: "échouée", cancelled: "annulée", superseded: "abandonnée" },
+  cancelMigration: "Annuler la migration",
+  cancelMigrationHint: "La ressource reste sur son hôte source, sauf si l’hôte cible a déjà pris le relais.",
 };

@@ -237,4 +237,15 @@ export const tenant = {
   movePublicIpHint: "The current instance will no longer be reachable at this address.",
   detachPublicIpHint: "The instance will no longer be reachable at this address. The address remains reserved for you.",
   deletePublicIpHint: "The address will be released and may be allocated to someone else.",
+
+  // Maintenance
+  maintenanceEvents: "Maintenance events",
+  event: "Event",
+  /** Labels of the events in an instance's history, by reason. */
+  maintenanceReasons: {
+    LiveMigrated: "Live migration",
+    Migrated: "Migration",
+    StoppedForMigration: "Shutdown for migration",
+    StoppedForMaintenance: "Shutdown for maintenance",
+  } as Record<string, string>,
 };

@@ -252,4 +252,14 @@ export const tenant: typeof en = {
   movePublicIpHint: "L’instance actuelle ne sera plus accessible à cette adresse.",
   detachPublicIpHint: "L’instance ne sera plus accessible à cette adresse. L’adresse vous reste réservée.",
   deletePublicIpHint: "L’adresse sera libérée et pourra être attribuée à un autre client.",
+
+  // Maintenance
+  maintenanceEvents: "Événements de maintenance",
+  event: "Événement",
+  maintenanceReasons: {
+    LiveMigrated: "Migration à chaud",
+    Migrated: "Migration",
+    StoppedForMigration: "Arrêt pour migration",
+    StoppedForMaintenance: "Arrêt pour maintenance",
+  },
 };

@@ -2,6 +2,7 @@
 
 import consoles from "./consoles.json";
 import errors from "./errors.json";
+import migrations from "./migrations.json";
 import networks from "./networks.json";
 import permissions from "./permissions.json";
 import progress from "./progress.json";
@@ -20,4 +21,5 @@ export const messages = {
   ...region,
   ...signIn,
   ...storage,
+  ...migrations,
 };

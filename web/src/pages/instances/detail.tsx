@@ -25,6 +25,7 @@ import { powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
 import { Delete } from "./delete";
 import { GroupsOf } from "./groups";
 import { launchWarnings } from "./launch";
+import { MaintenanceEvents } from "./maintenance";
 import { Nics } from "./nics";
 import { PowerButton, Start } from "./power";
 import { Rebuild } from "./rebuild";
@@ -134,6 +135,7 @@ export function InstanceDetail({ params }: { params: Params }) {
           )
         );
       })}
+      <MaintenanceEvents view={view} />
       <RecentActivity
         tenant={tenant}
         about={`workspaces/${workspace}/instances/${name}`}

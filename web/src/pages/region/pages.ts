@@ -3,7 +3,9 @@
 export { BackupTargets } from "./backup-targets";
 export { Catalogue } from "./catalogue";
 export { Controllers } from "./controllers";
+export { HostDetail } from "./host";
 export { Hosts } from "./hosts";
+export { Migrations } from "./migrations";
 export { Pools } from "./pools";
 export { Status } from "./status";
 export { Tenants } from "./tenants";

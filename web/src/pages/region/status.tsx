@@ -1,7 +1,6 @@
 // The equivalent of `rempart status`: findings in order of urgency, then capacity.
 
-import { useEffect, useState } from "preact/hooks";
-import { get } from "../../api/call";
+import { usePolled } from "../../api/poll";
 import type { Installation } from "../../api/resource";
 import { errorMessage } from "../../components/dialog";
 import { ErrorNotice } from "../../components/button";
@@ -13,26 +12,13 @@ import { Badge } from "../../components/state";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/region";
 
-const PATH = "/providers/rempart.cluster/v1/status";
+export const STATUS_PATH = "/providers/rempart.cluster/v1/status";
 /** The polling interval. The status is aggregated from all controllers and has no events. */
 const POLL_MS = 5000;
 
 export function useInstallation(): { now: Installation | undefined; problem: string | undefined } {
-  const [now, setNow] = useState<Installation>();
-  const [problem, setProblem] = useState<string>();
-  useEffect(() => {
-    const poll = () => {
-      if (document.hidden) return;
-      void get<Installation>(PATH).then(
-        (status) => (setNow(status), setProblem(undefined)),
-        (error: unknown) => setProblem(errorMessage(error)),
-      );
-    };
-    poll();
-    const timer = setInterval(poll, POLL_MS);
-    return () => clearInterval(timer);
-  }, []);
-  return { now, problem };
+  const { now, error } = usePolled<Installation>(STATUS_PATH, POLL_MS);
+  return { now, problem: error ? errorMessage(error) : undefined };
 }
 
 const TONES = { now: "bad", soon: "busy", note: "off" } as const;
@@ -104,7 +90,7 @@ export function Status() {
               />
             </section>
           )}
-          <Commands snippets={{ rempart: "rempart status", requests: [{ method: "GET", path: PATH }] }} />
+          <Commands snippets={{ rempart: "rempart status", requests: [{ method: "GET", path: STATUS_PATH }] }} />
         </>
       )}
     </>

@@ -1,0 +1,27 @@
+// Polling, for answers that the server aggregates and that therefore have no events.
+
+import { useEffect, useState } from "preact/hooks";
+import { get } from "./call";
+import { useTick } from "./tick";
+
+/** Fetches `path` repeatedly while the tab is visible, and after each action. The last answer stays available after an error. */
+export function usePolled<T>(path: string, intervalMs: number): { now: T | undefined; error: unknown } {
+  const [result, setResult] = useState<{ now: T | undefined; error: unknown }>({ now: undefined, error: undefined });
+  const tick = useTick();
+  useEffect(() => {
+    const controller = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    // One request at a time, so that an older answer never replaces a newer one.
+    const poll = async () => {
+      if (!document.hidden)
+        await get<T>(path, controller.signal).then(
+          (now) => setResult({ now, error: undefined }),
+          (error: unknown) => controller.signal.aborted || setResult(({ now }) => ({ now, error })),
+        );
+      if (!controller.signal.aborted) timer = setTimeout(poll, intervalMs);
+    };
+    void poll();
+    return () => (controller.abort(), clearTimeout(timer));
+  }, [path, tick]);
+  return result;
+}

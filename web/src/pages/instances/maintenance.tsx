@@ -1,0 +1,38 @@
+// The events in an instance's history that the tenant did not request: migrations, and shutdowns for maintenance.
+
+import type { Instance } from "../../api/resource";
+import { ago, dateTime } from "../../components/format";
+import { Table } from "../../components/listing";
+import { t } from "../../locales/tenant";
+import { ApiMessage } from "../../messages";
+
+/** Renders nothing if the history has no such event. */
+export function MaintenanceEvents({ view }: { view: Instance }) {
+  const events = (view.status?.conditions ?? []).flatMap(({ reason = "", message, lastTransitionAt: at }) => {
+    const title = t.maintenanceReasons[reason];
+    return title ? { title, message, at } : [];
+  });
+  if (!events.length) return null;
+  return (
+    <section>
+      <h2>{t.maintenanceEvents}</h2>
+      <Table
+        caption={t.maintenanceEvents}
+        rows={events}
+        keyOf={({ at, title }) => at + title}
+        columns={[
+          {
+            title: t.date,
+            cell: ({ at }) => (
+              <time dateTime={at} title={dateTime(at)}>
+                {ago(at)}
+              </time>
+            ),
+          },
+          { title: t.event, cell: ({ title }) => <b>{title}</b> },
+          { title: t.details, cell: ({ message }) => <ApiMessage>{message}</ApiMessage> },
+        ]}
+      />
+    </section>
+  );
+}

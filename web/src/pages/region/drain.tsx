@@ -1,0 +1,108 @@
+// Host drains: the request with its fallback, and the progress that the server reports.
+
+import { useState } from "preact/hooks";
+import { post } from "../../api/call";
+import { apiPath } from "../../api/path";
+import type { DrainFallback } from "../../api/resource";
+import { command } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { Select } from "../../components/field";
+import { ago, number } from "../../components/format";
+import { Table } from "../../components/listing";
+import { Badge } from "../../components/state";
+import { t } from "../../locales/region";
+import { ApiMessage } from "../../messages";
+import { TenantResource } from "./tenant-resource";
+
+/** The states of the remaining resources, in the order in which they are listed. */
+const TONES = { blocked: "bad", migrating: "busy", waiting: "off", stopped: "off" } as const;
+const ORDER = Object.keys(TONES);
+const STAGE_TONES = { active: "busy", blocked: "bad", done: "good" };
+
+/** Part of a host's status, which the OpenAPI document does not describe. */
+export interface DrainStatus {
+  since: string;
+  fallback: DrainFallback;
+  settled: boolean;
+  running: number;
+  remaining: { resource: string; state: keyof typeof TONES; message: string }[];
+}
+
+interface DrainButtonProps {
+  host: { name: string; ref: string };
+  current: DrainStatus | undefined;
+  kind?: "quiet";
+  onDone?: () => void;
+}
+
+export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
+  const [fallback, setFallback] = useState<DrainFallback>("none");
+  const path = `${apiPath(host.ref)}/drain`;
+  const flags = fallback === "none" ? [] : ["--fallback", fallback];
+  return (
+    <DialogButton
+      label={t.drain}
+      kind={kind}
+      title={t.labelled(t.drain, host.name)}
+      confirm={t.drain}
+      danger={fallback !== "none"}
+      snippets={{
+        rempart: command("rempart", "host", "drain", host.name, ...flags),
+        requests: [{ method: "POST", path, body: { fallback } }],
+      }}
+      onOpen={() => setFallback(current?.fallback ?? "none")}
+      task={() => post(path, { fallback })}
+      onDone={onDone}
+    >
+      <p>{current ? t.drainAgainHint : t.drainHint}</p>
+      <Select
+        label={t.fallback}
+        value={fallback}
+        onValue={(value) => setFallback(value as DrainFallback)}
+        options={Object.entries(t.fallbacks)}
+        hint={t.fallbackHints[fallback]}
+      />
+    </DialogButton>
+  );
+}
+
+export function DrainProgress({ drain: { since, fallback, settled, running, remaining } }: { drain: DrainStatus }) {
+  const stage = !settled ? "active" : running ? "blocked" : "done";
+  return (
+    <section>
+      <h2>{t.drainProgress}</h2>
+      <div class={`notice ${STAGE_TONES[stage]}`} role="status">
+        <p>{t.drainStages[stage]}</p>
+      </div>
+      <dl class="facts">
+        {[
+          [t.runningGuests, number(running)],
+          [t.resourcesLeft, number(remaining.length)],
+          [t.started, ago(since)],
+          [t.fallback, t.fallbacks[fallback]],
+        ].map(([term, value]) => (
+          <div key={term}>
+            <dt>{term}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+      {remaining.length > 0 && (
+        <Table
+          caption={t.resourcesLeft}
+          rows={[...remaining].sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state))}
+          keyOf={(item) => item.resource + item.message}
+          columns={[
+            { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
+            { title: t.state, cell: ({ state }) => <Badge tone={TONES[state]}>{t.drainItemStates[state]}</Badge> },
+            {
+              title: t.details,
+              cell: ({ state, message }) =>
+                state === "migrating" ? <a href="/region/migrations">{message}</a> : <ApiMessage>{message}</ApiMessage>,
+            },
+          ]}
+        />
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,76 @@
+// The type of a host, and the parts that the list of hosts and a host's page share.
+
+import { post } from "../../api/call";
+import { apiPath } from "../../api/path";
+import type { HostResources, HostSpec, Resource, Status } from "../../api/resource";
+import { command } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { mebibytes } from "../../components/format";
+import { Meter } from "../../components/meter";
+import { Badge, Explanation } from "../../components/state";
+import { t } from "../../locales/region";
+import type { DrainStatus } from "./drain";
+
+export const HOSTS = "rempart.fleet/v1/hosts";
+
+const TONES = {
+  ready: "good",
+  joining: "busy",
+  cordoned: "off",
+  "no-hypervisor": "bad",
+  unreachable: "bad",
+  revoked: "off",
+} as const;
+
+/** The OpenAPI document describes only the common part of a host's status. */
+interface HostStatus extends Status {
+  hostState: keyof typeof TONES;
+  allocatable: HostResources;
+  allocated: HostResources;
+  instances: number;
+  host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
+  drain?: DrainStatus;
+}
+export type Host = Resource<HostSpec, HostStatus>;
+
+export const hostPage = (name: string) => `/region/hosts/${name}`;
+
+export const HostLink = ({ name }: { name: string }) => <a href={hostPage(name)}>{name}</a>;
+
+export const HostState = ({ view: { status } }: { view: Host }) =>
+  status ? <Badge tone={TONES[status.hostState]}>{t.hostStates[status.hostState]}</Badge> : null;
+
+/** Omits the explanation of a cordon during a drain, whose own progress says more. */
+export const HostExplanation = ({ view }: { view: Host }) =>
+  view.status?.drain && view.status.hostState === "cordoned" ? null : <Explanation view={view} />;
+
+export function Capacity({ status: { allocated, allocatable }, small }: { status: HostStatus; small?: boolean }) {
+  return (
+    <div class={small ? "meters small" : "meters"}>
+      <Meter label="vCPU" used={allocated.vcpus} limit={allocatable.vcpus} />
+      <Meter label={t.memory} used={allocated.memoryMiB} limit={allocatable.memoryMiB} show={mebibytes} />
+      {allocatable.diskMiB !== undefined && (
+        <Meter label={t.disk} used={allocated.diskMiB ?? 0} limit={allocatable.diskMiB} show={mebibytes} />
+      )}
+    </div>
+  );
+}
+
+export function Cordon({ view, kind }: { view: Host; kind?: "quiet" }) {
+  const { name, ref } = view.metadata;
+  const action = view.spec.cordoned ? "uncordon" : "cordon";
+  const path = `${apiPath(ref)}/${action}`;
+  return (
+    <DialogButton
+      label={t.cordonActions[action]}
+      kind={kind}
+      title={t.labelled(t.cordonActions[action], name)}
+      confirm={t.cordonActions[action]}
+      snippets={{ rempart: command("rempart", "host", action, name), requests: [{ method: "POST", path }] }}
+      task={() => post(path)}
+    >
+      <p>{t.cordonHints[action]}</p>
+      {view.status?.drain && <p>{t.endDrainHint}</p>}
+    </DialogButton>
+  );
+}

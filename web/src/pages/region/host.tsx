@@ -1,0 +1,92 @@
+// The page of one host: its capacity, the progress of its drain, and its instances and volumes.
+
+import { apiPath } from "../../api/path";
+import { usePolled } from "../../api/poll";
+import type { Placement, Placements } from "../../api/resource";
+import { ErrorNotice } from "../../components/button";
+import { errorMessage } from "../../components/dialog";
+import { mebibytes } from "../../components/format";
+import { Table } from "../../components/listing";
+import { ResourceLink } from "../../components/resource";
+import type { Params } from "../../components/router";
+import { t } from "../../locales/region";
+import { ApiMessage } from "../../messages";
+import { DrainButton, DrainProgress } from "./drain";
+import { Capacity, Cordon, HOSTS, HostExplanation, HostState, type Host } from "./host-status";
+import { MigrateButton, PLACEMENTS } from "./migrate";
+import { TenantResource } from "./tenant-resource";
+
+const POLL_MS = 2000;
+
+export function HostDetail({ params: { name = "" } }: { params: Params }) {
+  const { now: view, error } = usePolled<Host>(apiPath(`${HOSTS}/${name}`), POLL_MS);
+  const drain = view?.status?.drain;
+  return (
+    <>
+      <div class="row title">
+        <h1>{name}</h1>
+        {view && (
+          <>
+            <HostState view={view} />
+            <span class="end row">
+              <DrainButton host={view.metadata} current={drain} />
+              <Cordon view={view} />
+            </span>
+          </>
+        )}
+      </div>
+      {error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : !view && <p class="waiting">{t.loading}</p>}
+      {view && (
+        <>
+          <HostExplanation view={view} />
+          {view.status && <Capacity status={view.status} />}
+          {drain && <DrainProgress drain={drain} />}
+          <HostedResources host={name} />
+          <p>
+            <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+          </p>
+        </>
+      )}
+    </>
+  );
+}
+
+const sizeOf = ({ vcpus, memoryMiB = 0, diskMiB = 0 }: Placement) =>
+  vcpus === undefined ? mebibytes(diskMiB) : `${vcpus} vCPU · ${mebibytes(memoryMiB)}`;
+
+const stateOf = ({ state, power }: Placement) =>
+  (state === "active" && power ? t.power[power as keyof typeof t.power] : t.states[state as keyof typeof t.states]) ?? state;
+
+function HostedResources({ host }: { host: string }) {
+  const { now, error } = usePolled<Placements>(`${PLACEMENTS}?host=${encodeURIComponent(host)}`, POLL_MS);
+  return (
+    <section>
+      <h2>{t.hostedResources}</h2>
+      {error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : !now && <p class="waiting">{t.loading}</p>}
+      {now?.items.length === 0 && <div class="empty">{t.noHostedResources}</div>}
+      {now && now.items.length > 0 && (
+        <Table
+          caption={t.hostedResources}
+          rows={now.items}
+          keyOf={(item) => item.uid}
+          columns={[
+            { title: t.resource, cell: (item) => <TenantResource of={item.ref} /> },
+            {
+              title: t.state,
+              cell: (item) => (
+                <>
+                  {stateOf(item)}
+                  <small class="caption">
+                    <ApiMessage>{item.message}</ApiMessage>
+                  </small>
+                </>
+              ),
+            },
+            { title: t.size, cell: sizeOf, wide: true },
+            { title: "", cell: (item) => <MigrateButton resource={item.ref} /> },
+          ]}
+        />
+      )}
+    </section>
+  );
+}

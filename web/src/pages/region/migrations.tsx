@@ -1,0 +1,125 @@
+// The migrations of the region: those in progress first, then the most recent.
+
+import { useState } from "preact/hooks";
+import { post } from "../../api/call";
+import { apiPath } from "../../api/path";
+import type { MigrationSpec, MigrationStatus, Resource } from "../../api/resource";
+import { useWatch } from "../../api/watch";
+import { Button, ErrorNotice } from "../../components/button";
+import { command } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { ago, dateTime, mebibytes } from "../../components/format";
+import { Table, type Column } from "../../components/listing";
+import { Meter } from "../../components/meter";
+import { ResourceLink } from "../../components/resource";
+import { Badge } from "../../components/state";
+import { t } from "../../locales/region";
+import { ApiMessage } from "../../messages";
+import { HostLink } from "./host-status";
+import { MIGRATIONS, MigrateButton } from "./migrate";
+import { TenantResource } from "./tenant-resource";
+
+type Migration = Resource<MigrationSpec> & { status: MigrationStatus };
+
+const ROWS = 30;
+const MIB = 2 ** 20;
+const TONES = { succeeded: "good", failed: "bad", cancelled: "off", superseded: "off" } as const;
+
+const columns: () => Column<Migration>[] = () => [
+  { title: t.resource, cell: ({ status }) => <TenantResource of={status.subject} /> },
+  {
+    title: t.nav.hosts,
+    cell: ({ status: { source, target, live, cause } }) => (
+      <>
+        <HostLink name={source} /> → <HostLink name={target} />
+        <small class="caption">
+          {t.migrationModes[live ? "live" : "cold"]} · {t.migrationCauses[cause]}
+        </small>
+      </>
+    ),
+  },
+  { title: t.progress, cell: ({ status }) => <Progress status={status} /> },
+  {
+    title: t.started,
+    cell: ({ metadata: { createdAt = "" } }) => (
+      <time dateTime={createdAt} title={dateTime(createdAt)}>
+        {ago(createdAt)}
+      </time>
+    ),
+    wide: true,
+  },
+  { title: t.name, cell: (view) => <ResourceLink view={view} />, wide: true },
+  { title: "", cell: (view) => !view.status.outcome && <Cancel view={view} /> },
+];
+
+function Progress({ status: { phase, outcome, failure, sentBytes, totalBytes, conditions } }: { status: MigrationStatus }) {
+  // A transfer that is being aborted has another reason, and shows its message instead.
+  if (conditions?.[0]?.reason === "Transferring" && totalBytes > 0)
+    return (
+      <div class="meters small">
+        <Meter label={t.migrationPhases[phase]} used={sentBytes / MIB} limit={totalBytes / MIB} show={mebibytes} progress />
+      </div>
+    );
+  return (
+    <>
+      {phase === "finished" && outcome ? (
+        <Badge tone={TONES[outcome]}>{t.migrationOutcomes[outcome]}</Badge>
+      ) : (
+        <Badge tone="busy">{t.migrationPhases[phase]}</Badge>
+      )}
+      <small class="caption">
+        <ApiMessage>{failure ?? conditions?.[0]?.message}</ApiMessage>
+      </small>
+    </>
+  );
+}
+
+function Cancel({ view: { metadata } }: { view: Migration }) {
+  const path = `${apiPath(metadata.ref)}/cancel`;
+  return (
+    <DialogButton
+      label={t.cancelMigration}
+      kind="quiet"
+      title={t.labelled(t.cancelMigration, metadata.name)}
+      confirm={t.cancelMigration}
+      snippets={{ rempart: command("rempart", "migration", "cancel", metadata.name), requests: [{ method: "POST", path }] }}
+      task={() => post(path)}
+    >
+      <p>{t.cancelMigrationHint}</p>
+    </DialogButton>
+  );
+}
+
+const isFinished = ({ status }: Migration) => Number(status.phase === "finished");
+const startOf = ({ metadata }: Migration) => Date.parse(metadata.createdAt ?? "");
+const inListOrder = (a: Migration, b: Migration) => isFinished(a) - isFinished(b) || startOf(b) - startOf(a);
+
+export function Migrations() {
+  // The server keeps a bounded number of finished migrations, so the whole collection can be watched.
+  const { items, current, problem } = useWatch([MIGRATIONS]);
+  const [limit, setLimit] = useState(ROWS);
+  const all = ([...items.values()] as unknown as Migration[]).sort(inListOrder);
+  return (
+    <>
+      <div class="row title">
+        <h1>{t.nav.migrations}</h1>
+        <span class="end row">
+          <MigrateButton />
+        </span>
+      </div>
+      <ErrorNotice>{problem?.message}</ErrorNotice>
+      {!current ? (
+        <p class="waiting">{t.loading}</p>
+      ) : all.length ? (
+        <Table caption={t.nav.migrations} rows={all.slice(0, limit)} keyOf={(view) => view.metadata.ref} columns={columns()} />
+      ) : (
+        !problem && <div class="empty">{t.noMigrations}</div>
+      )}
+      {all.length > limit && (
+        <p>
+          <Button onClick={() => setLimit(limit + ROWS)}>{t.showMore}</Button>
+        </p>
+      )}
+    </>
+  );
+}

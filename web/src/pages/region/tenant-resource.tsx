@@ -1,0 +1,17 @@
+// The name of an instance or volume on an operator page, where resources of all tenants appear together.
+
+import { metadataOf } from "../../api/path";
+import { kindLabel } from "../../locales/kinds";
+
+/** `of` is the resource's `ref`. */
+export function TenantResource({ of }: { of: string }) {
+  const { kind, name, tenant, workspace } = metadataOf(of);
+  return (
+    <span title={of}>
+      <b>{name}</b>
+      <small class="caption">
+        {kindLabel(kind)} · {tenant}/{workspace}
+      </small>
+    </span>
+  );
+}
