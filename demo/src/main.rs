@@ -7,6 +7,7 @@
 mod command;
 mod directory;
 mod infrastructure;
+mod migration;
 mod processes;
 mod scenario;
 mod screen;

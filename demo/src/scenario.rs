@@ -1,4 +1,4 @@
-//! The demo's script: an operator sets up a cloud with two hosts, and a tenant creates two instances.
+//! The demo's script: an operator sets up a cloud with two hosts, a tenant creates two instances, and one of them migrates.
 //!
 //! Every step uses the CLI, as a user would. After a failure everything is left in place for inspection.
 
@@ -14,13 +14,14 @@ use serde_json::Value;
 use crate::Image;
 use crate::command;
 use crate::infrastructure::{self, Infrastructure};
+use crate::migration;
 use crate::screen::{Screen, print_line};
 
 /// Sets a password, which is the only way to log in on Debian's console.
 const DEBIAN_USER_DATA: &str = "#cloud-config\npassword: demo\nchpasswd: { expire: false }\n";
 const TINY_USER_DATA: &str = "#cloud-config\nmessage: bonjour de Rempart\n";
 
-/// The guests; one anti-affinity group keeps them on different hosts.
+/// The guests. They are not in an anti-affinity group, which would forbid the migration.
 const GUESTS: [&str; 2] = ["web-1", "web-2"];
 
 /// Builds the demo's guest image.
@@ -67,12 +68,12 @@ pub(crate) async fn play(dir: &Path, image: Image, first_port: u16) -> anyhow::R
     ])?;
     screen.done("the image is stored on a majority of the controllers");
 
-    print_line("\nAlice creates two instances that must run on different hosts.");
+    print_line("\nAlice creates two instances. Each goes to the host with the most free memory.");
     let (key, user_data) = (path("alice.pub"), path("user-data"));
     let created_at = Instant::now();
     for guest in GUESTS {
         let mut command = vec!["run", guest, "--image", image.name(), "--create-workspace"];
-        command.extend(["--ssh-key", &key, "--user-data", &user_data, "--anti-affinity-group", "web"]);
+        command.extend(["--ssh-key", &key, "--user-data", &user_data]);
         if guest == GUESTS[0] {
             command.push("--public-ip");
         }
@@ -100,7 +101,9 @@ pub(crate) async fn play(dir: &Path, image: Image, first_port: u16) -> anyhow::R
         screen.done(&format!("{meaning}, {seconds:.1} s after alice created it: {}", line.trim()));
     }
     show_console(&screen, image)?;
-    show_network(dir, &screen, image)?;
+    let public = show_network(dir, &screen, image)?;
+    let login = if image == Image::Debian { "debian" } else { "root" };
+    migration::show(dir, &screen, GUESTS[0], &format!("{login}@{public}"))?;
     next_steps(dir, &infrastructure, image);
     show_web_console(&screen)
 }
@@ -202,8 +205,9 @@ fn show_console(screen: &Screen, image: Image) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Shows traffic between the two guests across hosts, and from the external network to the guest with a public address.
-fn show_network(dir: &Path, screen: &Screen, image: Image) -> anyhow::Result<()> {
+/// Shows traffic between the two guests across hosts, and from the external network to the guest with a public address. Returns
+/// that address.
+fn show_network(dir: &Path, screen: &Screen, image: Image) -> anyhow::Result<String> {
     let status = |kind: &str| -> anyhow::Result<Value> {
         let view: Value = serde_json::from_str(&screen.capture(&["get", kind, GUESTS[0], "-o", "json"])?)?;
         Ok(view["status"].clone())
@@ -225,7 +229,7 @@ fn show_network(dir: &Path, screen: &Screen, image: Image) -> anyhow::Result<()>
     screen.run_outside(dir, &["ssh-keyscan", "-T", "20", "-t", "ed25519", public], true)?;
     screen.run_outside(dir, &["curl", "-sS", "-m", "3", &format!("http://{public}/")], false)?;
     print_line("This timeout is expected: the firewall (web-1's security group) blocks port 80 on purpose.");
-    Ok(())
+    Ok(public.to_owned())
 }
 
 fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image) {
@@ -250,8 +254,8 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image) {
         (format!("rempart run web-3 --image {name}{size} --data-volume data:1"), ""),
         ("rempart explain vm web-3".to_owned(), "explain its state"),
         ("rempart remove web-3 --yes".to_owned(), ""),
-        ("rempart --context operator host cordon host-1".to_owned(), "block new placements"),
-        ("rempart --context operator host uncordon host-1".to_owned(), ""),
+        ("rempart --context operator host drain host-2".to_owned(), "migrate its guests live"),
+        ("rempart --context operator host uncordon host-2".to_owned(), "return it to service"),
         (format!("kill -9 $(cat {dir}/c1.pid)"), "kill a controller, then use another:"),
         ("rempart --context alice-by-c2 list vms".to_owned(), ""),
         ("rempart-demo start c1".to_owned(), "it rejoins and catches up"),

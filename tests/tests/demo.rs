@@ -144,6 +144,8 @@ async fn demo_survives_interruption_and_cleans_up() {
     third.lines.read_to_string(&mut screen).expect("text");
     assert!(third.child.wait().expect("it ends").success(), "{screen}");
     assert!(screen.contains("removing it first") && screen.contains("tiny: user-data | message: bonjour"));
+    assert!(screen.contains("the SSH session stayed open"), "{screen}");
+    assert!(screen.lines().any(|line| line.contains(" live ") && line.contains(" succeeded ")), "{screen}");
 
     let address = screen.split("as alice: ").nth(1).and_then(|after| after.lines().next());
     let (controller, link) = address.and_then(|link| link.split_once("/sign-in#link=")).expect("an address");
