@@ -31,7 +31,7 @@ const NO_CAPACITY: &str = "no-room";
 /// Arguments of `host update`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Examples: rempart host update host-1 host-2 --run ./patch-{host}
+Examples: rempart host update host-1 host-2 --run './patch-host {host}'
           rempart host update --expect-reboot --run 'ssh root@{host} \"apt-get -y dist-upgrade && reboot\"'
 
 For each host in turn: checks that the installation has no urgent finding, drains the host, runs the command on
