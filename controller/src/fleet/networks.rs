@@ -47,9 +47,10 @@ impl CarriedNetworks {
         let mut changes = Vec::new();
         for (urn, uid) in local.iter().filter(|(urn, _)| may_differ(urn)) {
             let Some(network) = state.desired_network(host, urn) else { continue };
-            self.uids.insert(*uid);
+            // A network that returns to a host may equal the last one sent, which the host has removed since.
+            let is_new = self.uids.insert(*uid);
             let message = message(network);
-            if sent.changed(urn, &message.encode_to_vec()) {
+            if sent.changed(urn, &message.encode_to_vec()) || is_new {
                 changes.push(message);
             }
         }
