@@ -18,6 +18,10 @@ pub(super) const QUICK: [&str; 13] = [
     "epoch-runs-back",
 ];
 
+/// Bugs of migrations, which only some seeds have. Every ordinary test run verifies the first two.
+pub(super) const OF_MIGRATIONS: [&str; 3] =
+    ["target-runs-before-the-handover", "aborted-without-the-source", "copy-deleted-before-the-proof"];
+
 /// Bugs that take several seeds to find.
 pub(super) const SLOW: [&str; 18] = [
     "log-answers-before-the-fsync",

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use rempart_api::{Kind, StringMap, Urn};
-use rempart_model::{Command, DesiredObject, PowerAction, ReportCommand, Spec};
+use rempart_model::{
+    Command, DesiredObject, MigrationCommand, MigrationReport, PowerAction, ReportCommand, Spec,
+};
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 use uuid::Uuid;
@@ -15,6 +17,7 @@ use crate::replica::{Replica, propose_as_system};
 use crate::service::{Body, Call, Caller, Request, Service, ServiceError};
 
 use super::ledger::Ledger;
+use super::migrations::{self, protocol::MigrationOffer};
 use super::network::{Address, Content, Network, Packet};
 use super::rng::Rng;
 use super::workflows;
@@ -32,14 +35,14 @@ pub(super) enum ClientRequest {
     ReadAt { index: u64 },
     /// A command of the control plane or its operator.
     Propose(Box<Command>),
-    /// A host's report.
-    Report(ReportCommand),
+    /// A host's report on its objects and its migrations.
+    Report(ReportCommand, Vec<MigrationReport>),
     /// Get a host's desired state.
     Desired { host: String },
 }
 
 /// A host's desired state, stamped with the incarnation and log index.
-pub(super) type Desired = ((u64, u64), Vec<DesiredObject>);
+pub(super) type Desired = ((u64, u64), Vec<DesiredObject>, Vec<MigrationOffer>);
 
 /// A controller's response.
 #[derive(Clone)]
@@ -95,9 +98,19 @@ pub(super) async fn answer(
         }
         ClientRequest::ReadAt { index } => see((node, replica), index).await,
         ClientRequest::Propose(command) => propose(node, *command).await,
-        ClientRequest::Report(report) => {
+        ClientRequest::Report(report, migrations) => {
             if !node.is_leader() {
                 return Reply::NotLeader;
+            }
+            if !migrations.is_empty() {
+                let host = report.host.clone();
+                let command = Command::Migration(Box::new(MigrationCommand::Report { host, migrations }));
+                if replica.state().would_change(&command) {
+                    let reply = propose(node, command).await;
+                    if !matches!(reply, Reply::Done(_)) {
+                        return reply;
+                    }
+                }
             }
             if !replica.state().report_changes_anything(&report) {
                 return Reply::Done(None);
@@ -111,7 +124,7 @@ pub(super) async fn answer(
             let state = replica.state();
             let stamp = (state.core().incarnation, state.applied_index());
             let desired = state.on_host(&host).filter_map(|object| state.desired(object)).collect();
-            Reply::Desired((stamp, desired))
+            Reply::Desired((stamp, desired, migrations::protocol::offers(&state, &host)))
         }
     }
 }
@@ -194,6 +207,16 @@ impl ReadStage {
     }
 }
 
+/// The kind of requests that a client sends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ClientRole {
+    Tenant,
+    /// Only reads, at any replica.
+    Reader,
+    /// Migrations and drains.
+    Operator,
+}
+
 /// A client with one request in flight at a time.
 pub(super) struct Client {
     address: Address,
@@ -202,8 +225,7 @@ pub(super) struct Client {
     next_ms: u64,
     calls: u64,
     leader_hint: u64,
-    /// Whether the client only reads, at any replica.
-    only_reads: bool,
+    role: ClientRole,
     /// Whether it also sends batches and workflows.
     pub(super) sends_workflows: bool,
     /// Setup requests, which are sent first and in order.
@@ -223,7 +245,7 @@ impl Client {
             next_ms: 0,
             calls: 0,
             leader_hint: 1,
-            only_reads: false,
+            role: ClientRole::Tenant,
             sends_workflows: false,
             script,
             versions,
@@ -232,7 +254,12 @@ impl Client {
 
     /// Creates a client that only reads, at any replica.
     pub(super) fn reader(address: Address, seed: u64) -> Client {
-        Client { only_reads: true, ..Client::new(address, seed, Vec::new()) }
+        Client { role: ClientRole::Reader, ..Client::new(address, seed, Vec::new()) }
+    }
+
+    /// Creates a client that migrates instances and drains hosts.
+    pub(super) fn operator(address: Address, seed: u64) -> Client {
+        Client { role: ClientRole::Operator, ..Client::new(address, seed, migrations::script()) }
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -359,7 +386,7 @@ impl Client {
         }
         self.leader_hint = from;
         self.pending = None;
-        self.next_ms = now_ms + self.rng.between(0, if self.only_reads { 20 } else { 150 });
+        self.next_ms = now_ms + self.rng.between(0, if self.role == ClientRole::Reader { 20 } else { 150 });
     }
 
     fn send(&mut self, now_ms: u64, network: &Network) {
@@ -381,6 +408,11 @@ impl Client {
         let id = Uuid::from_u64_pair(self.rng.draw(), self.rng.draw());
         let (call, reads, operates) = match self.script.last() {
             Some((urn, spec, operates)) => (put(urn.clone(), spec, None), false, *operates),
+            None if self.role == ClientRole::Operator => {
+                let call = migrations::any_call(&mut self.rng);
+                let operates = call.urn().kind() != Kind::Instance;
+                (call, false, operates)
+            }
             None => {
                 let (call, reads) = self.any_call();
                 (call, reads, false)
@@ -391,7 +423,7 @@ impl Client {
         let request = Request::new(id, caller, call);
         let acknowledged = ledger.data().acknowledged;
         let reads = reads.then(|| {
-            if self.only_reads || self.rng.permille(500) {
+            if self.role == ClientRole::Reader || self.rng.permille(500) {
                 ReadStage::FollowerVote
             } else {
                 ReadStage::AtLeader
@@ -406,7 +438,7 @@ impl Client {
         let urn = Urn::in_workspace(kind, "t1", "w1", &name);
         let version = self.versions.get(&urn).copied().filter(|_| self.rng.permille(300));
         let if_unmodified_since = version.map(|version| version - version.min(self.rng.below(8) / 7));
-        if self.only_reads {
+        if self.role == ClientRole::Reader {
             return (Call::Get { urn }, true);
         }
         if self.sends_workflows && self.rng.permille(300) {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::fleet::{HostReport, HypervisorHealth, Virtualization};
+use rempart_api::migration::MigrationSupport;
 use rempart_model::{
     Command, DesiredInstance, DesiredObject, HostSeen, InstanceReport, ObjectReport, OffCause, ReportCommand,
     VolumeReport,
@@ -12,6 +13,7 @@ use uuid::Uuid;
 
 use super::clients::{ClientRequest, Desired, Reply};
 use super::ledger::Ledger;
+use super::migrations::protocol::{MigratingHost, MigrationRecords};
 use super::network::{Address, Content, Network, Packet};
 use super::rng::Rng;
 
@@ -52,6 +54,10 @@ pub(super) struct Host {
     pub(super) volumes: BTreeSet<Uuid>,
     /// The newest generation of each object that it realised.
     pub(super) observed_generations: BTreeMap<Uuid, u64>,
+    /// The newest power generation of each instance that it executed, including instances that have left.
+    pub(super) executed_generations: BTreeMap<Uuid, u64>,
+    migrations: MigrationRecords,
+    supports_migrations: bool,
     is_known: bool,
     leader_hint: u64,
     call: u64,
@@ -71,6 +77,9 @@ impl Host {
             guests: BTreeMap::new(),
             volumes: BTreeSet::new(),
             observed_generations: BTreeMap::new(),
+            executed_generations: BTreeMap::new(),
+            migrations: MigrationRecords::default(),
+            supports_migrations: false,
             is_known: false,
             leader_hint: 1,
             call: 0,
@@ -78,6 +87,11 @@ impl Host {
             next_ms: 0,
             turn: 0,
         }
+    }
+
+    /// Makes the host report support for migrations, and twice the capacity, so that they find a target.
+    pub(super) fn enable_migrations(&mut self) {
+        (self.supports_migrations, self.is_known, self.waits_until_ms) = (true, false, None);
     }
 
     pub(super) fn step(&mut self, now_ms: u64, members: &[u64], network: &Network, ledger: &Ledger) {
@@ -112,7 +126,7 @@ impl Host {
                 host: self.name.clone(),
                 uid: Uuid::from_u64_pair(self.rng.draw(), self.rng.draw()),
                 zone: "a".to_owned(),
-                report: observed(),
+                report: observed(self.supports_migrations),
                 at: Some(rempart_api::Timestamp::from_unix_ms(
                     1_800_000_000_000 + i64::try_from(now_ms).unwrap_or_default(),
                 )),
@@ -130,7 +144,9 @@ impl Host {
             _ => {
                 let objects = self.report();
                 let report = ReportCommand { host: self.name.clone(), objects };
-                (!report.objects.is_empty()).then_some(ClientRequest::Report(report))
+                let migrations = self.migrations.reports();
+                let is_empty = report.objects.is_empty() && migrations.is_empty();
+                (!is_empty).then_some(ClientRequest::Report(report, migrations))
             }
         }
     }
@@ -158,13 +174,14 @@ impl Host {
 
     /// Accepts a desired state like the agent's ledger: rejects all of it if the stamp is older, and an object if its epoch or
     /// generation is.
-    fn accept(&mut self, (stamp, desired): &Desired, ledger: &Ledger) {
+    fn accept(&mut self, (stamp, desired, offers): &Desired, ledger: &Ledger) {
         if *stamp < self.stamp {
             ledger.count("stale order refused");
             return;
         }
         self.stamp = *stamp;
-        for new in desired {
+        self.migrations.accept(offers);
+        for new in desired.iter().chain(offers.iter().flat_map(|offer| &offer.incoming)) {
             let (uid, epoch, generation) = identity(new);
             let known = self.received.get(&uid);
             if let Some(known) = known {
@@ -186,8 +203,9 @@ impl Host {
         let mut received = std::mem::take(&mut self.received);
         for pass in ["guests go", "volumes", "guests come"] {
             for ReceivedDesired { desired, reconciled } in received.values_mut() {
-                let (uid, _, generation) = identity(desired);
+                let (uid, epoch, generation) = identity(desired);
                 match (&*desired, pass) {
+                    _ if self.migrations.holds(uid, epoch) => continue,
                     (DesiredObject::Instance(instance), "guests go") if !instance.present => {
                         self.guests.remove(&uid);
                     }
@@ -221,6 +239,7 @@ impl Host {
             let disks = std::mem::take(&mut guest.disks);
             let (running, executed) = (instance.power.on, instance.power.generation);
             *guest = Guest { running, executed, disks, ..Guest::default() };
+            self.executed_generations.insert(instance.uid, executed);
         } else if instance.power.on && guest.rebooted {
             (guest.running, guest.rebooted) = (true, false);
         }
@@ -250,11 +269,14 @@ impl Host {
         for received in self.received.values_mut() {
             received.reconciled = false;
         }
+        self.migrations.interrupt();
         ledger.count("host rebooted");
     }
 
     fn report(&self) -> Vec<ObjectReport> {
-        let reconciled = self.received.iter().filter(|(_, received)| received.reconciled);
+        let reconciled = self.received.iter().filter(|(uid, received)| {
+            received.reconciled && !self.migrations.holds(**uid, identity(&received.desired).1)
+        });
         reconciled
             .map(|(uid, received)| match &received.desired {
                 DesiredObject::Volume(volume) => ObjectReport::Volume(VolumeReport {
@@ -291,6 +313,42 @@ impl Host {
     }
 }
 
+impl MigratingHost for Host {
+    fn records(&mut self) -> &mut MigrationRecords {
+        &mut self.migrations
+    }
+
+    fn epoch(&self, uid: Uuid) -> Option<u64> {
+        self.received.get(&uid).map(|received| identity(&received.desired).1)
+    }
+
+    fn has_copy(&self, uid: Uuid) -> bool {
+        self.volumes.contains(&uid) || self.guests.contains_key(&uid)
+    }
+
+    fn is_running(&self, uid: Uuid) -> bool {
+        self.guests.get(&uid).is_some_and(|guest| guest.running)
+    }
+
+    fn store_volume(&mut self, uid: Uuid) {
+        self.volumes.insert(uid);
+    }
+
+    fn kill_guest(&mut self, uid: Uuid) {
+        self.guests.entry(uid).and_modify(|guest| guest.running = false);
+    }
+
+    fn resume_guest(&mut self, uid: Uuid, power_generation: u64) {
+        self.guests.insert(uid, Guest { running: true, executed: power_generation, ..Guest::default() });
+    }
+
+    fn discard(&mut self, uid: Uuid) {
+        self.received.remove(&uid);
+        self.guests.remove(&uid);
+        self.volumes.remove(&uid);
+    }
+}
+
 fn identity(desired: &DesiredObject) -> (Uuid, u64, u64) {
     match desired {
         DesiredObject::Volume(volume) => (volume.uid, volume.epoch, volume.generation),
@@ -298,11 +356,13 @@ fn identity(desired: &DesiredObject) -> (Uuid, u64, u64) {
     }
 }
 
-fn observed() -> HostReport {
+fn observed(supports_migrations: bool) -> HostReport {
+    let scale = if supports_migrations { 2 } else { 1 };
     HostReport {
-        vcpus: VCPUS,
-        memory_mib: MEMORY_MIB,
-        disk_mib: DISK_MIB,
+        vcpus: VCPUS * scale,
+        memory_mib: MEMORY_MIB * u64::from(scale),
+        disk_mib: DISK_MIB * u64::from(scale),
+        migration: supports_migrations.then_some(MigrationSupport { max_parallel: 2, receives: true }),
         virtualization: Virtualization { uefi: true, ..Virtualization::default() },
         hypervisor: HypervisorHealth { available: true, ..HypervisorHealth::default() },
         ..HostReport::default()

@@ -184,7 +184,17 @@ impl InvariantChecker {
     /// Compares the hosts' actual state with the state recorded for them in State.
     pub(super) fn check_hosts(&self, hosts: &[Host], ledger: &Ledger) {
         let mut open: BTreeMap<Uuid, &str> = BTreeMap::new();
+        let mut running: BTreeMap<Uuid, &str> = BTreeMap::new();
+        // After a migration, the work may have been done by the previous host.
+        let newest = |uid: Uuid, of: fn(&Host) -> &BTreeMap<Uuid, u64>| {
+            hosts.iter().filter_map(|host| of(host).get(&uid).copied()).max().unwrap_or_default()
+        };
         for host in hosts {
+            for (uid, _) in host.guests.iter().filter(|(_, guest)| guest.running) {
+                let other = running.insert(*uid, &host.name);
+                ledger
+                    .check(other.is_none(), || format!("guest {uid} runs on {} and on {other:?}", host.name));
+            }
             for disk in host.guests.values().filter(|guest| guest.running).flat_map(|guest| &guest.disks) {
                 let other = open.insert(*disk, &host.name);
                 ledger.check(other.is_none(), || {
@@ -193,13 +203,13 @@ impl InvariantChecker {
             }
             for object in self.newest.on_host(&host.name) {
                 let Some(observed) = object.work().map(HostAssignment::observed) else { continue };
-                let done = host.observed_generations.get(&object.uid).copied().unwrap_or_default();
+                let done = newest(object.uid, |host| &host.observed_generations);
                 ledger.check(observed.generation <= done, || {
                     let recorded = observed.generation;
                     format!("{}: taken for realised is {recorded}, and {} did {done}", object.urn, host.name)
                 });
                 if let Detail::Instance(instance) = &object.detail {
-                    let executed = host.guests.get(&object.uid).map_or(0, |guest| guest.executed);
+                    let executed = newest(object.uid, |host| &host.executed_generations);
                     let recorded = instance.executed_power_generation;
                     ledger.check(recorded <= executed || object.is_deleting(), || {
                         format!("{}: power {recorded} is taken for done, {executed} is", object.urn)
@@ -215,7 +225,8 @@ impl InvariantChecker {
         for object in state.objects() {
             let (urn, phase) = (&object.urn, object.status.state);
             let Detail::Instance(instance) = &object.detail else {
-                if phase != Phase::Active {
+                let has_failed = phase == Phase::Error && urn.kind() == Kind::Migration;
+                if phase != Phase::Active && !has_failed {
                     return Some(format!("{urn} is {phase:?}"));
                 }
                 continue;
@@ -230,7 +241,8 @@ impl InvariantChecker {
                 continue;
             };
             let on = instance.power_state == PowerState::On;
-            if phase != Phase::Active || (instance.power.on && !on) {
+            // A resize may wait for capacity indefinitely.
+            if (phase != Phase::Active && instance.awaited.is_none()) || (instance.power.on && !on) {
                 return Some(format!("{urn} is {phase:?}, on: {on}: {instance:?}"));
             }
             let host = hosts.iter().find(|host| *host.name == *placement.host);
@@ -241,8 +253,11 @@ impl InvariantChecker {
         }
         for host in hosts {
             let uids = host.guests.keys().chain(&host.volumes);
-            if let Some(orphan) = uids.into_iter().find(|uid| state.by_uid(**uid).is_none()) {
-                return Some(format!("{orphan} exists on {}, but is not in the state", host.name));
+            let placement = |uid: &Uuid| state.by_uid(*uid)?.placement();
+            if let Some(orphan) =
+                uids.into_iter().find(|uid| placement(uid).is_none_or(|at| *at.host != *host.name))
+            {
+                return Some(format!("{orphan} exists on {}, but is not placed there", host.name));
             }
         }
         None
@@ -289,7 +304,7 @@ fn check_capacity(state: &State, ledger: &Ledger) {
     for host in state.of_kind(Kind::Host) {
         let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail) else { continue };
         let (mut vcpus, mut memory_mib, mut disk_mib) = (0, 0, 0);
-        for object in state.on_host(host.urn.name()) {
+        for object in state.on_host(host.urn.name()).chain(state.incoming_to(host.urn.name())) {
             match (&object.spec, &object.detail) {
                 (_, Detail::Instance(instance)) => {
                     let hardware = instance.hardware.as_ref();

@@ -21,6 +21,7 @@ mod hosts;
 mod invariants;
 mod ledger;
 mod machine;
+mod migrations;
 mod network;
 mod rng;
 mod setup;

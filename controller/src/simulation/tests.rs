@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::bugs::{QUICK, SLOW};
-use super::{RunResult, run};
+use super::bugs::{OF_MIGRATIONS, QUICK, SLOW};
+use super::{RunResult, run, workflows};
 
 /// Seeds of every ordinary run.
 const FIXED: [u64; 5] = [2, 7, 9, 12, 14];
@@ -17,18 +17,20 @@ const MORE: Range<u64> = 100..112;
 const FRESH: u64 = 2;
 /// Seeds that found the bugs of ordinary runs last time: tried first, for the others may take minutes.
 const FOUND_BY: [u64; 3] = [1, 2, 10];
+const MIGRATION_BUGS_FOUND_BY: [u64; 3] = [9, 12, 6];
 /// Maximum number of seeds for finding a planted bug.
-const SEEDS_PER_BUG: u64 = 40;
+const SEEDS_PER_BUG: usize = 40;
 /// Maximum time for finding a planted bug.
 const TIME_PER_BUG: Duration = Duration::from_secs(600);
 
 /// Events that the fixed seeds together must cover, or they prove nothing.
-const EXERCISED: [&str; 31] = [
+const EXERCISED: [&str; 33] = [
     "acknowledged",
     "asked again",
     "batch acknowledged",
     "clock jump",
     "controller replaced",
+    "copy discarded",
     "crash",
     "database away",
     "disk full",
@@ -36,6 +38,7 @@ const EXERCISED: [&str; 31] = [
     "hand-over",
     "host heard",
     "host rebooted",
+    "live handover",
     "packet doubled",
     "packet lost",
     "partition",
@@ -148,7 +151,10 @@ fn same_seed_gives_the_same_run() {
 /// Tries seeds until one detects the bug.
 fn find(bug: &'static str) -> Result<String, String> {
     let started_at = Instant::now();
-    for seed in FOUND_BY.into_iter().chain(1..=SEEDS_PER_BUG) {
+    let needs_migrations = OF_MIGRATIONS.contains(&bug);
+    let first = if needs_migrations { MIGRATION_BUGS_FOUND_BY } else { FOUND_BY };
+    let others = (1..).filter(|seed| !needs_migrations || workflows::are_in_run(*seed));
+    for seed in first.into_iter().chain(others.take(SEEDS_PER_BUG)) {
         if let Some((violation, _)) = run(seed, Some(bug)).violation {
             let (ms, line) =
                 (started_at.elapsed().as_millis(), violation.lines().next().unwrap_or_default().to_owned());
@@ -172,11 +178,16 @@ fn planted_bugs_are_found() {
     must_find(&QUICK);
 }
 
+#[test]
+fn planted_migration_bugs_are_found() {
+    must_find(&OF_MIGRATIONS[..2]);
+}
+
 /// Takes several minutes; part of `make sim`. `REMPART_SIM_BUG` selects a single bug.
 #[test]
 #[ignore = "takes minutes: make soak PART=planted-bugs"]
 fn every_planted_bug_is_found() {
     let only = std::env::var("REMPART_SIM_BUG").ok();
     let wanted = |bug: &&str| only.as_deref().is_none_or(|only| only == *bug);
-    must_find(&QUICK.into_iter().chain(SLOW).filter(wanted).collect::<Vec<_>>());
+    must_find(&QUICK.into_iter().chain(OF_MIGRATIONS).chain(SLOW).filter(wanted).collect::<Vec<_>>());
 }

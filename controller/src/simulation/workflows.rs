@@ -14,7 +14,7 @@ use super::rng::Rng;
 /// Pairs of security groups. Clients write the two of a pair only together, in one batch.
 const PAIRS: [[&str; 2]; 2] = [["g0-a", "g0-b"], ["g1-a", "g1-b"]];
 
-/// Returns whether the run of this seed has batches and workflows. The other runs stay at the first cluster version.
+/// Returns whether the run of this seed has batches, workflows and migrations. The other runs stay at the first cluster version.
 pub(super) fn are_in_run(seed: u64) -> bool {
     seed.is_multiple_of(3)
 }

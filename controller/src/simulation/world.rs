@@ -28,6 +28,7 @@ use super::faults::FaultInjector;
 use super::hosts::Host;
 use super::invariants::{InvariantChecker, check_history};
 use super::ledger::Ledger;
+use super::migrations;
 use super::network::{Content, FIRST_CLIENT_ADDRESS, Network, Packet};
 use super::rng::{Rng, hash};
 use super::setup::script;
@@ -209,6 +210,11 @@ impl World {
                 return self.ledger.violated(|| "the cluster version was not raised".to_owned());
             }
             self.clients.iter_mut().for_each(|client| client.sends_workflows = true);
+            self.hosts.iter_mut().for_each(Host::enable_migrations);
+            self.clients.push(Client::operator(FIRST_CLIENT_ADDRESS + CLIENTS + 1, self.environment.seed));
+            if !self.run_until(SETUP_MS, |world| world.clients.iter().all(Client::is_set_up)) {
+                return self.ledger.violated(|| "the operator did not complete its setup".to_owned());
+            }
         }
         self.log_event("set up");
         self.under_load = true;
@@ -287,6 +293,7 @@ impl World {
         for host in &mut self.hosts {
             host.step(now_ms, &members, &self.network, &self.ledger);
         }
+        migrations::step(&mut self.hosts, &mut self.rng, self.under_load, &self.ledger);
         self.operate(now_ms, &members);
         self.check_invariants();
     }
@@ -432,7 +439,7 @@ impl World {
                 return Some(format!("on {id} the voters are {voters:?}, to be {members:?}"));
             }
         }
-        self.invariants.unconverged(&self.hosts)
+        self.invariants.unconverged(&self.hosts).or_else(|| migrations::unconverged(&self.invariants.newest))
     }
 }
 
