@@ -59,6 +59,8 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     let own = |block: &IpNet| format!("{} saddr {} drop", family(block.addr()), block.trunc());
     rules.chain("may_enter", "", network.blocks.iter().map(own));
     let world = [
+        // The guest has just migrated. Its new host would take the translated packet for another connection, and reset both.
+        "iifname \"wan\" oifname \"vx\" drop",
         "ct state established,related accept",
         "iifname \"wan\" jump may_enter",
         "iifname \"wan\" ct status dnat accept",
