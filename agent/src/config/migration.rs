@@ -19,6 +19,10 @@ pub struct MigrationSettings {
     /// Bandwidth limit of each outgoing migration, in MiB per second; unlimited by default.
     #[arg(long, env = "REMPART_AGENT_MIGRATION_MIB_PER_SECOND", value_parser = clap::value_parser!(u32).range(1..))]
     pub migration_mib_per_second: Option<u32>,
+    /// Pause of a guest that a live migration aims for, in milliseconds; defaults to 30, or 2000 for emulated guests. It rises up
+    /// to 16 times for a guest that writes too quickly.
+    #[arg(long, env = "REMPART_AGENT_MIGRATION_PAUSE_MS", value_parser = clap::value_parser!(u64).range(1..=60_000))]
+    pub migration_pause_ms: Option<u64>,
     /// Directory of libvirt's logs, from which the agent removes the wrapped volume keys of migrated guests.
     #[arg(long, env = "REMPART_AGENT_LIBVIRT_LOG_DIR", default_value = "/var/log/libvirt")]
     pub libvirt_log_dir: PathBuf,

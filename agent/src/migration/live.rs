@@ -15,7 +15,7 @@ use crate::desired::migration::Migration;
 use crate::ledger::migrations::MigrationProgress;
 use crate::vm::definition::{self, target_name};
 use crate::vm::migration::SendRequest;
-use crate::vm::{GuestDisk, HypervisorError};
+use crate::vm::{Acceleration, GuestDisk, HypervisorError};
 use rustix::process::Signal;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -27,9 +27,11 @@ const POLL: Duration = Duration::from_millis(200);
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for libvirt to act on an abort, before its connections are cut.
 const ABORT_GRACE: Duration = Duration::from_secs(2);
-/// The longest pause that QEMU plans for. It doubles with each pass over the memory after the first few, up to the maximum.
+/// The longest pause that QEMU plans for. It doubles with each pass over the memory after the first few.
 const FIRST_PAUSE_MS: u64 = 30;
-const MAX_PAUSE_MS: u64 = 500;
+/// Before version 9.0, QEMU can miss an emulated guest's writes to pages that it sends twice. With this pause, one pass usually does.
+const EMULATED_PAUSE_MS: u64 = 2000;
+const MAX_DOUBLINGS: u64 = 4;
 const PASSES_AT_FIRST_PAUSE: u64 = 3;
 
 enum Event {
@@ -82,14 +84,18 @@ impl Migrations {
             disks: overlaid.iter().map(|disk| target_name(disk.slot)).collect(),
             bandwidth_mib: self.bandwidth_mib(migration),
         };
-        migrator.allow_pause(instance, FIRST_PAUSE_MS)?;
+        let is_emulated = self.context.executor.hypervisor.survey()?.acceleration == Acceleration::Emulation;
+        let default_pause_ms = if is_emulated { EMULATED_PAUSE_MS } else { FIRST_PAUSE_MS };
+        let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
+        migrator.allow_pause(instance, pause_ms)?;
         let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
         std::thread::Builder::new()
             .name("migration".to_owned())
             .spawn(move || events.send(Event::Ended(migrator.send(instance, &request))).is_ok())?;
         std::thread::scope(|scope| {
             let (_watching, ended) = mpsc::channel();
-            let watcher = scope.spawn(move || self.watch(instance, relays, meter, &cancelled, &ended));
+            let watcher =
+                scope.spawn(move || self.watch(instance, pause_ms, relays, meter, &cancelled, &ended));
             match event.recv() {
                 Ok(Event::Complete(complete)) => {
                     qemu.signal(Signal::STOP)?;
@@ -134,13 +140,14 @@ impl Migrations {
     fn watch(
         &self,
         instance: Uuid,
+        first_pause_ms: u64,
         mut relays: JoinSet<()>,
         mut meter: ProgressMeter<'_>,
         cancelled: &Cancelled,
         ended: &mpsc::Receiver<()>,
     ) -> Option<&'static str> {
         let migrator = &self.context.migrator;
-        let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), FIRST_PAUSE_MS);
+        let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), first_pause_ms);
         let mut aborted: Option<(&'static str, Instant)> = None;
         while ended.recv_timeout(POLL) == Err(mpsc::RecvTimeoutError::Timeout) {
             let stalled = (advanced.elapsed() > STALL_TIMEOUT)
@@ -166,8 +173,8 @@ impl Migrations {
                     meter.file_bytes + sent_bytes,
                     meter.file_bytes + sent_bytes + progress.remaining_bytes,
                 );
-                let wanted = MAX_PAUSE_MS
-                    .min(FIRST_PAUSE_MS << progress.passes.saturating_sub(PASSES_AT_FIRST_PAUSE).min(8));
+                let wanted = first_pause_ms
+                    << progress.passes.saturating_sub(PASSES_AT_FIRST_PAUSE).min(MAX_DOUBLINGS);
                 if wanted > pause_ms && migrator.allow_pause(instance, wanted).is_ok() {
                     pause_ms = wanted;
                 }

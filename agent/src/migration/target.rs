@@ -131,12 +131,10 @@ impl Migrations {
         }
         let mut power = None;
         if let Some(instance) = migration.live.and(migration.instance()) {
+            // Before the guest's first packets, which would be judged as new connections.
+            let tracked = connections();
+            executor.networks.iter().for_each(|networks| networks.track(&tracked));
             let resumed = executor.hypervisor.unpause(instance);
-            executor
-                .networks
-                .iter()
-                .zip([connections()])
-                .for_each(|(networks, tracked)| networks.track(&tracked));
             self.switch_networks(migration);
             resumed?;
             let is_running = self.domain(instance)?.is_some_and(|domain| domain.running);

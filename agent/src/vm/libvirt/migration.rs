@@ -85,17 +85,29 @@ impl Migrator for Libvirt {
             _ = connection.close();
             sent
         });
-        sent.map_err(|error| CallFailure::refused(error.message()).for_domain("migrate", uuid))
+        let explain = |error: Error| match error.message() {
+            message if message.contains("client socket is closed") => {
+                CallFailure::refused("the connection to the target's agent or libvirt was lost")
+            }
+            message => CallFailure::refused(message),
+        };
+        sent.map_err(|error| explain(error).for_domain("migrate", uuid))
     }
 
     fn progress(&self, uuid: Uuid) -> Result<Option<SendProgress>, HypervisorError> {
-        self.call_domain("read a job", uuid, Ok(None), |domain| {
+        // Polled, and therefore not logged.
+        let progress = self.call(CallTimeout::Change, move |link| {
+            let domain = match Domain::lookup_by_uuid(link.connect(), uuid) {
+                Err(error) if error.code() == ErrorNumber::NoDomain => return Ok(None),
+                found => &DomainHandle::new(found?),
+            };
             job_progress(domain).or_else(|error| match error.code() {
                 // Between two phases, libvirt has a job but no statistics.
                 ErrorNumber::OperationUnsupported => Ok(Some(SendProgress::default())),
                 _ => off_after_all(domain, error).map(|()| None),
             })
-        })
+        });
+        progress.map_err(|failure| failure.for_domain("read a job", uuid))
     }
 
     fn allow_pause(&self, uuid: Uuid, milliseconds: u64) -> Result<(), HypervisorError> {
