@@ -58,6 +58,15 @@ impl Connection {
         assert_eq!(sums, format!("{} -", sha256_of(&records)), "after {count} records");
     }
 
+    /// Writes `mib` MiB that are not zero to the standard input of `sink`.
+    #[track_caller]
+    pub(super) fn fill(&mut self, mib: u32, sink: &str) {
+        let line = format!(
+            "head -c 1048576 /dev/urandom >/run/m; i=0; while [ $((i+=1)) -le {mib} ]; do echo /run/m; done | xargs cat | {sink}; echo $?"
+        );
+        assert_eq!(self.run(&line), "0");
+    }
+
     /// Writes and syncs the record `number` on each disk.
     pub(super) fn write_record(&mut self, number: usize) -> io::Result<()> {
         let sector = FIRST_SECTOR + number;
@@ -84,17 +93,23 @@ impl Writer {
     pub(super) fn start(mut connection: Connection, mut count: usize) -> Writer {
         let (stop, stopped) = mpsc::channel();
         let thread = std::thread::spawn(move || {
-            loop {
-                let is_last =
-                    stopped.recv_timeout(Duration::from_millis(200)) != Err(mpsc::RecvTimeoutError::Timeout);
-                if let Err(error) = connection.write_record(count) {
-                    return (Err(error), count);
+            let mut write = || {
+                // Packets are in flight at every handover.
+                for round in 1.. {
+                    let is_last = stopped.recv_timeout(Duration::from_millis(20))
+                        != Err(mpsc::RecvTimeoutError::Timeout);
+                    connection.try_run("echo")?;
+                    if is_last || round % 10 == 0 {
+                        connection.write_record(count)?;
+                        count += 1;
+                    }
+                    if is_last {
+                        break;
+                    }
                 }
-                count += 1;
-                if is_last {
-                    return (Ok(connection), count);
-                }
-            }
+                Ok(())
+            };
+            (write().map(|()| connection), count)
         });
         Writer { stop, thread }
     }

@@ -14,7 +14,9 @@ pub(super) enum Phase {
     Files,
     /// The target's QEMU is receiving.
     Memory,
-    /// The source's guest is paused for the last pass and the handover.
+    /// The source's guest is paused for the last pass.
+    Pause,
+    /// The source has killed its QEMU.
     Handover,
     /// The guest runs on the target, where overlays are being merged.
     Arrival,
@@ -54,7 +56,8 @@ pub(super) fn wait_for(scenario: &Scenario, phase: Phase) {
     while !match phase {
         Phase::Files => !files(&incoming).is_empty(),
         Phase::Memory => target.pid().is_some(),
-        Phase::Handover => target.pid().is_some() && !source.is_running(),
+        Phase::Pause => target.pid().is_some() && !source.is_running(),
+        Phase::Handover => source.pid().is_none(),
         Phase::Arrival => target.is_running(),
     } {
         assert!(start.elapsed() < WAIT_TIMEOUT, "the migration did not reach {phase:?}");
@@ -70,7 +73,8 @@ async fn kill_each(mut scenario: Scenario, phases: &[Phase]) {
         let name = format!("{phase:?} {victim:?}");
         let has_no_process = matches!(
             (phase, victim),
-            (Phase::Files, Victim::Qemu(Side::Target)) | (Phase::Arrival, Victim::Qemu(Side::Source))
+            (Phase::Files, Victim::Qemu(Side::Target))
+                | (Phase::Handover | Phase::Arrival, Victim::Qemu(Side::Source))
         );
         if has_no_process || !name.contains(&selection) {
             continue;
@@ -86,7 +90,10 @@ async fn kill_each(mut scenario: Scenario, phases: &[Phase]) {
         let status = scenario.finished(&migration).await;
         scenario.fixture.log_progress(&format!("  {} {}", status["outcome"], status["failure"]));
         let has_moved = status["outcome"] == "succeeded";
-        assert!(has_moved || victim != Victim::Leader && phase != Phase::Arrival, "{name}: {status}");
+        assert!(
+            has_moved || victim != Victim::Leader && !matches!(phase, Phase::Handover | Phase::Arrival),
+            "{name}: {status}"
+        );
         if victim == Victim::Qemu(if has_moved { Side::Target } else { Side::Source }) {
             assert!(!scenario.stop_writing(), "{name}: the guest outlived its only QEMU");
             scenario.reconnect().await;
@@ -120,7 +127,7 @@ async fn kill(scenario: &mut Scenario, victim: Victim, leader: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_volumes_survive_a_crash_during_the_transfer() {
     let scenario = Scenario::open(Fixture::open_with(3, |_, _| {}).await, "le500", Some("le500")).await;
-    kill_each(scenario, &[Phase::Files, Phase::Memory]).await;
+    kill_each(scenario, &[Phase::Files, Phase::Memory, Phase::Pause]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -132,5 +139,5 @@ async fn local_volumes_survive_a_crash_around_the_handover() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shared_volumes_survive_a_crash_in_every_phase() {
     let scenario = Scenario::open(Fixture::open_with(3, with_pool).await, "shared", None).await;
-    kill_each(scenario, &[Phase::Memory, Phase::Handover, Phase::Arrival]).await;
+    kill_each(scenario, &[Phase::Memory, Phase::Pause, Phase::Handover, Phase::Arrival]).await;
 }

@@ -76,12 +76,14 @@ async fn measure(scenario: &mut Scenario) -> [f64; 3] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
 async fn live_migration_compared_with_virsh() {
-    let mut scenario = Scenario::open(Fixture::open_with(1, with_pool).await, "le500", None).await;
-    let fill = format!(
-        "mkdir /fill; mount -t tmpfs -o size=90% none /fill; yes | head -c 1m >/run/m; i=0; \
-         while [ $((i+=1)) -le {FILLED_MIB} ]; do cat /run/m; done >/fill/f; echo $?"
-    );
-    assert_eq!(scenario.connection().run(&fill), "0");
+    // libvirt's default. Rempart's own for KVM is shorter, which would corrupt an emulated guest of QEMU 7.2.
+    let fixture = Fixture::open_with(1, |agent, dir| {
+        with_pool(agent, dir);
+        agent.environment.push(("REMPART_AGENT_MIGRATION_PAUSE_MS", "300".to_owned()));
+    });
+    let mut scenario = Scenario::open(fixture.await, "le500", None).await;
+    assert_eq!(scenario.connection().run("mkdir /fill; mount -t tmpfs -o size=90% none /fill; echo $?"), "0");
+    scenario.connection().fill(FILLED_MIB, "cat >/fill/memory");
     let [time, pause, silence] = measure(&mut scenario).await;
     println!("local volume: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s");
     scenario.migrate(json!({ "pool": "nas" })).await;

@@ -82,12 +82,11 @@ async fn other_operations_end_a_migration_or_follow_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guest_that_dirties_memory_quickly_arrives() {
     let mut scenario = Scenario::open(Fixture::open().await, "le500", None).await;
-    let fill = "head -c 8m /dev/urandom >/run/kept; \
-                (while :; do dd if=/dev/zero bs=1M count=64 | tr '\\0' x | dd of=/run/dirty bs=1M conv=notrunc; done) >/dev/null 2>&1 & \
-                (while :; do cp /run/dirty /run/copy; done) >/dev/null 2>&1 & sha256sum /run/kept";
-    let sum = scenario.connection().run(fill);
-    scenario.migrate(json!({ "bandwidthMiB": 40 })).await;
-    assert_eq!(scenario.connection().run("sha256sum /run/kept"), sum);
+    scenario.connection().fill(100, "cat >/run/kept");
+    let dirty = "while :; do dd if=/run/kept of=/run/copy bs=1M conv=notrunc; done >/dev/null 2>&1 & md5sum /run/kept";
+    let sum = scenario.connection().run(dirty);
+    scenario.migrate(json!({ "bandwidthMiB": 20 })).await;
+    assert_eq!(scenario.connection().run("md5sum /run/kept"), sum);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

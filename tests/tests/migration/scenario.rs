@@ -149,7 +149,8 @@ impl Scenario {
     /// Stops the writer, and returns whether its connection has survived. If so, checks the records through it.
     pub(super) fn stop_writing(&mut self) -> bool {
         let (connection, records) = self.writer.take().expect("a writer").finish();
-        (self.connection, self.records) = (connection.ok(), records);
+        self.connection = connection.inspect_err(|error| eprintln!("the connection was lost: {error}")).ok();
+        self.records = records;
         self.connection.iter_mut().for_each(|connection| connection.check_records(records));
         assert!(!self.watchdog.1.is_finished(), "two copies of the guest ran");
         self.connection.is_some()
@@ -205,7 +206,7 @@ impl Scenario {
 
     /// Stops the writer, and asserts that the guest kept its connection and data, and is on one host.
     pub(super) async fn assert_undisturbed(&mut self) {
-        assert!(self.stop_writing(), "the connection was lost");
+        assert!(self.stop_writing(), "the connection was lost: {}", self.guest.console());
         assert_eq!(self.guest.boots(), self.boots, "the serial log follows the guest");
         self.assert_on_one_host().await;
     }

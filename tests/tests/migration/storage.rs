@@ -108,8 +108,7 @@ async fn guest_stays_when_the_target_disk_is_full() {
     fixture.operator.act(&host(1), "cordon").await.expect("accepted");
     let mut scenario = Scenario::open(fixture, "le500", None).await;
     scenario.fixture.operator.act(&host(1), "uncordon").await.expect("accepted");
-    let fill = "yes | head -c 100m | dd of=/dev/vda bs=1M seek=400 conv=fsync 2>/dev/null; echo $?";
-    assert_eq!(scenario.connection().run(fill), "0");
+    scenario.connection().fill(100, "dd of=/dev/vda bs=1M seek=400 conv=fsync 2>/dev/null");
     scenario.start_writing();
     let migration = scenario.request(json!({})).await;
     let status = scenario.finished(&migration).await;

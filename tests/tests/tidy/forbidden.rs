@@ -153,6 +153,9 @@ const MAY_SLEEP: Exceptions = &[
     ("agent/src/reconcile/tests.rs", "allows time for a second guest start, which must not happen"),
     ("agent/src/vm/libvirt/tests.rs", "waits until libvirt counts as unresponsive"),
     ("agent/tests/libvirt.rs", "`await_that`: polls for a condition"),
+    ("demo/src/migration.rs", "paces the probes of an SSH session"),
+    ("tests/tests/migration/faults.rs", "`wait_for`: polls for a phase that lasts milliseconds"),
+    ("tests/tests/migration/figures.rs", "polls libvirtd's state to time the guest's pause"),
     ("controller/src/raft/tests/cluster.rs", "`eventually`: polls a replica's status"),
     (
         "controller/src/store/embedded/tests/crashes.rs",

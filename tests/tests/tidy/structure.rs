@@ -88,6 +88,14 @@ pub(crate) fn module_docs(tree: &SourceTree) -> Vec<Finding> {
 /// it.
 const UNSAFE: Exceptions = &[
     (
+        "agent/src/vm/libvirt/commit.rs",
+        "libvirt calls that the binding does not wrap; every argument outlives its call",
+    ),
+    (
+        "agent/src/vm/libvirt/migration.rs",
+        "libvirt calls that the binding lacks, or whose result it frees with the wrong allocator",
+    ),
+    (
         "agent/src/vm/libvirt/disk_errors.rs",
         "a libvirt call that the binding does not wrap; the buffer is large enough for the whole result, which is freed",
     ),

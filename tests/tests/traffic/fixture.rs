@@ -297,9 +297,14 @@ pub(crate) fn address(guest: &Guest) -> String {
 }
 
 impl Guest {
+    /// Returns the serial log.
+    pub(crate) fn console(&self) -> String {
+        console(&self.agent, &self.uid)
+    }
+
     /// Returns the number of boots in the serial log.
     pub(crate) fn boots(&self) -> usize {
-        console(&self.agent, &self.uid).matches("tiny: ready").count()
+        self.console().matches("tiny: ready").count()
     }
 
     /// Waits until the guest prints `text` on its console, and returns that line.
