@@ -169,6 +169,12 @@ pub(super) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
                 format!("{} unmanaged libvirt domains, left untouched: {}", names.len(), names.join(", ")),
             )
         }
+        HostState::Cordoned if host.drain.is_some() => both(
+            "Cordoned",
+            format!(
+                "{name} is being drained: its instances and volumes move to other hosts. Uncordon it to end the drain."
+            ),
+        ),
         HostState::Cordoned => both(
             "Cordoned",
             format!(

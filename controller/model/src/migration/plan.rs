@@ -67,7 +67,7 @@ impl<'a> MigrationPlan<'a> {
         let by_name = || state.get(&spec.resource.parse::<Urn>().ok()?);
         let named = Uuid::try_parse(&spec.resource).ok().and_then(|uid| state.by_uid(uid)).or_else(by_name);
         let Some(named) = named.filter(|object| object.work().is_some()) else {
-            let why = "names no instance or volume; list them with: rempart fleet placements";
+            let why = "names no instance or volume; list them with: rempart fleet instances";
             return Err(Refusal::invalid(vec![FieldError::new("/spec/resource", why)]));
         };
         Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, &why))
