@@ -14,7 +14,7 @@ mod pool;
 pub use last_desired::{LastDesired, LastDisk, LastInstance, LastObject, LastVolume};
 pub use orphans::{
     BlobOrphan, BlobOrphanClass, BlobOrphans, Leftover, LeftoverPart, NotAsked, Orphan, OrphanClass, Orphans,
-    Repair,
+    Repair, UnreportedController,
 };
 pub use placement::{Placement, PlacementQuery, Placements};
 pub use pool::{HostPool, PoolStatus, VolumePool};
