@@ -133,7 +133,7 @@ mod tests {
         let [original, copy] = [(); 2].map(|()| tempfile::tempfile().unwrap());
         let size_bytes = 64 << 20;
         original.set_len(size_bytes).unwrap();
-        let data: Vec<u8> = (0..MAX_EXTENT_BYTES + 5000).map(|position| position as u8 | 1).collect();
+        let data: Vec<u8> = (1..=u8::MAX).cycle().take(MAX_EXTENT_BYTES + 5000).collect();
         for offset in [0, 40 << 20] {
             original.write_all_at(&data, offset).unwrap();
         }
@@ -147,7 +147,7 @@ mod tests {
             .unwrap();
         });
         let content = |file: &File| {
-            let mut bytes = vec![0; size_bytes as usize];
+            let mut bytes = vec![0; usize::try_from(size_bytes).unwrap()];
             file.read_exact_at(&mut bytes, 0).unwrap();
             bytes
         };

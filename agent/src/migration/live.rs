@@ -158,6 +158,10 @@ impl Migrations {
                     .or(stalled)
                     .map(|why| (why, Instant::now()))
             });
+            // libvirt also cancels by itself, when it loses the target.
+            if advanced.elapsed() > ABORT_GRACE {
+                migrator.complete_cancellation(instance);
+            }
             if let Some((_, since)) = aborted {
                 if since.elapsed() > ABORT_GRACE {
                     relays.abort_all();

@@ -369,6 +369,7 @@ impl Migrations {
         let mut power = None;
         if let Some(instance) = migration.live.and(migration.instance()) {
             self.context.libvirt.qemu(instance)?.map(|qemu| qemu.signal(Signal::CONT)).transpose()?;
+            self.context.migrator.complete_cancellation(instance);
             if self.context.migrator.progress(instance)?.is_some() {
                 self.context.migrator.abort(instance)?;
                 return Err(MigrationError::Waiting("libvirt to end the migration"));

@@ -19,6 +19,8 @@ pub trait Migrator: Send + Sync + 'static {
     fn allow_pause(&self, uuid: Uuid, milliseconds: u64) -> Result<(), HypervisorError>;
     /// Asks a guest's migration to end. Does nothing if it has none.
     fn abort(&self, uuid: Uuid) -> Result<(), HypervisorError>;
+    /// Completes the cancellation of a guest's migration if that hangs with the guest paused. Does nothing otherwise.
+    fn complete_cancellation(&self, uuid: Uuid);
 }
 
 /// The parameters of [`Migrator::send`]. The sockets' paths are those that the hypervisor service sees, on both hosts.

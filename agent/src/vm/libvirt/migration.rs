@@ -116,6 +116,16 @@ impl Migrator for Libvirt {
         })
     }
 
+    fn complete_cancellation(&self, uuid: Uuid) {
+        // A refusal means that nothing hangs.
+        _ = self.call(CallTimeout::Change, move |link| {
+            super::monitor::wake_cancelled_migration(&DomainHandle::new(Domain::lookup_by_uuid(
+                link.connect(),
+                uuid,
+            )?))
+        });
+    }
+
     fn abort(&self, uuid: Uuid) -> Result<(), HypervisorError> {
         self.call_domain("abort a migration", uuid, Ok(()), |domain| {
             // SAFETY: `domain` is one of libvirt's.

@@ -1,4 +1,4 @@
-//! QMP commands for which libvirt has no API: internal snapshots of a running guest's disks.
+//! QMP commands for which libvirt has no API, such as internal snapshots of a running guest's disks.
 //!
 //! libvirt passes the command through and taints the domain ("custom-monitor" in its log). No state that libvirt tracks changes: a
 //! disk has the same file before and after.
@@ -25,6 +25,12 @@ pub(super) fn drop_snapshot(domain: &Domain, snapshot: Uuid, disk: &Path) -> Res
     let name = snapshot.hyphenated().to_string();
     let arguments = json!({ "device": node(domain, disk)?, "name": name });
     execute(domain, "blockdev-snapshot-delete-internal-sync", &arguments).map(drop)
+}
+
+/// Wakes a migration thread that was cancelled just as it paused the guest: QEMU 7.2 then waits for ever. Fails in any other
+/// state.
+pub(super) fn wake_cancelled_migration(domain: &Domain) -> Result<(), CallFailure> {
+    execute(domain, "migrate-continue", &json!({ "state": "cancelling" })).map(drop)
 }
 
 /// Returns QEMU's node name for a disk.
