@@ -46,7 +46,7 @@ pub(crate) enum MigrationStep {
     Fail(String),
     /// Nothing is left to prove, because every member is being deleted.
     CleanUp,
-    /// The host that should delete its copy was revoked.
+    /// The host that should confirm or delete its copy was revoked.
     Finish,
 }
 
@@ -177,6 +177,8 @@ impl State {
             // A revoked source never reports its decision, which stops mattering once an operator has released the members.
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
                 .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
+            // The source's copy may be the only one left, so it stays, as an orphan.
+            MigrationPhase::Confirming if is_revoked(target) => Some(MigrationStep::Finish),
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
             MigrationPhase::CleaningUp => is_revoked(detail.loser()?).then_some(MigrationStep::Finish),
             MigrationPhase::Finished => None,

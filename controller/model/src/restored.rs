@@ -199,10 +199,8 @@ fn end_migration(object: &mut Object, now: Timestamp) {
         work.set_incoming(None);
     }
     match &mut object.detail {
-        Detail::Instance(instance) => {
-            if instance.is_stopped_for_migration() {
-                instance.pending.iter_mut().for_each(|change| change.migration = false);
-            }
+        Detail::Instance(instance) if instance.is_stopped_for_migration() => {
+            instance.pending.iter_mut().for_each(|change| change.migration = false);
         }
         Detail::Host(host) => host.drain = None,
         Detail::Migration(detail) if detail.progress.phase != MigrationPhase::Finished => {

@@ -422,7 +422,10 @@ async fn compare(fleet: &Fleet, host: &str, inventory: &Everything) -> Result<()
     if state.read_only().is_none() || reported_incarnation != state.core().incarnation {
         return Ok(());
     }
-    let compare = CompareCommand { host: host.to_owned(), things: wire::inventory(inventory)? };
+    let mut compare = CompareCommand { host: host.to_owned(), things: wire::inventory(inventory)? };
+    if state.core().version < ClusterVersion::WITH_MIGRATIONS {
+        compare.things.iter_mut().for_each(|thing| thing.moved = None);
+    }
     tracing::info!(things = compare.things.len(), "received the host's inventory");
     fleet.propose(Command::Compare(Box::new(compare))).await
 }

@@ -64,6 +64,13 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
         return waiting("its last migration is finishing");
     }
     attempts.retain(|(migration, _)| migration.created_at >= drain.since);
+    // An operator who cancels a migration does not ask for the fallback.
+    let cancelled =
+        attempts.iter().find(|(_, detail)| detail.progress.outcome == Some(MigrationOutcome::Cancelled));
+    if let Some((migration, _)) = cancelled {
+        let why = format!("migration {} was cancelled", migration.urn.name());
+        return DrainAction::None(DrainItemState::Blocked, why);
+    }
     let attempt = |cold: bool| {
         let spec = MigrationSpec { resource: subject.urn.to_string(), cold, ..MigrationSpec::default() };
         let mut failures = 0;
@@ -71,11 +78,7 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
             attempts.iter().filter(|(_, detail)| detail.progress.live == (is_on(subject) && !cold))
         {
             let name = migration.urn.name();
-            match detail.progress.outcome {
-                Some(MigrationOutcome::Cancelled) => return Err(format!("migration {name} was cancelled")),
-                Some(MigrationOutcome::Failed) => failures += 1,
-                _ => {}
-            }
+            failures += usize::from(detail.progress.outcome == Some(MigrationOutcome::Failed));
             if failures == MAX_ATTEMPTS {
                 let reason = detail.progress.failure.as_deref().unwrap_or_default();
                 return Err(format!("{MAX_ATTEMPTS} migrations failed ({name}: {reason})"));

@@ -132,9 +132,9 @@ fn cold_fallback_follows_failed_live_migrations() {
 }
 
 #[test]
-fn drain_does_not_repeat_a_cancelled_migration() {
+fn drain_neither_repeats_a_cancelled_migration_nor_falls_back() {
     let mut world = World::for_migrations();
-    world.drain(DrainFallback::None);
+    world.drain(DrainFallback::Shutdown);
     world.lead();
     let name = world.state.of_kind(Kind::Migration).next().unwrap().urn.name().to_owned();
     world.cancel(&name).unwrap();

@@ -206,6 +206,16 @@ fn revoked_source_is_released_and_removed() {
 }
 
 #[test]
+fn source_keeps_its_copy_when_the_unproven_target_is_revoked() {
+    let mut world = World::migrating(Confirming);
+    world.revoke("h2");
+    world.lead();
+    assert_eq!(world.progress("m").phase, Finished);
+    assert_eq!(world.state.desired_migrations("h1").count(), 0, "nothing tells it to discard");
+    assert!(world.state.has_left(world.get(&volume("boot")), "h1"));
+}
+
+#[test]
 fn old_copy_becomes_an_orphan_when_the_migration_has_finished() {
     use rempart_api::fleet::Repair;
     for phase in [Confirming, CleaningUp, Finished] {
