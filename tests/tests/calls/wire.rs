@@ -181,7 +181,8 @@ fn normalise(value: &Value) -> Value {
         Value::Array(items) => items.iter().map(normalise).collect(),
         Value::Object(members) => {
             let member = |(key, value): (&String, &Value)| {
-                let moment = value.is_string() && (key.ends_with("At") || key.ends_with("Since"));
+                let moment =
+                    value.is_string() && (key.ends_with("At") || key.ends_with("Since") || key == "since");
                 let normalised = match key.as_str() {
                     _ if moment => json!("a moment"),
                     "macAddress" => json!("a MAC address"),
