@@ -222,6 +222,10 @@ fn check_exercised(exercised: &Coverage) {
     let mut expect = |what: String| _ = expected.insert(what);
     for row in Kind::table() {
         let kind = row.kind;
+        // No host has anything to move. The model's random logs and the simulator cover migrations.
+        if kind == Kind::Migration {
+            continue;
+        }
         expect(format!("get {kind} 404"));
         expect(format!("list {kind} done"));
         for action in row.actions {
