@@ -11,7 +11,9 @@ mod rng;
 mod simulated_fleet;
 mod skip;
 mod small_disk;
+mod storage;
 mod stored;
+mod tenant_cli;
 
 pub use browser::{Browser, BrowserResponse};
 pub use lab::{Lab, instance, lab_host, volume};
@@ -21,4 +23,6 @@ pub use rng::SeededRng;
 pub use simulated_fleet::{InventoryTotals, SimulatedFleet, fleet_directory};
 pub use skip::{require_program, skip};
 pub use small_disk::{SmallDisk, has_own_mounts};
+pub use storage::{FIND_VARIABLE, create_backup_target, create_sku};
 pub use stored::ReleaseData;
+pub use tenant_cli::{stdout_of, tenant_command};

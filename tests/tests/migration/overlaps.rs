@@ -1,7 +1,9 @@
 //! Tests migrations together with other operations, a busy guest, an older agent and a restored control plane.
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{WAIT_TIMEOUT, instance, released_programs, until, until_some, volume};
+use rempart_tests::{
+    WAIT_TIMEOUT, create_backup_target, instance, released_programs, until, until_some, volume,
+};
 use serde_json::json;
 
 use super::faults::{Phase, wait_for};
@@ -19,9 +21,7 @@ async fn crawl(scenario: &Scenario) -> Urn {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_operations_end_a_migration_or_follow_it() {
     let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("safe")).await;
-    let backups = tempfile::tempdir().expect("a place for backups");
-    let target = json!({ "spec": { "place": backups.path(), "sameDisk": true } });
-    scenario.fixture.operator.put(&Urn::global(Kind::BackupTarget, "main"), &target).await.expect("a target");
+    let _backup_dir = create_backup_target(&scenario.fixture.operator, "main").await;
     rempart(&scenario.fixture, "backup create first --volume data --timeout 120");
 
     // A snapshot, a backup and growth wait for the end.

@@ -1,13 +1,14 @@
 //! A guest that writes to its disks through an open connection, while migrations move it between two hosts.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Agent, Qemu, WAIT_TIMEOUT, binary, instance, until, until_some, volume};
+use rempart_tests::{
+    Agent, Qemu, WAIT_TIMEOUT, create_sku, instance, stdout_of, tenant_command, until, until_some, volume,
+};
 use serde_json::{Value, json};
 
 use super::connection::{Connection, PORT, Writer};
@@ -50,24 +51,13 @@ pub(super) async fn prepare(fixture: &Fixture) {
     for (name, extension, value) in
         [("shared", "pool", "nas"), ("safe", "encryption", "luks"), ("own", "encryption", "customer-key")]
     {
-        let spec = json!({ "iops": 500, "minVolumeSize": 1, "type": "local-durable" });
-        let body = json!({ "spec": spec, "extensions": { format!("rempart.storage/{extension}"): value } });
-        fixture.operator.put(&Urn::in_tenant(Kind::StorageSku, "public", name), &body).await.expect("a SKU");
+        create_sku(&fixture.operator, name, &[(extension, value)]).await;
     }
 }
 
 /// Runs `rempart` as the tenant, and asserts that it succeeds.
 pub(super) fn rempart(fixture: &Fixture, line: &str) -> String {
-    let (layout, home) = (&fixture.cluster.layout, fixture.dir.path());
-    let mut command = Command::new(binary("rempart").expect("it is built"));
-    command.args(line.split(' ')).current_dir(home).env_clear().env("HOME", home);
-    command
-        .env("REMPART_SERVER", layout.url(1))
-        .env("REMPART_TOKEN", layout.token("alice").expect("a token"));
-    let output =
-        command.env("REMPART_TENANT", "acme").env("REMPART_WORKSPACE", "w").output().expect("it runs");
-    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).expect("text")
+    stdout_of(tenant_command(&fixture.cluster, fixture.dir.path(), line).env("REMPART_WORKSPACE", "w"))
 }
 
 impl Scenario {

@@ -1,15 +1,13 @@
 //! Tests what a migration does with each kind of volume, and the requests that depend on one.
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{SmallDisk, WAIT_TIMEOUT, has_own_mounts, instance, until, until_some, volume};
+use rempart_tests::{
+    FIND_VARIABLE, SmallDisk, WAIT_TIMEOUT, has_own_mounts, instance, until, until_some, volume,
+};
 use serde_json::{Value, json};
 
 use super::scenario::{NAME, Scenario, files, host, prepare, rempart, with_pool};
 use crate::traffic::fixture::Fixture;
-
-/// Sets `$v` to the file of a UEFI variable. Linux leaves the variables of this vendor GUID writable.
-const VARIABLE: &str = "v=/sys/firmware/efi/efivars; mount -t efivarfs none $v 2>/dev/null; \
-    v=$v/Rempart-cfc8fc79-be2e-4ddc-97f0-9f98bfe298a0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volumes_enter_a_storage_pool_and_leave_it() {
@@ -42,7 +40,7 @@ async fn uefi_guest_of_a_deleted_image_moves_live_and_cold() {
     }
     let write = |value: &str| {
         format!(
-            "{VARIABLE}; printf '\\007\\000\\000\\000{value}' >/run/v; dd if=/run/v of=$v conv=notrunc 2>/dev/null; echo $?"
+            "{FIND_VARIABLE}; printf '\\007\\000\\000\\000{value}' >/run/v; dd if=/run/v of=$v conv=notrunc 2>/dev/null; echo $?"
         )
     };
     assert_eq!(scenario.connection().run(&write("kept")), "0");
@@ -53,7 +51,7 @@ async fn uefi_guest_of_a_deleted_image_moves_live_and_cold() {
     assert_eq!((&status["outcome"], &status["live"]), (&json!("succeeded"), &json!(false)), "{status}");
     scenario.reconnect().await;
     scenario.assert_on_one_host().await;
-    assert_eq!(scenario.connection().run(&format!("{VARIABLE}; echo $(tail -c +5 $v)")), "kept");
+    assert_eq!(scenario.connection().run(&format!("{FIND_VARIABLE}; echo $(tail -c +5 $v)")), "kept");
     assert!(scenario.history().await.contains("StoppedForMigration"));
 }
 

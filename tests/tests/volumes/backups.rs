@@ -26,7 +26,7 @@ fn chunks(below: &Path) -> Vec<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_outlives_its_volume_and_its_cluster() {
     let mut lab = Lab::open_with(1, &[(RATE_LIMIT_VARIABLE, "1")]).await;
-    let backup_dir = create_backup_target(&lab, "main").await;
+    let backup_dir = create_backup_target(&lab.operator, "main").await;
     let uid = start_guest(&lab, "web").await;
     let spec = json!({ "spec": { "blockStorageRef": "block-storages/web" } });
     check_interrupted_backup_resumes(&mut lab, &uid, backup_dir.path(), &spec).await;
@@ -35,7 +35,7 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
     assert_eq!(status["state"], "active", "{status}");
 
     // A backup in another target is not searched for in this one.
-    let second = create_backup_target(&lab, "second").await;
+    let second = create_backup_target(&lab.operator, "second").await;
     let other_target = json!({ "spec": { "blockStorageRef": "block-storages/web", "target": "second" } });
     lab.alice.put(&backup("elsewhere"), &other_target).await.expect("accepted");
     verified(&lab, "elsewhere").await;
@@ -82,7 +82,7 @@ async fn a_backup_outlives_its_volume_and_its_cluster() {
 async fn an_agent_of_7a0139e_shares_a_repository_with_newer_backups() {
     let Some(programs) = rempart_tests::released_programs("7a0139e") else { return };
     let mut lab = Lab::open(1).await;
-    let backup_dir = create_backup_target(&lab, "main").await;
+    let backup_dir = create_backup_target(&lab.operator, "main").await;
     lab.wait_until_active(&lab.create("web", json!({})).await).await;
     let run_agent = |lab: &mut Lab, is_released: bool| {
         lab.kill_agent();

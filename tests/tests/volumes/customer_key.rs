@@ -20,8 +20,8 @@ async fn instance_waits_for_its_customer_held_key() {
     });
     std::fs::write(text("key"), format!("\u{feff}{}", key.replace('\n', "\r\n"))).expect("a file");
     std::fs::write(text("other"), other).expect("a file");
-    create_sku(&lab, "own", "encryption", "customer-key").await;
-    let backup_dir = create_backup_target(&lab, "main").await;
+    create_sku(&lab.operator, "own", &[("encryption", "customer-key")]).await;
+    let backup_dir = create_backup_target(&lab.operator, "main").await;
 
     succeeds(
         &lab,

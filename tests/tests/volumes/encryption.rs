@@ -28,7 +28,7 @@ async fn encrypted(lab: &Lab, name: &str, more: Value) -> ResourceView {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn encrypted_volume_data_never_appears_in_plaintext() {
     let mut lab = Lab::open(1).await;
-    create_sku(&lab, "safe", "encryption", "luks").await;
+    create_sku(&lab.operator, "safe", &[("encryption", "luks")]).await;
     encrypted(&lab, "boot", json!({ "spec": { "sourceImageRef": "tenants/public/images/tiny" } })).await;
     encrypted(&lab, "data", json!({})).await;
     let spec = json!({ "sizeGB": 1, "skuRef": "skus/le500" });
@@ -71,7 +71,7 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
     take_snapshot(&mut lab, "s", json!({ "blockStorageRef": "block-storages/data" }), None).await;
     let from_snapshot = json!({ "extensions": { "rempart.storage/snapshot": "s" } });
     encrypted(&lab, "copy", from_snapshot).await;
-    let backup_dir = create_backup_target(&lab, "nas").await;
+    let backup_dir = create_backup_target(&lab.operator, "nas").await;
     let backup = Urn::in_workspace(Kind::Backup, "acme", "w", "b");
     let of_data = json!({ "spec": { "blockStorageRef": "block-storages/data" } });
     lab.alice.put(&backup, &of_data).await.expect("accepted");

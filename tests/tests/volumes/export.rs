@@ -3,33 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use rempart_tests::Hypervisor;
+use rempart_tests::{Hypervisor, tenant_command};
 
 use super::*;
 
-/// `rempart`, as alice.
-fn command(lab: &Lab, home: &Path, line: &str) -> Command {
-    let token = lab.cluster.layout.token("alice").expect("a token");
-    let mut command = Command::new(rempart_tests::binary("rempart").expect("it is built"));
-    command
-        .args(line.split_whitespace())
-        .current_dir(home)
-        .env_clear()
-        .env("HOME", home)
-        .env("PATH", "/usr/bin:/bin");
-    command.env("REMPART_SERVER", lab.cluster.layout.url(1)).env("REMPART_TOKEN", token);
-    command.env("REMPART_TENANT", "acme");
-    command
-}
-
 fn rempart(lab: &Lab, home: &Path, line: &str) -> Output {
-    command(lab, home, line).output().expect("it runs")
+    tenant_command(&lab.cluster, home, line).output().expect("it runs")
 }
 
 pub(super) fn succeeds(lab: &Lab, home: &Path, line: &str) -> String {
-    let output = rempart(lab, home, line);
-    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).expect("text")
+    stdout_of(&mut tenant_command(&lab.cluster, home, line))
 }
 
 pub(super) fn fails(lab: &Lab, home: &Path, line: &str, word: &str) {
@@ -44,7 +27,7 @@ async fn instance_survives_export_and_import() {
     let home = tempfile::tempdir().expect("a home");
     let home = home.path();
     let uid = start_uefi_instance(&lab, home).await;
-    create_sku(&lab, "zz-safe", "encryption", "luks").await;
+    create_sku(&lab.operator, "zz-safe", &[("encryption", "luks")]).await;
     let safe = json!({ "spec": { "sizeGB": 1, "skuRef": "skus/zz-safe" } });
     lab.alice.put(&volume("data"), &safe).await.expect("an encrypted volume");
     attach(&lab, "web", &["data"]).await;
@@ -169,7 +152,7 @@ pub(super) fn plaintext_files(lab: &Lab, text: &str) -> Vec<PathBuf> {
 async fn check_interrupted_export_leaves_no_snapshot(lab: &mut Lab, home: &Path) {
     // Without an agent, the export blocks on its snapshot.
     lab.kill_agent();
-    let mut export = command(lab, home, "export out").spawn().expect("it starts");
+    let mut export = tenant_command(&lab.cluster, home, "export out").spawn().expect("it starts");
     let collection = snapshot("x").with_name("");
     let taken = until_some("its snapshot", WAIT_TIMEOUT, || async {
         let all = lab.alice.list_all(&collection, None).await.map_err(|error| error.to_string())?;

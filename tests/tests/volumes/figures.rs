@@ -87,7 +87,7 @@ fn with_volumes(lab: &Lab, names: &[String]) -> Value {
 }
 
 async fn backups(lab: &Lab) {
-    let _backup_dir = create_backup_target(lab, "main").await;
+    let _backup_dir = create_backup_target(&lab.operator, "main").await;
     let spec = json!({ "sizeGB": DATA_GIB, "skuRef": "skus/le500" });
     create_and_wait(lab, &volume("full"), json!({ "spec": spec })).await;
     create_and_wait(lab, &instance("off"), with_volumes(lab, &["full".to_owned()])).await;

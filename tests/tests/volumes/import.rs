@@ -40,7 +40,7 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
         let spec = json!({ "subnetRef": "networks/default/subnets/default", "addresses": ["0.0.0.0", "::"] });
         put(&lab, Kind::Nic, name, spec).await;
     }
-    create_sku(&lab, "zz-safe", "encryption", "luks").await;
+    create_sku(&lab.operator, "zz-safe", &[("encryption", "luks")]).await;
     put(&lab, Kind::BlockStorage, "data", json!({ "sizeGB": 1, "skuRef": "skus/zz-safe" })).await;
     let disk = content("confidential");
     let (digest, reader) = (sha256_of(&disk), (std::io::Cursor::new(disk.clone()), disk.len() as u64));
@@ -49,9 +49,9 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
 
     succeeds(&lab, home, "export out -w w");
     // The SKU of that name no longer encrypts, so the volume needs another one.
-    create_sku(&lab, "zz-safe", "encryption", "none").await;
+    create_sku(&lab.operator, "zz-safe", &[("encryption", "none")]).await;
     fails(&lab, home, "import out -w back", "no storage SKU here supports encryption");
-    create_sku(&lab, "zz-safer", "encryption", "luks").await;
+    create_sku(&lab.operator, "zz-safer", &[("encryption", "luks")]).await;
     assert!(succeeds(&lab, home, "import out -w back").contains("\"gone\" in acme/back does not exist"));
     let rules = &json_of(&lab, home, "security-group a -w back")["spec"]["rules"];
     assert!(

@@ -5,14 +5,11 @@ use std::path::Path;
 
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
+use rempart_tests::FIND_VARIABLE;
 
 use super::backups::{backup, verified};
 use super::export::succeeds;
 use super::*;
-
-/// Shell commands that set `$v` to the file of a UEFI variable. Linux leaves the variables of this vendor GUID writable.
-const FIND_VARIABLE: &str = "v=/sys/firmware/efi/efivars; mount -t efivarfs none $v 2>/dev/null; \
-    v=$v/Rempart-cfc8fc79-be2e-4ddc-97f0-9f98bfe298a0";
 
 /// Sets the UEFI variable in a guest that has the disk `volume`.
 async fn write_uefi_variable(shell: &mut Shell<'_>, volume: &str, value: &str) {

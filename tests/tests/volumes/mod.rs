@@ -18,7 +18,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::{Lab, WAIT_TIMEOUT, console, instance, sha256_of, until_some, volume};
+use rempart_tests::{
+    Lab, WAIT_TIMEOUT, console, create_backup_target, create_sku, instance, sha256_of, stdout_of, until_some,
+    volume,
+};
 use serde_json::{Value, json};
 
 /// The MiB that a guest writes, filled with a distinguishing word.
@@ -105,21 +108,6 @@ async fn start_guest(lab: &Lab, name: &str) -> String {
     uid
 }
 
-/// A storage SKU with one extension.
-async fn create_sku(lab: &Lab, name: &str, extension: &str, value: &str) {
-    let spec = json!({ "iops": 500, "minVolumeSize": 1, "type": "local-durable" });
-    let body = json!({ "spec": spec, "extensions": { format!("rempart.storage/{extension}"): value } });
-    lab.operator.put(&Urn::in_tenant(Kind::StorageSku, "public", name), &body).await.expect("a SKU");
-}
-
-/// A directory that is the target of backups.
-async fn create_backup_target(lab: &Lab, name: &str) -> tempfile::TempDir {
-    let backup_dir = tempfile::tempdir().expect("a place for backups");
-    let target = json!({ "spec": { "place": backup_dir.path(), "sameDisk": true } });
-    lab.operator.put(&Urn::global(Kind::BackupTarget, name), &target).await.expect("a target");
-    backup_dir
-}
-
 /// Waits until a guest has booted `times` times, and returns its domain's uid.
 async fn booted(lab: &Lab, name: &str, times: usize) -> String {
     let uid = lab.operator.explain(&instance(name)).await.expect("it exists").uid.expect("its uid");
@@ -133,10 +121,9 @@ async fn booted(lab: &Lab, name: &str, times: usize) -> String {
 
 /// Runs one of our programs, which must succeed, and returns its output.
 fn run(program: &str, arguments: &[&str]) -> String {
-    let mut command = std::process::Command::new(rempart_tests::binary(program).expect("it is built"));
-    let done = command.args(arguments).output().expect("it runs");
-    assert!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
-    String::from_utf8(done.stdout).expect("text")
+    stdout_of(
+        std::process::Command::new(rempart_tests::binary(program).expect("it is built")).args(arguments),
+    )
 }
 
 /// The private key of the backups in `place`, as the operator gives it to their tenant.

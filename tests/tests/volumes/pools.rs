@@ -33,7 +33,7 @@ async fn volume_in_a_shared_storage_pool_moves_to_another_host() {
     mount();
     let often = ("REMPART_AGENT_LOOK_EVERY_SECONDS", "1");
     let lab = Lab::open_with(1, &[("REMPART_AGENT_POOLS", &format!("nas={}", pool.display())), often]).await;
-    create_sku(&lab, "shared", "pool", "nas").await;
+    create_sku(&lab.operator, "shared", &[("pool", "nas")]).await;
     succeeds(&lab, home, "run vm -w w --image tiny --volume-sku shared --no-network --timeout 120");
     booted(&lab, "vm", 1).await;
     succeeds(&lab, home, "snapshot create s -w w --instance vm --timeout 120");

@@ -29,7 +29,7 @@ async fn guest_is_frozen_for_a_snapshot_and_thawed_after_crashes() {
     assert!(!is_on_disk(&lab), "the guest was not frozen");
 
     // The volume grows while a backup waits for the guest agent.
-    let backup_dir = create_backup_target(&lab, "main").await;
+    let backup_dir = create_backup_target(&lab.operator, "main").await;
     let of_data = json!({ "spec": { "blockStorageRef": "block-storages/data", "quiesce": true } });
     lab.alice.put(&backup("grown"), &of_data).await.expect("accepted");
     let larger = json!({ "spec": { "sizeGB": 2, "skuRef": "skus/le500" } });

@@ -123,7 +123,7 @@ async fn random_volume_operations_lose_no_data() {
     // Volumes count at their full size, though the guest writes a few MB. A long run must not need that much disk.
     let mut lab = Lab::open_with(1, &[("REMPART_AGENT_DISK_MIB", "1000000")]).await;
     let mut rng = SeededRng::new(seed);
-    let _backup_dir = create_backup_target(&lab, "main").await;
+    let _backup_dir = create_backup_target(&lab.operator, "main").await;
     let uid = start_guest(&lab, "web").await;
     let quiet = new_volume(&lab, "web", "quiet").await;
     let mut word = "first".to_owned();
