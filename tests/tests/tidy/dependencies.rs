@@ -14,6 +14,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-daemon", &[]),
     ("rempart-identity", &["rempart-proto"]),
     ("rempart-image-format", &[]),
+    ("rempart-ceph", &[]),
     ("rempart-net", &[]),
     ("rempart-wal", &[]),
     // For its tests only: they simulate the garbage collector against the real state machine.
@@ -39,6 +40,7 @@ const CRATES: &[(&str, &[&str])] = &[
     (
         "rempart-agent",
         &[
+            "rempart-ceph",
             "rempart-daemon",
             "rempart-identity",
             "rempart-image-format",

@@ -1,0 +1,25 @@
+//! The subcommands of `rempart-agent ceph`.
+
+use std::path::Path;
+
+use crate::{CephError, ConnectArguments, connect};
+
+/// A subcommand of `rempart-agent ceph`.
+#[derive(Debug, clap::Subcommand)]
+pub enum CephCommand {
+    /// Connect this host to a pool of an existing Ceph cluster. Run it on every host, with the same NAME.
+    Connect(ConnectArguments),
+}
+
+/// Runs a command for the host `host_name`, and returns the text for standard output.
+pub fn run(command: CephCommand, data_dir: &Path, host_name: &str) -> Result<String, CephError> {
+    match command {
+        CephCommand::Connect(arguments) => {
+            let pool = connect(&arguments, data_dir, host_name)?;
+            Ok(format!(
+                "Storage pool {} is connected to Ceph pool {} as client.{}. The agent needs no restart.",
+                arguments.name, pool.pool, pool.user
+            ))
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Ceph for a host: its connections to RBD storage pools, and the `rempart-agent ceph` commands.
+//!
+//! Ceph's own programs do all the work; this crate links none of its libraries. Every call blocks, and has a deadline.
+//!
+//! Invariants: no key appears in a command line or an error message, and a connection never contains the administrator's key.
+
+mod command;
+mod connect;
+mod error;
+mod files;
+mod keyring;
+mod monitors;
+mod pool;
+mod status;
+mod tool;
+
+pub use command::{CephCommand, run};
+pub use connect::{ConnectArguments, connect};
+pub use error::CephError;
+pub use pool::CephPool;
+pub use status::{Health, PoolStatus};

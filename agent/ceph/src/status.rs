@@ -1,0 +1,196 @@
+//! Capacity and health of a storage pool. Only the monitors are queried, so unresponsive OSDs do not delay the result.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::refuse;
+use crate::monitors::{self, MonitorMap};
+use crate::pool::storage_pool_id;
+use crate::{CephError, CephPool, files, tool};
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The queries, for one `ceph` process: starting it costs far more than they do.
+const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\n";
+
+/// The state of a storage pool. Ceph's statistics lag by a few seconds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolStatus {
+    /// Data stored in the pool, counting one replica.
+    pub used_bytes: u64,
+    /// Data that can still be stored, after replication. Zero until Ceph's manager has reported the pool.
+    pub free_bytes: u64,
+    /// The health of the whole cluster.
+    pub health: Health,
+    /// Whether any placement group of the cluster cannot serve I/O.
+    pub has_inactive_groups: bool,
+}
+
+/// The health of a Ceph cluster, with the summaries of its failing checks. Muted checks are ignored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Health {
+    /// `HEALTH_OK`.
+    Ok,
+    /// `HEALTH_WARN`.
+    Warning(String),
+    /// `HEALTH_ERR`.
+    Error(String),
+}
+
+/// An entry of `ceph osd lspools`.
+#[derive(Deserialize)]
+pub(crate) struct PoolName {
+    pub(crate) poolnum: u64,
+    pub(crate) poolname: String,
+}
+
+/// The output of `ceph status`.
+#[derive(Deserialize)]
+struct ClusterStatus {
+    health: HealthReport,
+    pgmap: GroupSummary,
+}
+
+#[derive(Deserialize)]
+struct HealthReport {
+    status: String,
+    checks: BTreeMap<String, HealthCheck>,
+}
+
+#[derive(Deserialize)]
+struct HealthCheck {
+    summary: CheckSummary,
+    #[serde(default)]
+    muted: bool,
+}
+
+#[derive(Deserialize)]
+struct CheckSummary {
+    message: String,
+}
+
+#[derive(Deserialize)]
+struct GroupSummary {
+    #[serde(default)]
+    pgs_by_state: Vec<GroupState>,
+}
+
+#[derive(Deserialize)]
+struct GroupState {
+    state_name: String,
+}
+
+/// The output of `ceph df`.
+#[derive(Deserialize)]
+struct ClusterUsage {
+    pools: Vec<PoolUsage>,
+}
+
+#[derive(Deserialize)]
+struct PoolUsage {
+    id: u64,
+    stats: PoolBytes,
+}
+
+#[derive(Deserialize, Default, Clone, Copy)]
+struct PoolBytes {
+    stored: u64,
+    max_avail: u64,
+}
+
+impl CephPool {
+    /// Returns the pool's capacity and health within 15 s, and writes changed monitors to `ceph.conf`; load the pool again to
+    /// see them. Fails if the cluster or the pool is not the one that was connected.
+    pub fn status(&self) -> Result<PoolStatus, CephError> {
+        let output =
+            self.access().call("ceph", &["--format=json"]).input(QUERIES).timeout(TIMEOUT).output()?;
+        // In this mode `ceph` exits successfully even if a query fails.
+        let unreadable = |error: serde_json::Error| match output.stderr.contains("Error") {
+            true => CephError::Failed {
+                command: "ceph status".to_owned(),
+                errno: None,
+                message: tool::last_lines(&output.stderr).unwrap_or_default(),
+            },
+            false => CephError::Unreadable { command: "ceph status".to_owned(), cause: error.to_string() },
+        };
+        let mut replies = serde_json::Deserializer::from_str(&output.stdout);
+        let map: MonitorMap = next_reply(&mut replies).map_err(unreadable)?;
+        let pools: Vec<PoolName> = next_reply(&mut replies).map_err(unreadable)?;
+        let cluster: ClusterStatus = next_reply(&mut replies).map_err(unreadable)?;
+        let usage: ClusterUsage = next_reply(&mut replies).map_err(unreadable)?;
+
+        let Some(pool) = pools.iter().find(|pool| pool.poolname == self.pool) else {
+            refuse!(
+                "Ceph cluster {} has no pool {}; if it was renamed, restore its name",
+                map.fsid,
+                self.pool
+            );
+        };
+        if storage_pool_id(map.fsid, pool.poolnum) != self.id {
+            refuse!(
+                "pool {} of Ceph cluster {} is not the pool that was connected; if that one is lost, delete the directory of {} \
+                 and run rempart-agent ceph connect",
+                self.pool,
+                map.fsid,
+                self.config_file().display()
+            );
+        }
+        self.refresh_monitors(&map)?;
+        let bytes = usage.pools.iter().find(|usage| usage.id == pool.poolnum).map(|usage| usage.stats);
+        let bytes = bytes.unwrap_or_default();
+        Ok(PoolStatus {
+            used_bytes: bytes.stored,
+            free_bytes: bytes.max_avail,
+            health: cluster.health.summarise(),
+            has_inactive_groups: cluster.pgmap.pgs_by_state.iter().any(|group| !serves_io(&group.state_name)),
+        })
+    }
+
+    fn refresh_monitors(&self, map: &MonitorMap) -> Result<(), CephError> {
+        let (path, current) = (self.config_file(), map.addresses());
+        let config = files::read(&path)?;
+        if current.is_empty() || monitors::listed_in(&config).is_some_and(|listed| listed == current) {
+            return Ok(());
+        }
+        files::replace(&path, &monitors::replace_in(&config, &current), 0o600)
+    }
+}
+
+fn next_reply<T: DeserializeOwned>(
+    replies: &mut serde_json::Deserializer<serde_json::de::StrRead<'_>>,
+) -> serde_json::Result<T> {
+    T::deserialize(replies)
+}
+
+impl HealthReport {
+    fn summarise(&self) -> Health {
+        let checks = self.checks.values().filter(|check| !check.muted);
+        let summary = checks.map(|check| check.summary.message.as_str()).collect::<Vec<_>>().join("; ");
+        match self.status.as_str() {
+            "HEALTH_OK" => Health::Ok,
+            "HEALTH_WARN" => Health::Warning(summary),
+            _ => Health::Error(summary),
+        }
+    }
+}
+
+/// Returns whether a placement group in `state` serves I/O. A stale group keeps the last state that its lost OSD reported.
+fn serves_io(state: &str) -> bool {
+    let has = |flag: &str| state.split('+').any(|part| part == flag);
+    has("active") && !has("stale")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_active_groups_that_are_not_stale_serve_io() {
+        assert!(["active+clean", "active+undersized+degraded"].into_iter().all(serves_io));
+        assert!(
+            !["stale+active+clean", "undersized+peered", "activating", "unknown"].into_iter().any(serves_io)
+        );
+    }
+}

@@ -1,0 +1,211 @@
+//! Tests connections against a real single-node cluster (`scripts/ceph`). One test covers them all, because the cluster takes
+//! seconds to start.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use rempart_ceph::{CephError, CephPool, ConnectArguments, Health, connect};
+use rustix::process::{Pid, Signal, kill_process};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/ceph");
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+struct TestCluster {
+    dir: tempfile::TempDir,
+}
+
+impl TestCluster {
+    /// Starts a cluster on a loopback address of its own.
+    fn start() -> Self {
+        let cluster = Self { dir: tempfile::tempdir().expect("a temporary directory") };
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        let address = format!("127.{}.{middle}.{low}", 128 + high);
+        succeed(Command::new(SCRIPT).arg("up").arg(cluster.path("ceph")).arg(address));
+        cluster
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn ceph(&self, arguments: &[&str]) -> String {
+        succeed(Command::new("ceph").arg("-c").arg(self.path("ceph/ceph.conf")).args(arguments))
+    }
+
+    fn connect(
+        &self,
+        host: &str,
+        name: &str,
+        pool: &str,
+        keyring: Option<&Path>,
+    ) -> Result<CephPool, CephError> {
+        let arguments = ConnectArguments {
+            name: name.to_owned(),
+            pool: Some(pool.to_owned()),
+            conf: self.path("ceph/ceph.conf"),
+            admin_keyring: None,
+            user_keyring: keyring.map(Path::to_owned),
+        };
+        connect(&arguments, &self.path(host), host)
+    }
+
+    fn signal(&self, daemon: &str, signal: Signal) {
+        let pid = fs::read_to_string(self.path(&format!("ceph/{daemon}.pid"))).expect("a PID file");
+        let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("a PID");
+        kill_process(pid, signal).expect("the daemon is running");
+    }
+}
+
+impl Drop for TestCluster {
+    fn drop(&mut self) {
+        let _ = Command::new(SCRIPT).arg("down").arg(self.path("ceph")).status();
+    }
+}
+
+fn succeed(command: &mut Command) -> String {
+    let output = command.output().expect("the program starts");
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("text")
+}
+
+#[track_caller]
+fn assert_refused<T: std::fmt::Debug>(outcome: Result<T, CephError>, expected: &str) {
+    let message = outcome.expect_err(expected).to_string();
+    assert!(message.contains(expected), "{message}");
+}
+
+#[test]
+fn hosts_connect_to_pools_and_use_them() {
+    let cluster = TestCluster::start();
+    let pool = cluster.connect("host-1", "fast", "rbd", None).expect("connected");
+    connection_holds_only_the_hosts_key(&cluster, &pool);
+    status_reports_capacity_and_refreshes_monitors(&cluster, &pool);
+    rbd_errors_are_classified(&pool);
+    qemu_reaches_the_pool(&pool);
+    let second = second_pool_extends_the_user(&cluster, &pool);
+    prepared_user_must_be_able_to_write(&cluster, &pool);
+    replaced_pool_is_detected(&cluster, &second);
+    calls_end_while_daemons_are_stopped(&cluster, &pool);
+}
+
+fn connection_holds_only_the_hosts_key(cluster: &TestCluster, pool: &CephPool) {
+    let directory = cluster.path("host-1/pools/fast");
+    assert_eq!(&CephPool::load(&directory).expect("loaded"), pool);
+    assert_eq!(directory.metadata().expect("metadata").permissions().mode() & 0o777, 0o700);
+    let key = base64::engine::general_purpose::STANDARD.encode(pool.key().expect("a key"));
+    assert_eq!(key, cluster.ceph(&["auth", "get-key", "client.rempart-host-1"]).trim());
+    let admin = cluster.ceph(&["auth", "get-key", "client.admin"]);
+    for file in fs::read_dir(directory).expect("a directory").flatten() {
+        assert!(!fs::read_to_string(file.path()).expect("text").contains(admin.trim()), "{file:?}");
+    }
+    assert_eq!(pool.rbd(&["ls"], TIMEOUT).expect("a list"), "", "the write check leaves no image");
+}
+
+fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &CephPool) {
+    let config = fs::read_to_string(pool.config_file()).expect("text");
+    let removed_monitor = format!("mon_host = {}:3301,", pool.monitors[0].ip());
+    fs::write(pool.config_file(), config.replace("mon_host = ", &removed_monitor)).expect("written");
+    assert_eq!(CephPool::load(&cluster.path("host-1/pools/fast")).expect("loaded").monitors.len(), 2);
+
+    let status = pool.status().expect("a status");
+    assert_eq!((&status.health, status.has_inactive_groups), (&Health::Ok, false));
+    assert!(status.free_bytes > 1 << 30 && status.used_bytes < 1 << 20, "{status:?}");
+    assert_eq!(fs::read_to_string(pool.config_file()).expect("text"), config);
+
+    cluster.ceph(&["osd", "set", "noout"]);
+    assert_eq!(pool.status().expect("a status").health, Health::Warning("noout flag(s) set".to_owned()));
+}
+
+fn rbd_errors_are_classified(pool: &CephPool) {
+    let rbd = |arguments: &[&str]| pool.rbd(arguments, TIMEOUT);
+    assert!(rbd(&["info", "disk"]).expect_err("no image").is_not_found());
+    rbd(&["create", "--size=4M", "disk"]).expect("created");
+    assert!(rbd(&["create", "--size=4M", "disk"]).expect_err("a duplicate").already_exists());
+    rbd(&["snap", "create", "disk@first"]).expect("created");
+    assert!(rbd(&["rm", "disk"]).expect_err("it has a snapshot").is_busy());
+
+    for file in [pool.config_file(), pool.config_file().with_file_name("keyring")] {
+        let hidden = file.with_extension("hidden");
+        fs::rename(&file, &hidden).expect("renamed");
+        let error = rbd(&["info", "disk"]).expect_err("a file is missing");
+        assert!(!error.is_not_found(), "the image still exists: {error}");
+        fs::rename(&hidden, &file).expect("renamed");
+    }
+}
+
+/// Opens an image with the configuration file, and with the monitor's address and the key, as libvirt does.
+fn qemu_reaches_the_pool(pool: &CephPool) {
+    let image = format!("driver=rbd,pool={},image=disk,user={}", pool.pool, pool.user);
+    let with_config = format!("{image},conf={}", pool.config_file().display());
+    succeed(Command::new("qemu-img").args(["info", "--image-opts", &with_config]));
+
+    let key = tempfile::NamedTempFile::new().expect("a file");
+    fs::write(&key, pool.key().expect("a key")).expect("written");
+    let secret = format!("secret,id=key,file={}", key.path().display());
+    let (host, port) = (pool.monitors[0].ip(), pool.monitors[0].port());
+    let with_address =
+        format!("{image},conf=/dev/null,key-secret=key,server.0.host={host},server.0.port={port}");
+    succeed(Command::new("qemu-img").args(["info", "--object", &secret, "--image-opts", &with_address]));
+}
+
+fn second_pool_extends_the_user(cluster: &TestCluster, first: &CephPool) -> CephPool {
+    assert_refused(cluster.connect("host-1", "slow", "other", None), "Ceph has no pool other");
+    cluster.ceph(&["osd", "pool", "create", "other", "1"]);
+    first.rbd(&["ls", "other"], TIMEOUT).expect_err("the user is confined to its pool");
+    assert_refused(cluster.connect("host-1", "fast", "other", None), "already connected to another pool");
+    assert_refused(cluster.connect("host-1", "slow", "rbd", None), "use that name");
+    assert_refused(cluster.connect("host-1", "../slow", "other", None), "lower-case letters");
+
+    let second = cluster.connect("host-1", "slow", "other", None).expect("connected");
+    assert_ne!(second.id, first.id);
+    assert_eq!(&cluster.connect("host-1", "fast", "rbd", None).expect("connected again"), first);
+    let user = cluster.ceph(&["auth", "get", "client.rempart-host-1"]);
+    let capabilities: Vec<&str> = user.lines().filter_map(|line| line.trim().strip_prefix("caps ")).collect();
+    assert_eq!(
+        capabilities,
+        [r#"mon = "profile rbd""#, r#"osd = "profile rbd pool=rbd, profile rbd pool=other""#]
+    );
+    second
+}
+
+fn prepared_user_must_be_able_to_write(cluster: &TestCluster, first: &CephPool) {
+    let keyring = cluster.path("prepared.keyring");
+    let user =
+        ["auth", "get-or-create", "client.prepared", "mon", "profile rbd", "osd", "profile rbd pool=rbd"];
+    fs::write(&keyring, cluster.ceph(&user)).expect("written");
+    assert_refused(
+        cluster.connect("host-2", "slow", "other", Some(&keyring)),
+        "cannot write to Ceph pool other",
+    );
+    assert_eq!(fs::read_dir(cluster.path("host-2/pools")).expect("a directory").count(), 0);
+    let admin = cluster.path("ceph/admin.keyring");
+    assert_refused(cluster.connect("host-2", "fast", "rbd", Some(&admin)), "--admin-keyring");
+
+    let pool = cluster.connect("host-2", "fast", "rbd", Some(&keyring)).expect("connected");
+    assert_eq!((pool.id, pool.user.as_str()), (first.id, "prepared"));
+}
+
+fn replaced_pool_is_detected(cluster: &TestCluster, pool: &CephPool) {
+    cluster.ceph(&["osd", "pool", "rm", "other", "other", "--yes-i-really-really-mean-it"]);
+    assert_refused(pool.status(), "has no pool other");
+    let error = pool.rbd(&["info", "disk"], TIMEOUT).expect_err("no pool");
+    assert!(!error.is_not_found(), "a missing pool is not a missing image: {error}");
+    cluster.ceph(&["osd", "pool", "create", "other", "1"]);
+    assert_refused(pool.status(), "is not the pool that was connected");
+}
+
+fn calls_end_while_daemons_are_stopped(cluster: &TestCluster, pool: &CephPool) {
+    cluster.signal("osd", Signal::STOP);
+    let error = pool.rbd(&["info", "disk"], Duration::from_secs(1)).expect_err("the OSD is stopped");
+    assert!(matches!(error, CephError::TimedOut { .. }), "{error}");
+    pool.status().expect("the status needs no OSD");
+
+    cluster.signal("mon", Signal::STOP);
+    let started = Instant::now();
+    pool.status().expect_err("the monitor is stopped");
+    assert!(started.elapsed() < Duration::from_secs(30));
+}
