@@ -2,13 +2,17 @@
 
 use std::path::Path;
 
-use crate::{CephError, ConnectArguments, connect};
+use crate::{CephError, ConnectArguments, SetupArguments, connect, setup};
 
 /// A subcommand of `rempart-agent ceph`.
 #[derive(Debug, clap::Subcommand)]
 pub enum CephCommand {
     /// Connect this host to a pool of an existing Ceph cluster. Run it on every host, with the same NAME.
     Connect(ConnectArguments),
+    /// Create a three-way replicated Ceph cluster on this server, or join one, and connect its pool. Repeat it to add disks.
+    Setup(SetupArguments),
+    /// Print the token with which other servers join this Ceph cluster. It contains the administrator's key.
+    Token,
 }
 
 /// Runs a command for the host `host_name`, and returns the text for standard output.
@@ -21,5 +25,7 @@ pub fn run(command: CephCommand, data_dir: &Path, host_name: &str) -> Result<Str
                 arguments.name, pool.pool, pool.user
             ))
         }
+        CephCommand::Setup(arguments) => setup::run(&arguments, data_dir, host_name),
+        CephCommand::Token => setup::join_token(),
     }
 }

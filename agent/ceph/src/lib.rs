@@ -11,6 +11,7 @@ mod files;
 mod keyring;
 mod monitors;
 mod pool;
+mod setup;
 mod status;
 mod tool;
 
@@ -18,4 +19,5 @@ pub use command::{CephCommand, run};
 pub use connect::{ConnectArguments, connect};
 pub use error::CephError;
 pub use pool::CephPool;
+pub use setup::SetupArguments;
 pub use status::{Health, PoolStatus};

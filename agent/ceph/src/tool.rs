@@ -178,7 +178,8 @@ pub(crate) fn last_lines(stderr: &str) -> Option<String> {
 
 fn package_of(program: &str) -> &'static str {
     match program {
-        "ceph-mon" | "monmaptool" => "ceph-mon",
+        "ceph-mon" => "ceph-mon",
+        "monmaptool" => "ceph-base",
         "ceph-osd" => "ceph-osd",
         "wipefs" => "util-linux",
         "systemctl" => "systemd",

@@ -149,6 +149,7 @@ const MAY_SLEEP: Exceptions = &[
         "agent/net/tests/packets/trace/guests.rs",
         "polls sockets until every expected answer has arrived; a short nap cannot make a blocked packet arrive",
     ),
+    ("agent/ceph/tests/ceph_setup/servers.rs", "`wait_for`: polls until a command succeeds"),
     ("agent/net/tests/packets/lab.rs", "`wait`: polls the kernel"),
     ("agent/src/reconcile/tests.rs", "allows time for a second guest start, which must not happen"),
     ("agent/src/vm/libvirt/tests.rs", "waits until libvirt counts as unresponsive"),

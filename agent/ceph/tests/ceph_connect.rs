@@ -202,7 +202,8 @@ fn calls_end_while_daemons_are_stopped(cluster: &TestCluster, pool: &CephPool) {
     cluster.signal("osd", Signal::STOP);
     let error = pool.rbd(&["info", "disk"], Duration::from_secs(1)).expect_err("the OSD is stopped");
     assert!(matches!(error, CephError::TimedOut { .. }), "{error}");
-    pool.status().expect("the status needs no OSD");
+    cluster.signal("mgr", Signal::STOP);
+    pool.status().expect("the status needs only a monitor");
 
     cluster.signal("mon", Signal::STOP);
     let started = Instant::now();

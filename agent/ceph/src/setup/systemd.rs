@@ -1,0 +1,24 @@
+//! Starts Ceph's daemons through Debian's units.
+
+use std::time::Duration;
+
+use crate::CephError;
+use crate::tool::ToolCall;
+
+/// Longer than systemd's own start timeout, so that its message is the one reported.
+const START_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// Starts the daemon `ceph-KIND@ID` now and at every boot, and returns its unit. A running daemon is left alone.
+pub(super) fn enable(kind: &str, id: &str) -> Result<String, CephError> {
+    let (unit, target) = (format!("ceph-{kind}@{id}.service"), format!("ceph-{kind}.target"));
+    // The units allow only a few starts in 30 minutes. This fails for a unit that is not loaded yet.
+    let _ = ToolCall::new("systemctl", &["reset-failed", &unit]).run();
+    ToolCall::new("systemctl", &["enable", "--quiet", "ceph.target", &target, &unit]).run()?;
+    ToolCall::new("systemctl", &["start", &unit]).timeout(START_TIMEOUT).run()?;
+    Ok(unit)
+}
+
+/// Returns whether systemd has given up restarting a unit.
+pub(super) fn has_failed(unit: &str) -> bool {
+    ToolCall::new("systemctl", &["is-failed", "--quiet", unit]).run().is_ok()
+}
