@@ -42,12 +42,25 @@ pub struct JoinArguments {
     pub memory_mib: Option<u64>,
 }
 
+/// Connect this host to Ceph, or set up a Ceph cluster. The host's name and data directory come from the agent's settings.
+#[derive(Debug, Parser)]
+#[command(name = "rempart-agent ceph", bin_name = "rempart-agent ceph", version)]
+pub struct CephArguments {
+    /// The agent's configuration file; defaults to /etc/rempart/agent.toml.
+    #[arg(long, global = true)]
+    pub config: Option<String>,
+    /// The command to run.
+    #[command(subcommand)]
+    pub command: rempart_ceph::CephCommand,
+}
+
 /// Runs the guests of one host according to the controllers' desired state. Guests keep running when the agent stops.
 #[derive(Debug, Parser)]
 #[command(
     name = "rempart-agent",
     version,
     after_help = "rempart-agent join: set up this server as a host, using a join token (rempart-agent join \
+        --help)\n\nrempart-agent ceph connect|setup|token: connect this host to Ceph, or set up a Ceph cluster (rempart-agent ceph \
         --help)\n\nrempart-agent config check|show|reference [FLAGS]: validate the settings, show their values and sources, or \
         list all available settings"
 )]

@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail};
 use clap::{CommandFactory as _, Parser as _};
 use rempart_agent::admission::Admission;
 use rempart_agent::backups::Backups;
-use rempart_agent::config::{Arguments, JoinArguments, LOG_FILTER, PROGRAM};
+use rempart_agent::config::{Arguments, CephArguments, JoinArguments, LOG_FILTER, PROGRAM};
 use rempart_agent::console::Consoles;
 use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
@@ -25,7 +25,7 @@ use rempart_agent::telemetry;
 use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::vm::{HostShutdown, Hypervisor};
 use rempart_agent::world::HostContext;
-use rempart_daemon::settings::{self, Invocation};
+use rempart_daemon::settings::{self, Invocation, SettingsError};
 use rempart_daemon::{log, memory, metrics, signals, systemd};
 use rempart_net::DataPlane;
 use rempart_proto::agent::v1::{Capacity, MigrationSupport};
@@ -43,6 +43,9 @@ fn main() -> ExitCode {
             join::run(&JoinArguments::parse_from(std::env::args_os().skip(1)))
                 .and_then(|summary| print_line(&summary)),
         );
+    }
+    if std::env::args_os().nth(1).is_some_and(|first| first == "ceph") {
+        return exit_code(ceph(CephArguments::parse_from(std::env::args_os().skip(1))));
     }
     let invocation = match settings::load::<Arguments>(Arguments::command(), PROGRAM, std::env::args_os()) {
         Ok(invocation) => invocation,
@@ -66,6 +69,20 @@ fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Runs a Ceph command for the host that the agent's settings describe.
+fn ceph(arguments: CephArguments) -> anyhow::Result<()> {
+    let config = arguments.config.map(|file| format!("--config={file}"));
+    let line = std::iter::once("rempart-agent".to_owned()).chain(config).map(std::ffi::OsString::from);
+    let agent = match settings::load::<Arguments>(Arguments::command(), PROGRAM, line) {
+        Ok(Invocation::Run(agent, _)) => agent,
+        Ok(_) | Err(SettingsError::CommandLine(_)) => bail!(
+            "the agent's settings are missing or incomplete; run rempart-agent join first, or name their file with --config"
+        ),
+        Err(error) => bail!("{error}"),
+    };
+    print_line(&rempart_ceph::run(arguments.command, &agent.data_dir, &agent.host)?)
 }
 
 /// Checks that the join token file exists, unless the host has already joined.
