@@ -7,12 +7,16 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use rempart_tests::{WAIT_TIMEOUT, sha256_of, until_some};
+use rustix::net::sockopt;
 
 use crate::traffic::fixture::{Fixture, Guest};
 
 pub(super) const PORT: u16 = 2323;
 /// The first sector of the records, beyond the partitions of a boot volume.
 const FIRST_SECTOR: usize = 500_000;
+
+/// The idle time before a keepalive probe, and between probes.
+const KEEPALIVE: Duration = Duration::from_secs(5);
 
 pub(super) struct Connection(BufReader<TcpStream>);
 
@@ -29,6 +33,12 @@ impl Connection {
         .await;
         stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
         stream.set_nodelay(true).expect("no delay");
+        // A guest that dies between acknowledging a command and answering it can only reset the connection in reply to a probe.
+        sockopt::set_tcp_keepidle(&stream, KEEPALIVE)
+            .and_then(|()| sockopt::set_tcp_keepintvl(&stream, KEEPALIVE))
+            .and_then(|()| sockopt::set_tcp_keepcnt(&stream, 100))
+            .and_then(|()| sockopt::set_socket_keepalive(&stream, true))
+            .expect("keepalive");
         Connection(BufReader::new(stream))
     }
 
