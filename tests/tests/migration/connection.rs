@@ -45,6 +45,10 @@ impl Connection {
     /// Runs a command line that prints one line, and returns that.
     pub(super) fn try_run(&mut self, line: &str) -> io::Result<String> {
         self.0.get_mut().write_all(format!("{line}\n").as_bytes())?;
+        self.read_line()
+    }
+
+    pub(super) fn read_line(&mut self) -> io::Result<String> {
         let mut answer = String::new();
         match self.0.read_line(&mut answer)? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -60,12 +64,8 @@ impl Connection {
     /// Asserts that each of the guest's disks has the first `count` records, bypassing its page cache.
     #[track_caller]
     pub(super) fn check_records(&mut self, count: usize) {
-        let records: Vec<u8> = (0..count).flat_map(|number| format!("{number:512}").into_bytes()).collect();
-        let sums = self.run(&format!(
-            "echo 3 >/proc/sys/vm/drop_caches; echo $({EACH_DISK} dd if=$d skip={FIRST_SECTOR} count={count} 2>/dev/null \
-             | sha256sum; done | sort -u)"
-        ));
-        assert_eq!(sums, format!("{} -", sha256_of(&records)), "after {count} records");
+        let sums = self.run(&checksum_command(count));
+        assert_eq!(sums, format!("{} -", checksum_of_records(count)), "after {count} records");
     }
 
     /// Writes `mib` MiB that are not zero to the standard input of `sink`.
@@ -87,6 +87,18 @@ impl Connection {
         assert_eq!(answer, "synced");
         Ok(())
     }
+}
+
+/// Returns a command line that prints the distinct checksums of the first `count` records of the guest's disks.
+pub(super) fn checksum_command(count: usize) -> String {
+    format!(
+        "echo 3 >/proc/sys/vm/drop_caches; echo $({EACH_DISK} dd if=$d skip={FIRST_SECTOR} count={count} 2>/dev/null \
+         | sha256sum; done | sort -u)"
+    )
+}
+
+pub(super) fn checksum_of_records(count: usize) -> String {
+    sha256_of(&(0..count).flat_map(|number| format!("{number:512}").into_bytes()).collect::<Vec<_>>())
 }
 
 /// Begins a shell loop over the guest's volumes, in `$d`. The seed is read-only.

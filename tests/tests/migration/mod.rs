@@ -3,7 +3,10 @@
 mod connection;
 mod faults;
 mod figures;
+mod hosts;
+mod network;
 mod overlaps;
+mod recovery;
 mod scenario;
 mod storage;
 
