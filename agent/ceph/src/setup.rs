@@ -37,6 +37,8 @@ const CEPH_POOL: &str = "rempart";
 const REPLICAS: usize = 3;
 /// Number of replicas below which the pool accepts no I/O.
 const MIN_REPLICAS: usize = 2;
+/// Enough for about ten disks. Ceph 18 would start with one and rely on its autoscaler, which does not load on Debian 13.
+const PLACEMENT_GROUPS: &str = "128";
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The arguments of `rempart-agent ceph setup`.
@@ -140,7 +142,7 @@ fn local_admin() -> ClusterAccess {
 
 /// Creates the pool unless it exists. Its replication comes from the defaults in the monitors' configuration.
 fn create_pool(admin: &ClusterAccess) -> Result<(), CephError> {
-    admin.ceph(&["osd", "pool", "create", CEPH_POOL])?;
+    admin.ceph(&["osd", "pool", "create", CEPH_POOL, PLACEMENT_GROUPS, "--pg-num-min", PLACEMENT_GROUPS])?;
     admin.ceph(&["osd", "pool", "application", "enable", CEPH_POOL, "rbd"]).map(drop)
 }
 

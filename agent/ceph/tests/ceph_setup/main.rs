@@ -61,15 +61,18 @@ fn cluster_keeps_its_data_while_disks_and_servers_are_replaced() {
     let mut rack = Rack::new();
     let mut servers: Vec<Server> = (1..=3).map(|number| rack.install(number)).collect();
     let disks: Vec<String> = servers.iter().map(|server| rack.plug_disk(server, "/dev/sdb")).collect();
-    servers[0].run("ceph --version");
+    let is_debian_13 = servers[0].run("ceph --version; cat /etc/debian_version").contains("\n13.");
     unsuitable_disks_and_addresses_are_refused(&servers[0]);
     first_attempts_fail_halfway(&servers[0]);
 
     follow("Set up a cluster", &servers);
+    if is_debian_13 {
+        follow("Versions", &servers);
+    }
     await_redundancy(&servers[0], 3);
-    let replication = "ceph osd pool get rempart all -f json | jq -c '[.size, .min_size]'
+    let replication = "ceph osd pool get rempart all -f json | jq -c '[.size, .min_size, .pg_num]'
                        ceph osd crush rule dump -f json | jq -r '.[].steps[].type // empty'";
-    assert_eq!(servers[0].run(replication), "[3,2]\nhost");
+    assert_eq!(servers[0].run(replication), "[3,2,128]\nhost");
     let checksum = servers[0]
         .run(&format!("head -c 48M /dev/urandom >data; {RBD} import --no-progress data; sha256sum <data"));
     let assert_intact = |server: &Server| {
