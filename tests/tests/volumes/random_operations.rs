@@ -1,11 +1,14 @@
-//! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, and the agent and
-//! libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run.
+//! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, it moves between two
+//! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run.
+
+mod migration;
 
 use rempart_api::workflow::{ChangeAction, Mode, Plan};
 use rempart_tests::SeededRng;
 
 use super::backups::{backup, verified};
 use super::*;
+use migration::{MigrationKind, OtherHost};
 
 /// The guest's writer. Each round verifies one of 16 blocks of 64 KiB against its last checksum, and overwrites it.
 const WRITER: &str = "(i=0; while [ ! -e /run/end ]; do i=$((i+1)); p=$((100+i%16)); \
@@ -55,6 +58,8 @@ enum Step {
     Rebuild,
     /// Backs the whole instance up, restores it beside the original, and deletes the restored one.
     Restore,
+    /// Moves the instance to the other host. The other volume stays behind if it is detached, and follows when it is attached.
+    Migrate(MigrationKind),
 }
 
 /// The state that a guest must be in after a boot.
@@ -112,6 +117,21 @@ async fn set_data_volumes(lab: &Lab, volumes: &[&str]) {
     lab.alice.put(&instance("web"), &json!({ "spec": spec })).await.expect("accepted");
 }
 
+/// Restarts the agent or the libvirtd of the lab's host, or neither. Returns whether one was restarted.
+fn restart_a_daemon(lab: &mut Lab, rng: &mut SeededRng) -> bool {
+    match rng.below(4) {
+        0 => {
+            lab.kill_agent();
+            lab.start_agent();
+        }
+        1 => {
+            lab.hypervisor.stop_daemon().and_then(|()| lab.hypervisor.start_daemon()).expect("it comes back")
+        }
+        _ => return false,
+    }
+    true
+}
+
 fn setting(name: &str, usual: u64) -> u64 {
     std::env::var(name).map_or(usual, |text| text.parse().expect("a number"))
 }
@@ -121,7 +141,8 @@ async fn random_volume_operations_lose_no_data() {
     use Step::*;
     let seed = setting("VOLUME_SEED", 1);
     // Volumes count at their full size, though the guest writes a few MB. A long run must not need that much disk.
-    let mut lab = Lab::open_with(1, &[("REMPART_AGENT_DISK_MIB", "1000000")]).await;
+    let environment = [("REMPART_AGENT_DISK_MIB", "1000000")];
+    let mut lab = Lab::open_with(1, &environment).await;
     let mut rng = SeededRng::new(seed);
     let _backup_dir = create_backup_target(&lab.operator, "main").await;
     let uid = start_guest(&lab, "web").await;
@@ -130,20 +151,23 @@ async fn random_volume_operations_lose_no_data() {
     Shell::open(&lab, &uid).write(&quiet, &word).await;
     let busy = new_volume(&lab, "web", "busy").await;
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
+    let mut other = OtherHost::start(&lab, &environment);
     let (mut has_quiet, mut size_gb, mut snapshots, mut deck, mut backed_up) =
         (false, 1, Vec::new(), Vec::new(), None);
     let (mut memory_gib, mut boots, mut disk_boots) = (1, 1, 1);
     // Each of these takes a boot, so a deck has only one of them.
     let mut slow_steps = [Resize, Rebuild, Restore].into_iter().cycle();
-    for number in 0..setting("VOLUME_STEPS", 24) {
+    let mut migrations =
+        [MigrationKind::Live, MigrationKind::Cancelled, MigrationKind::Cold].map(Migrate).into_iter().cycle();
+    for number in 0..setting("VOLUME_STEPS", 27) {
         if deck.is_empty() {
             deck = vec![Replug, AttachOrDetach, Grow, Snapshot, DropSnapshot, BackUp, Write];
-            deck.extend(slow_steps.next());
+            deck.extend(slow_steps.next().into_iter().chain(migrations.next()));
         }
         let (step, name) = (deck.swap_remove(rng.below(deck.len())), format!("n{number}"));
         eprintln!("seed {seed}, step {number}: {step:?}");
         let of_all = json!({ "spec": { "instanceRef": "instances/web" } });
-        if matches!(step, Resize | Rebuild | Restore) {
+        if matches!(step, Resize | Rebuild | Restore | Migrate(MigrationKind::Cold)) {
             let mut shell = Shell::open(&lab, &uid);
             shell.run(&busy, END, "right-2").await;
             shell.run(&busy, &format!("echo {name} >/run/step; {SAVE}"), "").await;
@@ -213,28 +237,35 @@ async fn random_volume_operations_lose_no_data() {
                 run_workflow(&lab, "twin", "restore", json!({ "backup": name, "start": true })).await;
                 instance("twin")
             }
+            Migrate(kind) => {
+                let new_boots = other.migrate(&mut lab, kind, &mut rng).await;
+                (boots, disk_boots) = (boots + new_boots, disk_boots + new_boots);
+                instance("web")
+            }
             Grow | DropSnapshot | Write => continue,
         };
-        match rng.below(4) {
-            0 => {
-                lab.kill_agent();
-                lab.start_agent();
-            }
-            1 => lab
-                .hypervisor
-                .stop_daemon()
-                .and_then(|()| lab.hypervisor.start_daemon())
-                .expect("it comes back"),
-            _ => {}
+        if !matches!(step, Migrate(_)) {
+            restart_a_daemon(&mut lab, &mut rng);
         }
         lab.wait_until_active(&awaited).await;
         let quiet = has_quiet.then_some((quiet.as_str(), word.as_str()));
         let expected = Expected { step: &name, memory_gib, disk_boots, busy: &busy, quiet };
         match step {
             Replug => Shell::open(&lab, &uid).run(&busy, COMPARE, "same-16").await,
-            Resize | Rebuild => expected.check(&lab, "web", boots).await,
+            Resize | Rebuild | Migrate(MigrationKind::Cold) => expected.check(&lab, "web", boots).await,
+            Migrate(_) => {
+                assert_eq!(lab.boot_count(&uid), boots, "the guest kept running");
+                let mut shell = Shell::open(&lab, &uid);
+                shell.run(&busy, END, "right-2").await;
+                shell.run(&busy, COMPARE, "same-16").await;
+                if let Some((quiet, word)) = quiet {
+                    shell.check(quiet, word).await;
+                }
+            }
             Restore => {
+                other.follow(&mut lab, "twin").await;
                 Expected { disk_boots: disk_boots + 1, ..expected }.check(&lab, "twin", 1).await;
+                other.follow(&mut lab, "web").await;
                 plan = run_workflow(&lab, "twin", "delete", json!({})).await;
                 assert_eq!(
                     plan.resources(ChangeAction::Delete).count(),
@@ -248,7 +279,7 @@ async fn random_volume_operations_lose_no_data() {
         wait_for_deletions(&lab, &plan).await;
     }
 
-    let (name, expected) = backed_up.expect("eight steps have a backup");
+    let (name, expected) = backed_up.expect("nine steps have a backup");
     // While the guest writes.
     Shell::open(&lab, &uid).run(&busy, "until [ -e /run/enough ]; do sleep 1; done", "").await;
     let of_busy = json!({ "spec": { "blockStorageRef": "block-storages/busy" } });
