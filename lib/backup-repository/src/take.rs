@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,11 @@ pub trait SourceDisk: Send + 'static {
     /// Returns the UEFI variable store that belongs to a boot disk, of at most [`MAX_UEFI_VARIABLES_BYTES`]. Format 1 omits it.
     fn uefi_variables(&self) -> Option<Vec<u8>> {
         None
+    }
+
+    /// Returns whether `range` is known to have the same content as in the [base](Lineage::base), so that it need not be read.
+    fn is_unchanged(&self, _range: Range<u64>) -> bool {
+        false
     }
 }
 
@@ -61,6 +67,13 @@ pub struct BackupOutcome {
 struct EarlierChunks {
     inherited: HashMap<ChunkName, ChunkRef>,
     damaged: BTreeMap<ChunkName, Vec<ChunkRef>>,
+}
+
+/// A chunk as the reader passes it on.
+enum ChunkContent {
+    /// All zeroes, or a stored chunk of the base.
+    Known(ChunkRef),
+    Read(Vec<u8>),
 }
 
 /// Outcome for one chunk.
@@ -125,20 +138,24 @@ impl Repository {
                 .map_err(|_| RepositoryError::Failed("cannot serialise the repository metadata"))?;
             self.store.put(METADATA_FILE, card).await?;
         }
+        let mut unchanged = Vec::new();
         if let Some(base) = lineage.and_then(|lineage| lineage.base) {
             match self.intact_index(&BackupId::Generation(base)).await? {
                 Some(index) => {
-                    earlier.inherited.extend(index.stored_chunks().map(|chunk| (chunk.name, chunk)))
+                    earlier.inherited.extend(index.stored_chunks().map(|chunk| (chunk.name, chunk)));
+                    let candidates = unchanged_chunks(&index, head.size_bytes, &disk);
+                    let intact = stream::iter(candidates).map(|chunk| self.reusable(chunk, &earlier));
+                    unchanged = intact.buffered(CONCURRENCY).try_collect().await?;
                 }
                 None => outcome.found_damage = true,
             }
         }
         let (generation, size) = (lineage.map(|lineage| lineage.generation), head.size_bytes);
         let (sender, receiver) = mpsc::channel(1);
-        let reading = tokio::task::spawn_blocking(move || read(disk, size, pace, &sender));
+        let reading = tokio::task::spawn_blocking(move || read(disk, size, &unchanged, pace, &sender));
         let mut stored = ReceiverStream::new(receiver)
-            .chain(stream::iter(variables.map(Some)))
-            .map(|clear| self.store_chunk(clear, generation, &earlier))
+            .chain(stream::iter(variables.map(ChunkContent::Read)))
+            .map(|content| self.store_chunk(content, generation, &earlier))
             .buffered(CONCURRENCY);
         let mut chunks = Vec::new();
         while let Some(ChunkOutcome { chunk, new_bytes, repaired }) = stored.try_next().await? {
@@ -153,16 +170,29 @@ impl Repository {
         Ok(self.store.put(&outcome.id.path(), index).await?)
     }
 
+    /// Returns the reference for an unchanged chunk of the base, or `None` if it must be read in order to be repaired.
+    async fn reusable(
+        &self,
+        chunk: Option<ChunkRef>,
+        earlier: &EarlierChunks,
+    ) -> Result<Option<ChunkRef>, RepositoryError> {
+        let Some(stored) = chunk.filter(|chunk| *chunk != ChunkRef::ZEROES) else { return Ok(chunk) };
+        let stored = earlier.inherited.get(&stored.name).copied().unwrap_or(stored);
+        let is_damaged = earlier.damaged.contains_key(&stored.abbreviated().name);
+        Ok((!is_damaged && self.store.exists(&stored.path()).await?).then_some(stored))
+    }
+
     /// Stores a chunk unless it exists. Missing and damaged chunks are rewritten in place, so that the index depends only on the disk
     /// and the base: every attempt of a generation writes the same one.
     async fn store_chunk(
         &self,
-        clear: Option<Vec<u8>>,
+        content: ChunkContent,
         generation: Option<Generation>,
         earlier: &EarlierChunks,
     ) -> Result<ChunkOutcome, RepositoryError> {
-        let Some(clear) = clear else {
-            return Ok(ChunkOutcome { chunk: ChunkRef::ZEROES, new_bytes: 0, repaired: false });
+        let clear = match content {
+            ChunkContent::Known(chunk) => return Ok(ChunkOutcome { chunk, new_bytes: 0, repaired: false }),
+            ChunkContent::Read(clear) => clear,
         };
         let marker = self.marker.clone();
         let hashing = tokio::task::spawn_blocking(move || (marker.name(&clear), clear));
@@ -194,26 +224,44 @@ impl Repository {
     }
 }
 
-/// Reads the disk and sends its chunks to `give` in order. `None` stands for an all-zero chunk.
+/// Returns, by position, the chunks of `base` that a disk of `size` bytes still has.
+fn unchanged_chunks(base: &Index, size: u64, disk: &impl SourceDisk) -> Vec<Option<ChunkRef>> {
+    let unchanged = |(chunk, start): (&ChunkRef, u64)| {
+        let end = |size: u64| size.min(start + CHUNK_BYTES as u64);
+        (end(size) == end(base.head.size_bytes) && disk.is_unchanged(start..end(size))).then_some(*chunk)
+    };
+    base.chunks.iter().zip((0..size).step_by(CHUNK_BYTES)).map(unchanged).collect()
+}
+
+/// Reads the disk, except for its `unchanged` chunks, and sends all chunks in order.
 fn read(
     mut disk: impl SourceDisk,
     size: u64,
+    unchanged: &[Option<ChunkRef>],
     pace: Option<u64>,
-    sender: &mpsc::Sender<Option<Vec<u8>>>,
+    sender: &mpsc::Sender<ChunkContent>,
 ) -> io::Result<()> {
     let zeroes = vec![0; CHUNK_BYTES];
     let (start, mut read) = (Instant::now(), 0_u64);
-    for offset in (0..size).step_by(CHUNK_BYTES) {
-        let length = usize::try_from(size - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
-        let mut clear = vec![0; length];
-        disk.read(offset, &mut clear)?;
-        let clear = (clear != zeroes[..length]).then_some(clear);
-        if let Some(pace) = pace.filter(|_| clear.is_some()) {
-            read += length as u64;
+    for (position, offset) in (0..size).step_by(CHUNK_BYTES).enumerate() {
+        let content = if let Some(Some(chunk)) = unchanged.get(position) {
+            ChunkContent::Known(*chunk)
+        } else {
+            let length = usize::try_from(size - offset).unwrap_or(usize::MAX).min(CHUNK_BYTES);
+            let mut clear = vec![0; length];
+            disk.read(offset, &mut clear)?;
+            if clear == zeroes[..length] {
+                ChunkContent::Known(ChunkRef::ZEROES)
+            } else {
+                ChunkContent::Read(clear)
+            }
+        };
+        if let (Some(pace), ChunkContent::Read(clear)) = (pace, &content) {
+            read += clear.len() as u64;
             let due = Duration::from_millis(read.saturating_mul(1000) / pace.max(1));
             thread::sleep(due.saturating_sub(start.elapsed()));
         }
-        if sender.blocking_send(clear).is_err() {
+        if sender.blocking_send(content).is_err() {
             // The receiver has failed and reports its own error.
             return Ok(());
         }

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 
 mod bucket;
+mod changed_ranges;
 mod collection;
 mod control_plane;
 mod faulty;
