@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 pub use desired::{DesiredMigration, MigrationOrder};
 pub use drain::drain_status;
+pub(crate) use drain::is_left_by_drain;
 pub use due::{DueMigration, due_migrations};
 pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};

@@ -26,9 +26,9 @@ impl Tx {
         match &command.action {
             InstanceAction::Start if on && !failed => {}
             InstanceAction::Stop if !is_on(&object) && !failed && !self.is_stopped_by_drain(&object) => {}
-            InstanceAction::Start => self.set_power(object, true, false)?,
+            InstanceAction::Start => self.start_unless_drained(object, false)?,
             InstanceAction::Stop => self.set_power(object, false, false)?,
-            InstanceAction::Restart => self.set_power(object, true, runs)?,
+            InstanceAction::Restart => self.start_unless_drained(object, runs)?,
             // Unlike the workflow, this action never stops a guest.
             InstanceAction::Resize(resize) if is_on(&object) => {
                 self.size_of_sku(&object.urn, &resize.sku_ref)?;

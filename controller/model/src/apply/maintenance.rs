@@ -8,7 +8,8 @@ use uuid::Uuid;
 
 use super::Tx;
 use super::migrations::history_event;
-use crate::migration::MigrationPlan;
+use crate::explain::is_on;
+use crate::migration::{MigrationPlan, is_left_by_drain};
 use crate::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
 use crate::refusal::Refusal;
 use crate::version::ClusterVersion;
@@ -119,6 +120,17 @@ impl Tx {
                 let _ = self.set_power((*object).clone(), true, false);
             }
         }
+    }
+
+    /// Carries out a tenant's start or restart. A drained host starts no further guest, because it may be rebooted at any moment.
+    pub(super) fn start_unless_drained(&mut self, object: Object, restart: bool) -> Result<(), Refusal> {
+        if !is_on(&object) && is_left_by_drain(&self.state, &object) {
+            return Err(Refusal::conflict(format!(
+                "{} cannot start while its host is under maintenance; try again later",
+                object.urn
+            )));
+        }
+        self.set_power(object, true, restart)
     }
 
     /// Returns whether the end of a drain would start this instance.

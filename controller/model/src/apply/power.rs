@@ -37,7 +37,10 @@ impl Tx {
             }
             _ => {}
         }
-        self.set_power(object, !stopping, command.action == PowerAction::Restart)?;
+        match command.action {
+            PowerAction::Stop => self.set_power(object, false, false)?,
+            action => self.start_unless_drained(object, action == PowerAction::Restart)?,
+        }
         Ok(Answer::Accepted)
     }
 

@@ -9,7 +9,7 @@ use rempart_api::migration::{
 };
 use rempart_api::{Kind, Phase};
 
-use super::MigrationPlan;
+use super::{MigrationPlan, awaited_change};
 use crate::explain::is_on;
 use crate::object::{Detail, DrainDetail, Object};
 use crate::state::State;
@@ -52,7 +52,17 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
         subject.placement().and_then(|at| state.host_detail(&at.host)).is_some_and(|host| host.reachable);
     let is_in_transition =
         matches!(subject.status.state, Phase::Creating | Phase::Updating | Phase::Deleting);
-    if is_in_transition && is_reachable && !is_failing && crate::overdue(state, subject).is_none() {
+    // An attachment or resize that no host can take stays in progress until its deadline, hours later.
+    let is_stuck = awaited_change(subject).is_some_and(|(spec, cause)| {
+        let is_moving = spec.resource.parse().is_ok_and(|uid| state.is_in_unfinished_migration(uid));
+        !is_moving && !MigrationPlan::new(state, &spec, cause).is_ok_and(|plan| plan.choose().is_ok())
+    });
+    if is_in_transition
+        && is_reachable
+        && !is_failing
+        && !is_stuck
+        && crate::overdue(state, subject).is_none()
+    {
         return waiting("a change is in progress");
     }
     let mut attempts = state.attempts(subject.uid);
@@ -94,6 +104,17 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
         _ => Err(why),
     });
     action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why))
+}
+
+/// Returns whether a drain has left this resource on its host, which the operator may therefore reboot at any moment.
+pub(crate) fn is_left_by_drain(state: &State, subject: &Object) -> bool {
+    let drain = subject.placement().and_then(|at| state.host_detail(&at.host)?.drain.as_deref());
+    drain.is_some_and(|drain| {
+        matches!(
+            next_action(state, drain, subject),
+            DrainAction::None(DrainItemState::Blocked | DrainItemState::Stopped, _)
+        )
+    })
 }
 
 /// Returns the progress of a host's drain; `None` unless it is being drained.
