@@ -117,8 +117,9 @@ pub(crate) fn format_explanation(name: &str, explanation: &Standing, now: i64) -
             Some(next) => age(since, next),
         };
         text.push_str(&format!("{since}  {:<9} for {lasted}", condition.state.name()));
-        // Only the current state has a reason; the history keeps only states.
-        if let Some(reason) = explanation.reason.as_ref().filter(|_| until.is_none()) {
+        // An earlier state has a reason only if it records an event, such as a migration.
+        let reason = if until.is_none() { explanation.reason.as_deref() } else { condition.reason() };
+        if let Some(reason) = reason {
             text.push_str(&format!("  {}", sanitise(reason)));
         }
         text.push('\n');
