@@ -17,7 +17,7 @@ pub use orphans::{
     Repair, UnreportedController,
 };
 pub use placement::{Placement, PlacementQuery, Placements};
-pub use pool::{HostPool, PoolStatus, VolumePool};
+pub use pool::{CephHealth, CephState, HostPool, PoolStatus, VolumePool};
 
 /// The operator's settings for a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]

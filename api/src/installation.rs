@@ -64,6 +64,13 @@ pub struct Finding {
     pub next: String,
 }
 
+impl Finding {
+    /// The symptom of a zone in which no host accepts instances, or that has almost no free memory.
+    pub const NO_CAPACITY: &str = "no-room";
+    /// The symptom of a Ceph cluster that is not healthy.
+    pub const CEPH: &str = "ceph";
+}
+
 /// Host totals of a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: 'Storage pool {{ $labels.pool }} is filling up, or a host cannot use it'
           symptom: docs/operating/symptoms.md#pool
+      - alert: RempartCeph
+        expr: min by (pool) (rempart_pool_ceph_healthy) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The Ceph cluster of storage pool {{ $labels.pool }} is not healthy'
+          symptom: docs/operating/symptoms.md#ceph
       - alert: RempartNoRoom
         expr: >-
           sum by (zone) (max by (host, zone) (rempart_host_memory_bytes{what="allocated"}))

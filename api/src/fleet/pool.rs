@@ -1,4 +1,4 @@
-//! Storage pools: volume directories in addition to a host's own disk. Several hosts can mount the same one.
+//! Storage pools: directories and Ceph pools that hold volumes, in addition to a host's own disk. Several hosts can share one.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,47 @@ pub struct HostPool {
     pub trouble: String,
     /// Size, free space and thresholds of the file system.
     pub disk: DiskUsage,
+    /// Health of the Ceph cluster; absent for a directory.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub ceph: Option<CephHealth>,
+}
+
+/// The health of a Ceph cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CephHealth {
+    /// The overall state.
+    pub state: CephState,
+    /// Codes of the failing health checks, such as `OSD_DOWN`.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub checks: Vec<String>,
+}
+
+/// The overall state of a Ceph cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum CephState {
+    /// The host cannot reach the cluster, or has not queried it since its boot.
+    #[default]
+    Unknown,
+    /// `HEALTH_OK`.
+    Ok,
+    /// `HEALTH_WARN`.
+    Warning,
+    /// `HEALTH_ERR`.
+    Error,
+}
+
+impl std::fmt::Display for CephHealth {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let checks = self.checks.join(", ");
+        match self.state {
+            CephState::Unknown => f.write_str("no health status yet"),
+            CephState::Ok => f.write_str("HEALTH_OK"),
+            CephState::Warning => write!(f, "HEALTH_WARN ({checks})"),
+            CephState::Error => write!(f, "HEALTH_ERR ({checks})"),
+        }
+    }
 }
 
 /// A storage pool as seen by the reachable hosts whose reports agree.

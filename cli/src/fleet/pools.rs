@@ -1,6 +1,6 @@
 //! `rempart fleet pools`.
 
-use rempart_api::fleet::PoolStatus;
+use rempart_api::fleet::{CephState, PoolStatus};
 
 use crate::failure::Result;
 use crate::output::{self, Format};
@@ -33,11 +33,15 @@ pub(super) async fn list(session: &Session<'_>, format: Format) -> Result<()> {
 }
 
 fn row(PoolStatus { pool, hosts, allocated_mib }: &PoolStatus) -> Vec<Cell> {
+    let ceph = pool
+        .ceph
+        .as_ref()
+        .filter(|health| health.state != CephState::Ok)
+        .map(|health| format!("Ceph: {health}"));
     let health = match pool.id {
         None => &pool.trouble,
         Some(_) if pool.disk.is_nearly_full() => "nearly full",
-        Some(_) if pool.disk.is_low() => "filling up",
-        Some(_) => "well",
+        Some(_) => ceph.as_deref().unwrap_or(if pool.disk.is_low() { "filling up" } else { "well" }),
     };
     let [size, free, allocated] = [pool.disk.size_mib, pool.disk.free_mib, *allocated_mib]
         .map(|mib| pool.id.map(|_| mebibytes(mib)).unwrap_or_default());

@@ -25,9 +25,6 @@ const PLACEHOLDER: &str = "{host}";
 /// The exit code of `ssh` for a lost connection, which a reboot may cause.
 const SSH_DISCONNECTED: i32 = 255;
 
-/// The symptom of a zone in which no host accepts instances. The update's own drain can cause it.
-const NO_CAPACITY: &str = "no-room";
-
 /// Arguments of `host update`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -224,7 +221,14 @@ async fn urgent_finding(session: &Session<'_>, args: &Update) -> Result<Option<F
 }
 
 fn stops_update(finding: &Finding, ignored: &[String]) -> bool {
-    finding.urgency == Urgency::Now && finding.symptom != NO_CAPACITY && !ignored.contains(&finding.symptom)
+    let is_urgent = match finding.symptom.as_str() {
+        // The update's own drain can cause it.
+        Finding::NO_CAPACITY => false,
+        // A warning may mean that replicas are missing, and the next reboot would stop I/O.
+        Finding::CEPH => true,
+        _ => finding.urgency == Urgency::Now,
+    };
+    is_urgent && !ignored.contains(&finding.symptom)
 }
 
 #[cfg(test)]

@@ -49,6 +49,13 @@ impl State {
         host.report.pools.iter().find(|pool| pool.name == name)?.id
     }
 
+    /// Returns whether any host knows `name` as a storage pool in Ceph.
+    pub(crate) fn is_ceph_pool(&self, name: &str) -> bool {
+        self.of_kind(Kind::Host).any(|host| {
+            matches!(&host.detail, Detail::Host(host) if host.report.pools.iter().any(|pool| pool.name == name && pool.ceph.is_some()))
+        })
+    }
+
     /// Returns whether a pooled volume is idle, and so may move to another host.
     pub(crate) fn can_change_host(&self, volume: &Object) -> bool {
         let Detail::Volume(detail) = &volume.detail else { return false };
@@ -104,7 +111,7 @@ impl State {
                     hosts: Vec::new(),
                     allocated_mib: self.pooled_mib(pool.id),
                 };
-                all.entry((&pool.name, pool.id, &pool.trouble))
+                all.entry((&pool.name, pool.id, &pool.trouble, &pool.ceph))
                     .or_insert_with(new)
                     .hosts
                     .push(host.urn.name().to_owned());

@@ -59,8 +59,8 @@ pub(super) fn full_state(
     *sent = LastSent::default();
     let networks = carried.changes(state, host, |_| true, sent);
     let migrations = changed_migrations(fleet, state, host, sent)?;
-    let message =
-        Desired { whole: true, orders: Some(orders.clone()), networks, migrations, ..empty_message(state) };
+    let (orders, drained) = (Some(orders.clone()), changed_drain(state, host, sent));
+    let message = Desired { whole: true, orders, networks, migrations, drained, ..empty_message(state) };
     compile(fleet, state, state.on_host(host), message, sent)
 }
 
@@ -88,7 +88,16 @@ pub(super) fn delta(
     remote.into_iter().for_each(|urn| sent.forget(urn));
     // In the same message as the objects and networks that depend on them.
     let migrations = changed_migrations(fleet, state, host, sent)?;
-    compile(fleet, state, local.into_iter(), Desired { migrations, ..empty_message(state) }, sent)
+    let drained = changed_drain(state, host, sent);
+    compile(fleet, state, local.into_iter(), Desired { migrations, drained, ..empty_message(state) }, sent)
+}
+
+/// Returns whether the host is drained, unless its agent knows that already.
+fn changed_drain(state: &State, host: &str, sent: &mut LastSent) -> Option<bool> {
+    let host = state.get(&Urn::global(Kind::Host, host));
+    let drained =
+        host.is_some_and(|host| matches!(&host.detail, Detail::Host(detail) if detail.drain.is_some()));
+    sent.drained.replace(drained).is_none_or(|last| last != drained).then_some(drained)
 }
 
 /// Splits these names into objects on this host and the rest. By the time of the lookup, a name may belong to another object on

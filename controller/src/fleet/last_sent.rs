@@ -14,6 +14,8 @@ use rempart_api::Urn;
 pub(super) struct LastSent {
     key: RandomState,
     hashes: BTreeMap<Urn, u64>,
+    /// Whether the host was drained.
+    pub(super) drained: Option<bool>,
 }
 
 impl LastSent {

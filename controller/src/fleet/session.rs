@@ -116,7 +116,7 @@ async fn serve(
             Some(Detail::Host(detail)) => (
                 detail.report.virtualization.clone(),
                 detail.report.leftovers.clone(),
-                detail.report.pools.clone(),
+                wire::last_known_pools(&detail.report, &hello),
             ),
             _ => {
                 let reason = "not known yet: the hypervisor has not responded".to_owned();
@@ -302,7 +302,7 @@ fn is_all_known(state: &State, host: &str, reported: &HostReport) -> bool {
     (reported.disk.is_none() || detail.report.disk.is_some())
         && (!hardware(reported) || hardware(&detail.report))
         && (state.core().version < ClusterVersion::WITH_MIGRATIONS
-            || reported.migration == detail.report.migration)
+            || reported.migration == detail.report.migration && reported.pools == detail.report.pools)
 }
 
 /// Records the host's properties in the log if they changed, or if `anyway` is set.
@@ -322,6 +322,7 @@ async fn record_host(
     }
     if state.core().version < ClusterVersion::WITH_MIGRATIONS {
         report.migration = None;
+        report.pools.iter_mut().for_each(|pool| pool.ceph = None);
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),

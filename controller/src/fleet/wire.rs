@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use rempart_api::fleet::{
-    Acceleration, DiskUsage, GuestHardware, HostNetwork, HostPool, HostReport, HypervisorHealth, LastDesired,
-    LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
-    VolumePool,
+    Acceleration, CephHealth, CephState, DiskUsage, GuestHardware, HostNetwork, HostPool, HostReport,
+    HypervisorHealth, LastDesired, LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart,
+    UnexpectedDomain, Virtualization, VolumePool,
 };
 use rempart_api::migration::MigrationSupport;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
@@ -71,8 +71,33 @@ pub(super) fn pools(pools: &proto::Pools) -> Vec<HostPool> {
         id: uid(&pool.id).ok(),
         trouble: pool.trouble.chars().take(512).collect(),
         disk: disk_usage(&pool.disk.unwrap_or_default()),
+        ceph: pool.ceph.as_ref().map(ceph_health),
     };
     pools.pools.iter().take(64).map(pool).collect()
+}
+
+fn ceph_health(health: &proto::CephHealth) -> CephHealth {
+    CephHealth {
+        state: match health.state() {
+            proto::CephState::Unspecified => CephState::Unknown,
+            proto::CephState::Ok => CephState::Ok,
+            proto::CephState::Warning => CephState::Warning,
+            proto::CephState::Error => CephState::Error,
+        },
+        checks: health.checks.iter().take(16).map(|check| check.chars().take(64).collect()).collect(),
+    }
+}
+
+/// Returns the storage pools to assume until a host reports them again. A reboot may have degraded Ceph.
+pub(super) fn last_known_pools(last: &HostReport, hello: &proto::Hello) -> Vec<HostPool> {
+    let mut pools = last.pools.clone();
+    if last.boot_id != hello.boot_id {
+        pools
+            .iter_mut()
+            .filter_map(|pool| pool.ceph.as_mut())
+            .for_each(|health| *health = CephHealth::default());
+    }
+    pools
 }
 
 fn virtualization(offered: &proto::Virtualization) -> Virtualization {

@@ -2,7 +2,7 @@
 //! named by operators.
 
 use rempart_api::Kind;
-use rempart_api::fleet::{HostState, HostStatus};
+use rempart_api::fleet::{CephState, HostState, HostStatus};
 use rempart_api::migration::{DrainItemState, DrainStatus};
 use rempart_daemon::metrics::ScrapeMetrics;
 use rempart_model::{Object, Spec, State, host_status};
@@ -81,6 +81,10 @@ fn pools(state: &State, passing: &mut ScrapeMetrics) {
         "rempart_pool_up",
         statuses.clone().map(|(pool, host, status)| ([pool, host], u64::from(status.pool.id.is_some()))),
     );
+    let healthy = statuses.clone().filter_map(|(pool, host, status)| {
+        Some(([pool, host], u64::from(status.pool.ceph.as_ref()?.state == CephState::Ok)))
+    });
+    passing.gauge("rempart_pool_ceph_healthy", healthy);
     let bytes = statuses.filter(|(.., status)| status.pool.id.is_some()).flat_map(|(pool, host, status)| {
         let amounts = [
             ("size", status.pool.disk.size_mib),

@@ -41,7 +41,8 @@ fn only_urgent_findings_stop_an_update() {
         stops_update(&finding, &["host-disk".to_owned()])
     };
     assert!(stops(Urgency::Now, "controller-down"));
+    assert!(stops(Urgency::Soon, Finding::CEPH));
     // Versions differ during every update of the agents.
     assert!(!stops(Urgency::Soon, "versions-differ"));
-    assert!(!stops(Urgency::Now, NO_CAPACITY) && !stops(Urgency::Now, "host-disk"));
+    assert!(!stops(Urgency::Now, Finding::NO_CAPACITY) && !stops(Urgency::Now, "host-disk"));
 }

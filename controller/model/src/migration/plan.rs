@@ -253,6 +253,13 @@ fn target_pool(
     requested: Option<&str>,
 ) -> Result<Option<VolumePool>, String> {
     let current = volume.pool();
+    let from = current.map_or(LOCAL_DISK, |pool| &pool.name);
+    if requested.is_some_and(|to| to != from && (state.is_ceph_pool(from) || state.is_ceph_pool(to))) {
+        return Err(format!(
+            "volume {} cannot move into or out of Ceph; have its tenant copy a snapshot or restore a backup to a volume of another SKU",
+            volume.urn.name()
+        ));
+    }
     match requested {
         Some(LOCAL_DISK) => Ok(None),
         Some(name) if current.is_none_or(|pool| pool.name != name) => {

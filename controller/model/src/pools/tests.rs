@@ -21,8 +21,13 @@ fn pooled() -> World {
     assert!(world.explanation(&instance("vm")).unwrap().tenant.contains("without the storage"));
     for (host, id) in [("h0", 9), ("h1", 1), ("h2", 1)] {
         let disk = DiskUsage { size_mib: 10 << 10, free_mib: 10 << 10, ..DiskUsage::default() };
-        let pool =
-            HostPool { name: "nas".into(), id: Some(Uuid::from_u128(id)), trouble: String::new(), disk };
+        let pool = HostPool {
+            name: "nas".into(),
+            id: Some(Uuid::from_u128(id)),
+            trouble: String::new(),
+            disk,
+            ceph: None,
+        };
         world.join(host, "a", HostReport { pools: vec![pool], ..host_report() });
     }
     world.place(&instance("vm"), "h1").unwrap();

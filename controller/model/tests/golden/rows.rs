@@ -367,8 +367,13 @@ fn objects() -> Vec<Object> {
     {
         let (name, id, key) =
             ("nas".to_owned(), Some(uuid(8)), Some(Box::new(crate::entries::customer_key())));
-        host.report.pools =
-            vec![HostPool { name: name.clone(), id, trouble: "why".into(), disk: Default::default() }];
+        host.report.pools = vec![HostPool {
+            name: name.clone(),
+            id,
+            trouble: "why".into(),
+            disk: Default::default(),
+            ceph: None,
+        }];
         (volume.pool, volume.customer_key) =
             (Some(Box::new(VolumePool { name, id, made: true })), key.clone());
         volume.backups.get_or_insert_default().restored_from =

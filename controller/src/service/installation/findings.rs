@@ -14,6 +14,7 @@ use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 use super::Host;
 
 mod migrations;
+mod storage_pools;
 
 /// The inputs from which findings are computed.
 pub(super) struct FindingInputs<'a> {
@@ -44,7 +45,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
         check_controller(facts, replica, &mut findings);
     }
     check_hosts(facts, &mut findings);
-    check_storage_pools(facts, &mut findings);
+    storage_pools::check(facts, &mut findings);
     migrations::check_drains(facts, &mut findings);
     migrations::check_deadlines(facts, &mut findings);
     check_resources(facts, &mut findings);
@@ -317,7 +318,7 @@ fn check_zones(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
                 0 => "Create a token with rempart-controller token join, then join a host with it",
                 _ => "Run rempart hosts for the cause; for a cordoned host: rempart host uncordon NAME",
             };
-            add_finding(findings, Urgency::Now, "no-room", message, next);
+            add_finding(findings, Urgency::Now, Finding::NO_CAPACITY, message, next);
             continue;
         }
         let (allocated, allocatable) = (zone.allocated.memory_mib, zone.allocatable.memory_mib);
@@ -326,31 +327,11 @@ fn check_zones(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             add_finding(
                 findings,
                 Urgency::Soon,
-                "no-room",
+                Finding::NO_CAPACITY,
                 message,
                 "Add a host before new instances have to wait",
             );
         }
-    }
-}
-
-fn check_storage_pools(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
-    for PoolStatus { pool, hosts, .. } in facts.pools {
-        let (urgency, problem) = match pool.id {
-            None => (Urgency::Now, format!("cannot be used: {}", pool.trouble)),
-            Some(_) if pool.disk.is_nearly_full() => {
-                (Urgency::Now, "is nearly full and accepts no new volumes".to_owned())
-            }
-            Some(_) if pool.disk.is_low() => (Urgency::Soon, "is filling up".to_owned()),
-            Some(_) => continue,
-        };
-        add_finding(
-            findings,
-            urgency,
-            "pool",
-            format!("Storage pool {} on {} {problem}.", pool.name, names(hosts)),
-            "rempart fleet pools",
-        );
     }
 }
 

@@ -199,3 +199,49 @@ fn outdated_shutdown_is_refused() {
     world.lead();
     refused(world.apply(shut_down), RefusalClass::Conflict, "has changed");
 }
+
+#[test]
+fn drained_host_starts_no_guest_until_it_is_uncordoned() {
+    let mut world = World::shut_down_by_drain();
+    for action in [InstanceAction::Start, InstanceAction::Restart] {
+        refused(world.instance_action(&vm(), action), RefusalClass::Conflict, "under maintenance");
+    }
+    refused(world.start(&vm()), RefusalClass::Conflict, "under maintenance");
+    world.instance_action(&vm(), InstanceAction::Stop).unwrap();
+    world.settle();
+    refused(world.start(&vm()), RefusalClass::Conflict, "under maintenance");
+    world.host_action("h1", HostAction::Uncordon).unwrap();
+    world.start(&vm()).unwrap();
+}
+
+#[test]
+fn drain_does_not_wait_for_an_attachment_that_cannot_happen() {
+    let mut world = World::for_migrations();
+    world.volume_on("h2", "data");
+    world.updated(
+        &vm(),
+        instance_with("boot", json!({"dataVolumes": [{"deviceRef": "block-storages/data"}]})),
+    );
+    world.change_host("h2", |host| host.hypervisor.available = false);
+    world.drain(DrainFallback::None);
+    world.settle();
+    let (state, why) = world.left_by_drain();
+    assert!(state == DrainItemState::Blocked && why.contains("waits for a volume"), "{why}");
+}
+
+#[test]
+fn volume_neither_enters_nor_leaves_ceph() {
+    let mut world = World::for_migrations();
+    world.migrate("in", &vm(), json!({"pool": "nfs"})).unwrap();
+    world.settle();
+    let local = world.volume_on("h1", "local");
+    world.change_host("h1", |host| host.pools[0].ceph = Some(Default::default()));
+    for (resource, pool) in [(local, "nfs"), (vm(), "local")] {
+        refused(
+            world.migrate("m", &resource, json!({"pool": pool})),
+            RefusalClass::Conflict,
+            "into or out of Ceph",
+        );
+    }
+    world.migrate("m", &vm(), json!({"pool": "nfs"})).unwrap();
+}
