@@ -1,7 +1,7 @@
 //! Backs up this host's volumes: polls the leader for tasks, runs them one at a time, and reports the results.
 //!
 //! ```text
-//!   Next ──> store   the snapshot in the volume's file ── qemu-nbd (read-only) ──> chunks ──> the repository of the volume
+//!   Next ──> store   a snapshot ── qemu-nbd (read-only) ──> chunks ──> the repository of the volume
 //!            check   reads the new chunks, or all of them, and compares them with their marks
 //!            remove  deletes chunks that no other backup references
 //!            probe   tests a target, and scans it after a restore of the control plane
@@ -13,26 +13,23 @@
 //! Invariants: keys and credentials never reach this host's disk; a backup is never written to the disk that holds the volumes,
 //! unless an operator allowed it.
 
-pub(crate) mod export;
 mod probe;
 mod repositories;
 mod tasks;
 
-use crate::disk::volume_path::VolumePath;
-use crate::disk::{DiskError, volume};
+use crate::disk::DiskError;
+use crate::disk::driver::RestoreDestination;
+use crate::disk::nbd::NbdWriter;
+use crate::disk::volumes::Volumes;
 use crate::durable;
 use crate::identity::Controllers;
-use crate::keys::VolumeKeys;
-use crate::layout::DataDir;
 use crate::stop::StopSignal;
-use export::NbdExport;
 use ipnet::IpNet;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::backups_client::BackupsClient;
 use rempart_proto::backup::v1::report_request::Event;
 use rempart_vault::{BackupId, DiskImageWriter, RepositoryError};
 use repositories::BackupError;
-use std::io;
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
@@ -48,8 +45,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Backups {
     controllers: Controllers,
-    data: DataDir,
-    keys: VolumeKeys,
+    volumes: Volumes,
     stop: StopSignal,
     runtime: Handle,
     /// Rate limit for reading volumes, in bytes per second.
@@ -59,18 +55,11 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// Creates the context for the volumes in `data`, on the current Tokio runtime.
-    pub fn new(
-        controllers: Controllers,
-        data: DataDir,
-        keys: VolumeKeys,
-        mib_per_second: u32,
-        stop: StopSignal,
-    ) -> Self {
+    /// Creates the context for `volumes`, on the current Tokio runtime.
+    pub fn new(controllers: Controllers, volumes: Volumes, mib_per_second: u32, stop: StopSignal) -> Self {
         Self {
             controllers,
-            data,
-            keys,
+            volumes,
             stop,
             runtime: Handle::current(),
             rate_limit: u64::from(mib_per_second) << 20,
@@ -191,15 +180,15 @@ impl Backups {
         false
     }
 
-    /// Restores a volume's source backup to a new qcow2 file of `size_bytes`, and returns the backup's UEFI variable store, if it has
+    /// Restores the source backup of a volume of `size_bytes`, and returns the backup's UEFI variable store, if it has
     /// one. Blocks; must not be called on a runtime thread.
     pub fn restore(
         &self,
         volume: Uuid,
-        target: VolumePath<'_>,
+        target: RestoreDestination<'_>,
         size_bytes: u64,
     ) -> Result<Option<Vec<u8>>, DiskError> {
-        let path = target.path;
+        let path = &self.volumes.data.volume_file(volume);
         let restoring = async {
             let request = wire::OpenRequest { volume_uid: volume.to_string(), knows_generations: true };
             let opened = async {
@@ -209,7 +198,7 @@ impl Backups {
             let opened =
                 timeout(REQUEST_TIMEOUT, opened).await.unwrap_or_else(|_| Err("no response".to_owned()));
             let mut opened = opened.map_err(BackupError::Controllers)?;
-            if let Some(private_key) = self.keys.of_backup(volume) {
+            if let Some(private_key) = self.volumes.keys.of_backup(volume) {
                 opened.private_key = private_key;
             }
             let of_tenant = opened
@@ -233,10 +222,9 @@ impl Backups {
         &self,
         opened: &wire::OpenResponse,
         volume: Uuid,
-        target: VolumePath<'_>,
+        target: RestoreDestination<'_>,
         size_bytes: u64,
     ) -> Result<Option<Vec<u8>>, BackupError> {
-        let path = target.path;
         let archive = repositories::open_archive(opened, self).await?;
         let id = BackupId::new(repositories::generation(opened.generation.as_ref())?, opened.taken_unix_ms);
         let missing = RepositoryError::Damaged { path: id.path(), why: "it is missing" };
@@ -248,25 +236,23 @@ impl Backups {
             );
         }
         let variables = archive.uefi_variables(&index).await?;
-        if target.key.is_some() {
-            // QEMU encrypts the data as it is written, so plaintext never reaches the disk, even temporarily.
-            volume::create(target, size_bytes, None).map_err(unwritten)?;
-            let socket = durable::unfinished(&self.data.volume_file(volume).with_extension("nbd"));
-            let mut output = NbdExport::to_write(target, &socket).map_err(BackupError::Volume)?;
-            archive.restore(&index, &mut output).await?;
-            output.finish().map_err(BackupError::Volume)?;
-            return Ok(variables);
-        }
         let size = index.head.size_bytes;
-        let mut output =
-            DiskImageWriter::create(path, rempart_vault::Format::Qcow2, size).map_err(BackupError::Volume)?;
-        archive.restore(&index, &mut output).await?;
-        output.finish().map_err(BackupError::Volume)?;
-        volume::grow(path, size_bytes).map_err(unwritten)?;
+        match target {
+            RestoreDestination::NewFile(path) => {
+                let mut output = DiskImageWriter::create(path, rempart_vault::Format::Qcow2, size)
+                    .map_err(BackupError::Volume)?;
+                archive.restore(&index, &mut output).await?;
+                output.finish().map_err(BackupError::Volume)?;
+            }
+            RestoreDestination::Disk { image, reads_zeroes } => {
+                let socket =
+                    durable::unfinished(&self.volumes.data.volume_file(volume).with_extension("nbd"));
+                let mut output =
+                    NbdWriter::open(image, reads_zeroes, &socket).map_err(BackupError::Volume)?;
+                archive.restore(&index, &mut output).await?;
+                output.finish(size).map_err(BackupError::Volume)?;
+            }
+        }
         Ok(variables)
     }
-}
-
-fn unwritten(error: DiskError) -> BackupError {
-    BackupError::Volume(io::Error::other(error))
 }

@@ -4,20 +4,21 @@
 //! open is never deleted.
 
 use crate::admission::Admission;
-use crate::disk::{DiskError, Disks};
+use crate::disk::{DiskError, Disks, VolumeOrigin};
 use crate::keys::VolumeKeys;
 use crate::ledger::{Ledger, LedgerError, LedgerSnapshot};
 use crate::networks::{NetworkError, Networks};
 use crate::plan::Action;
 use crate::vm::{Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
+mod keys;
 mod overlay;
 mod quiesce;
+mod snapshot;
 mod uefi_variables;
 
 pub use quiesce::QuiesceError;
@@ -148,52 +149,39 @@ impl Executor {
             Action::LinkVolume(volume, pool) => self.disks.create_link(*volume, pool)?,
             Action::VerifyBase(blob) => self.disks.verify_image(blob)?,
             Action::CreateVolume { volume, size_bytes, base } => {
-                self.disks.create_volume(*volume, *size_bytes, base.as_ref())?;
+                let origin = base.as_ref().map_or(VolumeOrigin::Blank, VolumeOrigin::Image);
+                self.disks.create_volume(*volume, *size_bytes, origin)?;
             }
-            Action::GrowVolume { volume, size_bytes } => self.disks.grow_volume(*volume, *size_bytes)?,
+            Action::GrowVolume { volume, size_bytes } => self.disks.volume(*volume)?.grow(*size_bytes)?,
             Action::GrowRunning { instance, volume, size_bytes } => {
-                let path = self.host.data.volume_file(*volume);
-                self.hypervisor.grow_disk(*instance, &path, *size_bytes)?;
+                self.reload_after(&[*volume], self.hypervisor.grow_disk(*instance, *volume, *size_bytes))?;
             }
             Action::CopySnapshot { from, volume, size_bytes, base } => {
-                self.disks.copy_snapshot(*from, *volume, *size_bytes, base.as_ref())?;
+                self.disks.create_volume(
+                    *volume,
+                    *size_bytes,
+                    VolumeOrigin::Snapshot(*from, base.as_ref()),
+                )?;
             }
             Action::CopyUpload { volume, size_bytes, upload: (container, format) } => {
                 let key = self.ledger.keys().of_source(*volume).ok_or(ActionError::KeyMissing(*volume))?;
-                self.disks.copy_upload(*volume, *size_bytes, (container, *format, &key))?;
+                self.disks.create_volume(
+                    *volume,
+                    *size_bytes,
+                    VolumeOrigin::Upload(container, *format, &key),
+                )?;
             }
             Action::RestoreBackup { volume, size_bytes } => {
-                self.disks.restore_backup(*volume, *size_bytes)?
+                self.disks.create_volume(*volume, *size_bytes, VolumeOrigin::Backup)?;
             }
             Action::MergeOverlay { volume, guest } => self.merge_overlay(*volume, *guest)?,
             Action::Thaw(uid) => self.thaw(*uid)?,
             Action::TakeSnapshot { snapshot, volumes, quiesce } => {
-                // Leftovers of an interrupted attempt are from a different point in time.
-                self.drop_snapshot(*snapshot, volumes)?;
-                // The variables go first, so that a snapshot never exists without them.
-                for (volume, _) in volumes {
-                    self.disks.save_uefi_variables(*volume, *snapshot, self.uefi_guest_of(*volume)?)?;
-                }
-                for (volume, _) in volumes.iter().filter(|(_, guest)| guest.is_none()) {
-                    self.disks.take_snapshot(*volume, *snapshot)?;
-                }
-                let guests: BTreeSet<Uuid> = volumes.iter().filter_map(|(_, guest)| *guest).collect();
-                for guest in guests {
-                    let of_it = volumes.iter().filter(|(_, user)| *user == Some(guest));
-                    let files: Vec<_> =
-                        of_it.map(|(volume, _)| self.host.data.volume_file(*volume)).collect();
-                    let take = || self.hypervisor.take_snapshot(guest, *snapshot, &files);
-                    if !quiesce {
-                        take()?;
-                    } else if let Err(error) = self.while_frozen(guest, take) {
-                        self.drop_snapshot(*snapshot, volumes)?;
-                        return Err(error);
-                    }
-                }
+                self.take_snapshot(*snapshot, volumes, *quiesce)?
             }
             Action::DropSnapshot { snapshot, volumes } => self.drop_snapshot(*snapshot, volumes)?,
             Action::RestoreVolume { volume, restore } => {
-                self.disks.restore_snapshot(*volume, restore.snapshot)?;
+                self.disks.volume(*volume)?.restore_snapshot(restore.snapshot)?;
                 self.ledger.lock().record_restored(*volume, restore.id)?;
             }
             Action::DeleteVolume(uid) => {
@@ -226,17 +214,27 @@ impl Executor {
             Action::Start(_) | Action::Resume(_) if !self.ledger.admission().state().allows_starts() => {
                 return Err(ActionError::HostRefused);
             }
-            Action::Start(uid) => self.hypervisor.start(*uid)?,
+            Action::Start(uid) => {
+                self.give_ceph_keys_of(*uid)?;
+                self.hypervisor.start(*uid)?;
+            }
             Action::HotPlugNic { instance, network, nic } => {
                 self.networks()?.prepare_hot_plug(*network)?;
                 self.hypervisor.attach_nic(*instance, nic)?;
             }
             Action::AttachNic { network, nic } => self.networks()?.attach(*network, *nic)?,
             Action::EnableLink(uid, tap) => self.hypervisor.enable_link(*uid, tap)?,
-            Action::AttachDisk(uid, disk) => self.hypervisor.attach_disk(*uid, disk)?,
-            Action::DetachDisk(uid, disk) => self.hypervisor.detach_disk(*uid, disk)?,
+            Action::AttachDisk(uid, disk) => {
+                self.give_ceph_key(disk.volume)?;
+                self.hypervisor.attach_disk(*uid, disk)?;
+            }
+            Action::DetachDisk { instance, volume } => self.hypervisor.detach_disk(*instance, *volume)?,
             Action::LimitDisk(uid, disk) => self.hypervisor.limit_disk(*uid, disk)?,
-            Action::Resume(uid) => self.hypervisor.resume(*uid)?,
+            Action::Resume(uid) => {
+                // Encrypted volumes are opened only now.
+                self.give_ceph_keys_of(*uid)?;
+                self.hypervisor.resume(*uid)?;
+            }
             Action::ResumeAfterFullDisk(uid) => self.hypervisor.resume_after_full_disk(*uid)?,
             Action::PressPowerButton(uid, _) => match self.hypervisor.press_power_button(*uid) {
                 // libvirt refuses this for a guest that is paused or already shutting down. The stop still succeeds, at the latest
@@ -258,21 +256,14 @@ impl Executor {
         self.networks.as_deref().ok_or(NetworkError::NotCarried)
     }
 
-    /// Deletes a snapshot from those volumes that have it.
-    fn drop_snapshot(&self, snapshot: Uuid, volumes: &[(Uuid, Option<Uuid>)]) -> Result<(), ActionError> {
-        for (volume, guest) in volumes {
-            self.disks.drop_uefi_variables(*volume, snapshot)?;
-            if !self.disks.volume(*volume)?.is_some_and(|file| file.snapshots.contains_key(&snapshot)) {
-                continue;
-            }
-            match guest {
-                Some(guest) => {
-                    let file = self.host.data.volume_file(*volume);
-                    self.hypervisor.drop_snapshot(*guest, snapshot, &file)?;
-                }
-                None => self.disks.drop_snapshot(*volume, snapshot)?,
-            }
-        }
-        Ok(())
+    /// Returns the outcome of the hypervisor's change to `volumes`, which may have had an effect even if it failed.
+    fn reload_after<E: Into<ActionError>>(
+        &self,
+        volumes: &[Uuid],
+        outcome: Result<(), E>,
+    ) -> Result<(), ActionError> {
+        let reloaded: Vec<_> = volumes.iter().map(|volume| self.disks.volume(*volume)?.reload()).collect();
+        outcome.map_err(Into::into)?;
+        Ok(reloaded.into_iter().try_for_each(|metadata| metadata.map(drop))?)
     }
 }

@@ -8,9 +8,11 @@
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
+//!   volumes/<uid>.rbd                   a link to the connection through which a volume in Ceph is reached (see `disk::volumes`)
 //!   volumes/<uid>.qcow2.overlay         a guest's writes during a live migration (see `disk::overlay`)
 //!   volumes/<uid>.nvram/          0700  UEFI variables of a boot volume and its snapshots (see `disk::saved_variables`)
 //!   captures/<volume>.<image>.qcow2  0700  copies of volumes to be uploaded as images; files 0600
+//!   pools/<name>/                 0700  connections to Ceph, written by `rempart-agent ceph`
 //!   seeds/<uid>.img               0711
 //!   quarantine/<uid>/             0700  orphans quarantined on an operator's order (see `orphans`)
 //!   backup.sock                         the volume that is being backed up, for this agent to read
@@ -168,6 +170,16 @@ impl DataDir {
         self.volumes_dir().join(format!("{}.qcow2", volume.hyphenated()))
     }
 
+    /// Returns the path of the link that binds a volume in Ceph to this host.
+    pub fn rbd_link(&self, volume: Uuid) -> PathBuf {
+        self.volume_file(volume).with_extension("rbd")
+    }
+
+    /// Returns the directory of the connections to Ceph.
+    pub fn pools_dir(&self) -> PathBuf {
+        self.root.join("pools")
+    }
+
     /// Returns the directory of captures: copies of volumes to be uploaded as images.
     pub fn captures_dir(&self) -> PathBuf {
         self.root.join("captures")
@@ -230,7 +242,15 @@ pub fn saved_variables_dir(volume_file: &Path) -> PathBuf {
 }
 
 /// The suffix that an overlay adds to the name of its volume's file.
-pub const OVERLAY_SUFFIX: &str = ".overlay";
+const OVERLAY_SUFFIX: &str = ".overlay";
+
+/// Returns the volume whose file or overlay is at `path`, in any data directory, and whether it is the overlay.
+pub fn volume_of_file(path: &str) -> Option<(Uuid, bool)> {
+    let (_, name) = path.rsplit_once("/volumes/")?;
+    let (uid, suffix) = name.split_once(".qcow2")?;
+    let is_overlay = suffix == OVERLAY_SUFFIX;
+    Some((Uuid::try_parse(uid).ok()?, is_overlay)).filter(|_| is_overlay || suffix.is_empty())
+}
 
 /// Returns the path of the overlay on the volume at `volume_file`.
 pub fn overlay_file(volume_file: &Path) -> PathBuf {

@@ -6,10 +6,12 @@ use rempart_agent::admission::Admission;
 use rempart_agent::backups::Backups;
 use rempart_agent::config::{Arguments, CephArguments, JoinArguments, LOG_FILTER, PROGRAM};
 use rempart_agent::console::Consoles;
+use rempart_agent::disk::ceph::CephPools;
 use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::usage;
+use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger};
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
@@ -169,36 +171,30 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let underlay = network.as_ref().map(underlay);
     let plane = network.map(|network| DataPlane::new(network, tokio::runtime::Handle::current()));
     let networks = plane.map(|plane| Networks::new(plane, ledger.clone()));
-    let consoles = Consoles::new(
-        host.data.clone(),
-        ledger.keys().clone(),
-        hypervisor.clone(),
-        controllers.clone(),
-        networks.clone(),
-    );
+    let ceph = CephPools::new(host.data.pools_dir(), arguments.host.clone());
+    let volumes = Volumes {
+        data: host.data.clone(),
+        keys: ledger.keys().clone(),
+        directories: arguments.pools,
+        ceph: ceph.clone(),
+    };
+    let consoles = Consoles::new(volumes.clone(), hypervisor.clone(), controllers.clone(), networks.clone());
     let source = ImageSource::new(controllers.clone(), stop.clone());
-    let backups = Backups::new(
-        controllers.clone(),
-        host.data.clone(),
-        ledger.keys().clone(),
-        arguments.backup_mib_per_second,
-        stop.clone(),
-    )
-    .allowing(arguments.bucket_networks);
+    let backups =
+        Backups::new(controllers.clone(), volumes.clone(), arguments.backup_mib_per_second, stop.clone())
+            .allowing(arguments.bucket_networks);
     tokio::spawn(backups.clone().run());
     let disks = Arc::new(LocalDisks {
-        data: host.data.clone(),
+        volumes: volumes.clone(),
         images: host.images.clone(),
         source,
-        keys: ledger.keys().clone(),
         backups,
         offered_mib: arguments.disk_mib,
-        pools: arguments.pools,
     });
     let executor = Executor {
         host,
         hypervisor: hypervisor.clone(),
-        disks: disks.clone(),
+        disks,
         image_grace: Duration::from_secs(arguments.image_grace_seconds),
         ledger: ledger.clone(),
         networks: networks.clone(),
@@ -210,7 +206,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         MigrationSupport { max_parallel: arguments.migration.max_migrations, receives: address.is_some() };
     let migrations = Migrations::new(MigrationContext {
         executor,
-        disks,
+        volumes,
         migrator: libvirt,
         credentials,
         address,
@@ -242,6 +238,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         notify,
         networks,
         observations,
+        ceph,
         consoles,
         stop: stop.clone(),
     };

@@ -27,17 +27,15 @@ mod target;
 use crate::config::MigrationSettings;
 use crate::desired::Object;
 use crate::desired::migration::Migration;
-use crate::disk::DiskError;
-use crate::disk::local::LocalDisks;
+use crate::disk::volumes::Volumes;
 use crate::execute::{ActionError, Executor};
+use crate::ledger::LedgerSnapshot;
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::{PowerRecord, PowerStep};
-use crate::ledger::{LedgerError, LedgerSnapshot};
-use crate::networks::NetworkError;
 use crate::reconcile::Observations;
 use crate::stop::StopSignal;
+use crate::vm::Domain;
 use crate::vm::migration::Migrator;
-use crate::vm::{Domain, HypervisorError};
 pub use libvirt_paths::LibvirtPaths;
 use rempart_identity::Credentials;
 use std::collections::BTreeMap;
@@ -59,15 +57,7 @@ const POLL: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 enum MigrationError {
     #[error(transparent)]
-    Disk(#[from] DiskError),
-    #[error(transparent)]
-    Hypervisor(#[from] HypervisorError),
-    #[error(transparent)]
-    Ledger(#[from] LedgerError),
-    #[error(transparent)]
-    Network(#[from] NetworkError),
-    #[error(transparent)]
-    Action(#[from] ActionError),
+    Action(ActionError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error("{0}")]
@@ -77,14 +67,20 @@ enum MigrationError {
     Waiting(&'static str),
 }
 
+impl<E: Into<ActionError>> From<E> for MigrationError {
+    fn from(error: E) -> Self {
+        Self::Action(error.into())
+    }
+}
+
 type Result<T, E = MigrationError> = std::result::Result<T, E>;
 
 /// The handles that migrations need.
 pub struct MigrationContext {
     /// The host, its ledger and its networks.
     pub executor: Executor,
-    /// The host's files.
-    pub disks: Arc<LocalDisks>,
+    /// The host's volumes.
+    pub volumes: Volumes,
     /// The hypervisor's migration calls.
     pub migrator: Arc<dyn Migrator>,
     /// This host's certificate and key.
@@ -212,8 +208,8 @@ impl Migrations {
     fn unlink_shared(&self, migration: &Migration) -> Result<()> {
         let ledger = self.ledger();
         for (volume, _) in migration.volumes().filter(|(_, shared)| *shared) {
-            if ledger.members_of(migration).any(|member| member == Object::Volume(volume)) {
-                crate::disk::pool::unlink(&self.context.executor.host.data.volume_file(volume))?;
+            if ledger.is_member(migration, Object::Volume(volume)) {
+                crate::disk::pool::unlink_volume(&self.context.executor.host.data, volume)?;
             }
         }
         Ok(())

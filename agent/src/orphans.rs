@@ -172,6 +172,7 @@ fn scan(
     };
     for (directory, suffix, part) in [
         (data.volumes_dir(), ".qcow2", Part::Volume),
+        (data.volumes_dir(), ".rbd", Part::Volume),
         (data.seeds_dir(), ".img", Part::Seed),
         (data.guests_dir(), "", Part::GuestDirectory),
     ] {
@@ -253,7 +254,7 @@ fn execute_order(
         return Err(io::Error::other(format!("{why}; adopt that guest, or shut it down first")));
     }
     match order {
-        OrphanOrder::LetGo => pool::unlink(&host.data.volume_file(uid)),
+        OrphanOrder::LetGo => pool::unlink_volume(&host.data, uid),
         OrphanOrder::Remove => match fs::remove_dir_all(&quarantine_dir) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => durable::sync_directory(&host.data.quarantine_dir()),
@@ -270,6 +271,7 @@ fn execute_order(
             quarantine(&layout::saved_variables_dir(&volume), &layout::saved_variables_dir(&quarantined))?;
             quarantine(&layout::overlay_file(&volume), &layout::overlay_file(&quarantined))?;
             quarantine(&volume, &quarantined)?;
+            quarantine(&data.rbd_link(uid), &quarantined.with_extension("rbd"))?;
             quarantine(&data.seed_file(uid), &quarantine_dir.join("seed.img"))?;
             // Move the directory first: undefining the domain would delete its firmware variables.
             quarantine(&data.run_dir(uid), &quarantine_dir.join("guest"))?;

@@ -26,6 +26,7 @@
 //! it exists or was lost; nothing is concluded while the hypervisor is unavailable.
 
 use crate::desired::{Blob, CopySource, Digest, Nic, Object, Restore, Seed, VolumePool};
+use crate::disk::source::{DiskSource, RbdAccess};
 use crate::layout::DataDir;
 use crate::ledger::power::PowerRecord;
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
@@ -75,7 +76,7 @@ pub enum Action {
     FetchImage(Blob),
     /// Verifies a base image's digest, header and size against its declaration.
     VerifyBase(Blob),
-    /// Creates this host's link to a volume in a storage pool.
+    /// Creates this host's link to a volume in a storage pool, and loads its metadata.
     LinkVolume(Uuid, VolumePool),
     /// Creates a volume's file.
     CreateVolume {
@@ -225,8 +226,13 @@ pub enum Action {
     EnableLink(Uuid, String),
     /// Hot-plugs a disk into a running guest.
     AttachDisk(Uuid, GuestDisk),
-    /// Requests the hot-unplug of a disk from a running guest.
-    DetachDisk(Uuid, GuestDisk),
+    /// Requests the hot-unplug of a volume from a running guest.
+    DetachDisk {
+        /// The guest.
+        instance: Uuid,
+        /// The volume's uid.
+        volume: Uuid,
+    },
     /// Changes the I/O limits of a running guest's disk.
     LimitDisk(Uuid, GuestDisk),
     /// Resumes a paused guest.
@@ -278,7 +284,7 @@ impl Action {
             Self::AttachNic { .. } => "attach NIC",
             Self::EnableLink(..) => "enable link",
             Self::AttachDisk(..) => "attach disk",
-            Self::DetachDisk(..) => "detach disk",
+            Self::DetachDisk { .. } => "detach disk",
             Self::LimitDisk(..) => "limit disk",
             Self::Resume(_) => "resume",
             Self::ResumeAfterFullDisk(_) => "resume after full disk",
@@ -412,16 +418,25 @@ pub fn plan(input: PlanInput<'_>) -> BTreeMap<Object, ObjectPlan> {
 }
 
 /// Builds the hypervisor's description of a guest. Returns `None` for an instance without hardware, which is being removed.
-pub fn guest(data: &DataDir, ledger: &LedgerSnapshot, record: &InstanceRecord) -> Option<Guest> {
+pub fn guest(
+    data: &DataDir,
+    ledger: &LedgerSnapshot,
+    record: &InstanceRecord,
+    in_ceph: &BTreeMap<Uuid, RbdAccess>,
+) -> Option<Guest> {
     let instance = &record.instance;
     let hardware = instance.hardware.as_ref()?;
     let disks = hardware.disks.iter().map(|disk| {
         let volume = ledger.volumes.get(&disk.volume).map(|record| &record.volume);
         GuestDisk {
-            path: data.volume_file(disk.volume),
+            volume: disk.volume,
+            source: in_ceph
+                .get(&disk.volume)
+                .cloned()
+                .map_or_else(|| DiskSource::File(data.volume_file(disk.volume)), DiskSource::Rbd),
             slot: disk.slot,
             serial: disk.serial.clone(),
-            key: volume.filter(|volume| volume.encrypted).map(|volume| volume.uid),
+            encrypted: volume.is_some_and(|volume| volume.encrypted),
             limits: volume.map(|volume| volume.limits).unwrap_or_default(),
         }
     });

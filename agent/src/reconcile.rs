@@ -25,13 +25,13 @@ use crate::vm::HypervisorError;
 use crate::world::ObservedHost;
 use rempart_proto::agent::v1::HypervisorHealth;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, mpsc, watch};
 use uuid::Uuid;
 
 mod cache;
+mod lanes;
 mod repeats;
 mod retry;
 pub mod round_scope;
@@ -40,17 +40,12 @@ pub(crate) mod tests;
 mod workers;
 
 use cache::{CacheScan, ImageEviction};
+use lanes::WorkerLanes;
 use repeats::RepeatBackoff;
 use retry::Retries;
 use round_scope::{RoundInput, RoundScope, Schedule};
-use workers::{ObjectSteps, SequenceOutcome, StepSequence, WorkerPool};
+use workers::{ObjectSteps, SequenceOutcome, StepSequence};
 
-/// Maximum number of objects whose steps run concurrently. An instance and its chained volumes count as one.
-const CONCURRENT_OBJECTS: usize = 8;
-/// Maximum number of concurrent image downloads. They are network-bound, and must not block other steps.
-const CONCURRENT_FETCHES: usize = 2;
-/// Maximum number of concurrent restores from backups, which can take hours.
-const CONCURRENT_RESTORES: usize = 2;
 /// Minimum gap after a full round, which coalesces the wake-ups that arrive meanwhile.
 const FULL_ROUND_GAP: Duration = Duration::from_millis(20);
 /// Maximum backoff before resuming a guest that a full disk keeps pausing.
@@ -76,12 +71,7 @@ pub struct Reconciler {
     executor: Executor,
     notify: Arc<Notify>,
     published: watch::Sender<Option<Arc<Observation>>>,
-    /// Worker pool for ordinary steps.
-    workers: WorkerPool,
-    /// Worker pool for image downloads.
-    fetchers: WorkerPool,
-    /// Worker pool for restores from backups and copies of encrypted uploads.
-    restorers: WorkerPool,
+    workers: WorkerLanes,
     ended: mpsc::UnboundedReceiver<SequenceOutcome>,
     /// Claims held by running steps.
     claimed: BTreeSet<Claim>,
@@ -90,7 +80,7 @@ pub struct Reconciler {
     /// Backoff for guests resumed after a full disk.
     resumed: RepeatBackoff<Uuid>,
     /// Backoff for hot-unplug requests.
-    unplug_backoff: RepeatBackoff<(Uuid, PathBuf)>,
+    unplug_backoff: RepeatBackoff<(Uuid, Uuid)>,
     hypervisor: HypervisorHealth,
     cache: ImageEviction,
     orphans: Orphans,
@@ -105,16 +95,12 @@ impl Reconciler {
         let (published, observations) = watch::channel(None);
         let image_grace = executor.image_grace;
         let (ended_tx, ended) = mpsc::unbounded_channel();
-        let workers = WorkerPool::new(executor.clone(), CONCURRENT_OBJECTS, ended_tx.clone());
-        let fetchers = WorkerPool::new(executor.clone(), CONCURRENT_FETCHES, ended_tx.clone());
-        let restorers = WorkerPool::new(executor.clone(), CONCURRENT_RESTORES, ended_tx);
+        let workers = WorkerLanes::new(&executor, &ended_tx);
         let core = Self {
             executor,
             notify: notify.clone(),
             published,
             workers,
-            fetchers,
-            restorers,
             ended,
             claimed: BTreeSet::new(),
             retries: Retries::default(),
@@ -153,9 +139,7 @@ impl Reconciler {
                 tokio::time::sleep_until(ended + FULL_ROUND_GAP).await;
             }
         }
-        let shutdown =
-            async { tokio::join!(self.workers.drain(), self.fetchers.drain(), self.restorers.drain()) };
-        if tokio::time::timeout(SHUTDOWN_GRACE, shutdown).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_GRACE, self.workers.drain()).await.is_err() {
             tracing::warn!("steps were still in progress; they are repeated at the next start");
         }
         self.compact_ledger().await;
@@ -190,10 +174,11 @@ impl Reconciler {
                 || desired.is_held_by(&ledger)
                     && plans.get(object).is_some_and(|plan| !plan.actions.is_empty())
         });
-        self.unplug_backoff.retain(|(uid, path)| {
+        self.unplug_backoff.retain(|(uid, unplugged)| {
             let object = Object::Instance(*uid);
             let steps = plans.get(&object).into_iter().flat_map(|plan| &plan.actions);
-            let still = |step: &Action| matches!(step, Action::DetachDisk(_, disk) if disk.path == *path);
+            let still =
+                |step: &Action| matches!(step, Action::DetachDisk { volume, .. } if volume == unplugged);
             !scope.contains(&object) || steps.into_iter().any(still)
         });
         // Dispatch plans that chain other objects' steps first. Among the rest, volumes come first, so that a copy precedes a start
@@ -204,7 +189,7 @@ impl Reconciler {
             if let Some(at) = grace.and_then(|grace| now.checked_add(grace)) {
                 self.schedule.due_at(*object, at);
             }
-            self.dispatch(*object, &plans, &ledger, now);
+            self.dispatch(*object, &plans, &ledger, &world, now);
         }
         if scope.is_everything() {
             self.scan_orphans(&ledger, &world, now).await;
@@ -241,6 +226,7 @@ impl Reconciler {
         object: Object,
         plans: &BTreeMap<Object, ObjectPlan>,
         ledger: &LedgerSnapshot,
+        world: &ObservedHost,
         now: Instant,
     ) {
         let Some(plan) = plans.get(&object).filter(|plan| !plan.actions.is_empty()) else { return };
@@ -254,8 +240,8 @@ impl Reconciler {
         {
             return;
         }
-        if let [Action::DetachDisk(uid, disk), ..] = &plan.actions[..]
-            && self.unplug_backoff.has_to_wait(&(*uid, disk.path.clone()), now)
+        if let [Action::DetachDisk { instance, volume }, ..] = &plan.actions[..]
+            && self.unplug_backoff.has_to_wait(&(*instance, *volume), now)
         {
             return;
         }
@@ -271,8 +257,8 @@ impl Reconciler {
             if let Action::ResumeAfterFullDisk(uid) = action {
                 self.resumed.record(*uid, now);
             }
-            if let Action::DetachDisk(uid, disk) = action {
-                self.unplug_backoff.record((*uid, disk.path.clone()), now);
+            if let Action::DetachDisk { instance, volume } = action {
+                self.unplug_backoff.record((*instance, *volume), now);
             }
             // The grace period starts at the attempt, so a guest is powered off even if pressing its button fails.
             if let Action::PressPowerButton(uid, generation) = action {
@@ -295,12 +281,7 @@ impl Reconciler {
             });
         }
         self.claimed.extend(claims.iter().cloned());
-        let pool = plan.actions.iter().find_map(|action| match action {
-            Action::FetchImage(_) => Some(&self.fetchers),
-            Action::RestoreBackup { .. } | Action::CopyUpload { .. } => Some(&self.restorers),
-            _ => None,
-        });
-        pool.unwrap_or(&self.workers).submit(StepSequence { claims, steps });
+        self.workers.submit(StepSequence { claims, steps }, world);
     }
 
     fn collect(&mut self, SequenceOutcome { claims, outcomes }: SequenceOutcome) {

@@ -173,11 +173,12 @@ fn disk(last: Option<wire::DiskUsage>, observed: Option<wire::DiskUsage>) -> Opt
     }
 }
 
-/// Like [`disk`], for each storage pool. Settings do not change while the agent runs, so both lists have the same order.
+/// Like [`disk`], for each storage pool.
 fn pools(last: Option<&Vec<wire::Pool>>, observed: Option<&Vec<wire::Pool>>) -> Option<Vec<wire::Pool>> {
     let mut now = observed.or(last)?.clone();
-    for (pool, last) in now.iter_mut().zip(last.into_iter().flatten()) {
-        pool.disk = pool.disk.and(disk(last.disk, pool.disk));
+    for pool in &mut now {
+        let last = last.into_iter().flatten().find(|last| last.name == pool.name);
+        pool.disk = pool.disk.and(disk(last.and_then(|last| last.disk), pool.disk));
     }
     Some(now)
 }

@@ -87,6 +87,8 @@ pub struct SessionContext {
     pub networks: Option<Arc<Networks>>,
     /// The observations to report.
     pub observations: Observations,
+    /// The storage pools in Ceph, which are told of a drain.
+    pub ceph: crate::disk::ceph::CephPools,
     /// The console server.
     pub consoles: Consoles,
     /// The shutdown signal.
@@ -344,7 +346,7 @@ async fn accepted(accepting: &mut Option<JoinHandle<Result<bool, SessionEnd>>>) 
 
 /// Accepts a desired state into the ledger and wakes the core. Returns whether it was complete. Blocks.
 fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, SessionEnd> {
-    let wants_inventory = message.tell_everything;
+    let (wants_inventory, drained) = (message.tell_everything, message.drained);
     // Store the keys before any step that needs them is planned.
     door::keys(&message).for_each(|(volume, key)| context.ledger.keys().learn(volume, key));
     door::source_keys(&message).for_each(|(volume, key)| context.ledger.keys().learn_source(volume, key));
@@ -370,6 +372,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
             for object in accepted.outdated {
                 tracing::warn!(%object, "rejected an object that is older than the ledger's record");
             }
+            drained.into_iter().for_each(|drained| context.ceph.set_drained(drained));
             context.notify.notify_one();
             context.networks.iter().for_each(|networks| networks.notify());
             Ok(is_full)

@@ -4,9 +4,10 @@
 //! can be reported.
 
 use crate::desired::{Blob, Presence};
-use crate::disk::Disks;
 use crate::disk::image::{ImageState, ImageStore};
+use crate::disk::source::RbdAccess;
 use crate::disk::volume::VolumeFile;
+use crate::disk::{DiskError, Disks};
 use crate::layout::DataDir;
 use crate::ledger::{LedgerSnapshot, VolumeRecord};
 use crate::vm::{Domain, Hypervisor, HypervisorError};
@@ -23,6 +24,8 @@ pub struct ObservedHost {
     pub domains: Option<BTreeMap<Uuid, Domain>>,
     /// Volumes that have a file.
     pub volumes: BTreeMap<Uuid, VolumeState>,
+    /// The volumes in usable Ceph pools, with this host's access to each.
+    pub in_ceph: BTreeMap<Uuid, RbdAccess>,
     /// Volumes on which a migration has left an overlay.
     pub overlays: BTreeSet<Uuid>,
     /// Encrypted volumes whose key has not arrived yet.
@@ -56,7 +59,7 @@ pub enum VolumeState {
     Unreadable(String),
     /// The volume's storage pool is unusable; holds the error for operators.
     Unreachable(String),
-    /// This host must act on the pooled volume, but has no link to it.
+    /// This host must act on the pooled volume, but has no link to it, or has not loaded its metadata.
     Unlinked,
     /// The volume is desired absent, and only its link is left.
     LinkOnly,
@@ -97,22 +100,13 @@ impl ObservedHost {
             Err(error) => Some(error),
         };
         for (uid, record) in &ledger.volumes {
-            world.overlays.extend(disks.has_overlay(*uid).then_some(*uid));
-            if let Some(state) = in_pool(record, disks) {
-                world.volumes.insert(*uid, state);
-                continue;
+            let state = world.observe_volume(record, disks);
+            if let (None, Presence::Present, Some(blob)) =
+                (&state, record.volume.presence, &record.volume.source)
+            {
+                world.images.entry(blob.clone()).or_insert_with(|| disks.image(blob));
             }
-            match disks.volume(*uid) {
-                Ok(Some(file)) => _ = world.volumes.insert(*uid, VolumeState::File(file)),
-                Ok(None) => {
-                    if let (Presence::Present, Some(blob)) = (record.volume.presence, &record.volume.source) {
-                        world.images.entry(blob.clone()).or_insert_with(|| disks.image(blob));
-                    }
-                }
-                Err(error) => {
-                    world.volumes.insert(*uid, VolumeState::Unreadable(error.to_string()));
-                }
-            }
+            world.volumes.extend(state.map(|state| (*uid, state)));
         }
         match disks.captures() {
             Ok(captures) => world.captures = captures,
@@ -131,7 +125,7 @@ impl ObservedHost {
         }
         let has_full_disk = |domain: &Domain| !domain.full_disks.is_empty();
         if full_scan || world.domains.iter().flatten().any(|(_, domain)| has_full_disk(domain)) {
-            world.pools = Some(disks.pools());
+            world.pools = disks.pools();
             world.disk = disks.usage().unwrap_or_else(|error| {
                 tracing::warn!(%error, "cannot measure disk usage");
                 None
@@ -139,14 +133,28 @@ impl ObservedHost {
         }
         (world, error)
     }
-}
 
-/// Returns a pooled volume's state if its pool or link determines it, or `None` if its file should be read.
-fn in_pool(record: &VolumeRecord, disks: &dyn Disks) -> Option<VolumeState> {
-    let (volume, is_desired) = (&record.volume, record.volume.presence == Presence::Present);
-    match disks.link(volume.uid, volume.pool.as_ref().filter(|_| record.listed)?) {
-        Err(error) => Some(VolumeState::Unreachable(error.to_string())),
-        Ok(link) if link.exists => (!is_desired && !link.has_file).then_some(VolumeState::LinkOnly),
-        Ok(link) => (is_desired || link.has_file).then_some(VolumeState::Unlinked),
+    /// Returns a volume's state, or `None` if it does not exist. Notes its overlay, and its pool if that is in Ceph.
+    fn observe_volume(&mut self, record: &VolumeRecord, disks: &dyn Disks) -> Option<VolumeState> {
+        let (uid, is_desired) = (record.volume.uid, record.volume.presence == Presence::Present);
+        let driver = disks.volume(uid);
+        self.overlays.extend(driver.as_ref().is_ok_and(|driver| driver.has_overlay()).then_some(uid));
+        if let Some(pool) = record.volume.pool.as_ref().filter(|_| record.listed) {
+            let link = match disks.link(uid, pool) {
+                Ok(link) => link,
+                Err(error) => return Some(VolumeState::Unreachable(error.to_string())),
+            };
+            self.in_ceph.extend(link.rbd.map(|access| (uid, access)));
+            match (link.exists, is_desired || link.may_have_data) {
+                (true, false) => return Some(VolumeState::LinkOnly),
+                (false, true) => return Some(VolumeState::Unlinked),
+                _ => {}
+            }
+        }
+        match driver.and_then(|driver| driver.observe()) {
+            Ok(file) => file.map(VolumeState::File),
+            Err(DiskError::NotLoaded) => Some(VolumeState::Unlinked),
+            Err(error) => Some(VolumeState::Unreadable(error.to_string())),
+        }
     }
 }

@@ -10,9 +10,11 @@ mod private_host;
 
 use private_host::PrivateHost;
 use rempart_agent::desired::VolumeLimits;
+use rempart_agent::disk::source::DiskSource;
 use rempart_agent::disk::volume;
 use rempart_agent::disk::volume_path::VolumePath;
 use rempart_agent::keys::VolumeKey;
+use rempart_agent::layout::DataDir;
 use rempart_agent::vm::definition::SLOTS;
 use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::vm::{
@@ -23,7 +25,6 @@ use rustix::process::{
 };
 use std::fs;
 use std::os::unix::net::{SocketAddr, UnixStream};
-use std::process::Command;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -76,18 +77,14 @@ impl Fixture {
             vcpus: 1,
             memory_mib: 64,
             disks: vec![GuestDisk {
-                path: files.join("boot.qcow2"),
-                slot: 0,
-                serial: "boot".into(),
-                key: None,
                 limits: VolumeLimits { iops: 1000, bytes_per_second: 0 },
+                ..blank_disk(&files, 0)
             }],
             nics: vec![],
             seed: files.join("seed.img"),
             run_dir: files.clone(),
         };
         fs::write(&guest.seed, vec![0; 1 << 20]).unwrap();
-        blank(&guest.disks[0]);
         guest
     }
 
@@ -129,10 +126,10 @@ impl Fixture {
         self.expect_notification("resume", || self.libvirt.resume(uuid).unwrap());
         assert_eq!(self.state(uuid), "running");
         self.libvirt.resume(uuid).unwrap();
-        let disk = &guest.disks[0].path;
+        let disk = guest.disks[0].volume;
         self.libvirt.grow_disk(uuid, disk, 64 << 20).unwrap();
         self.libvirt.grow_disk(uuid, disk, 64 << 20).unwrap();
-        let other = refusal(self.libvirt.grow_disk(uuid, &guest.seed.with_extension("none"), 64 << 20));
+        let other = refusal(self.libvirt.grow_disk(uuid, Uuid::max(), 64 << 20));
         assert!(other.contains("not found"), "{other}");
         self.hot_plug_disks(guest);
         for file in ["serial.sock", "serial.log"] {
@@ -169,45 +166,32 @@ impl Fixture {
     fn hot_plug_disks(&self, guest: &Guest) {
         let attached = || self.domain(guest.uuid).unwrap().attached;
         assert_eq!(attached(), AttachedDevices::from_guest(guest));
-        let path = guest.run_dir.join("data.qcow2");
-        let disk = GuestDisk { path: path.clone(), slot: 5, serial: "data".into(), ..GuestDisk::default() };
-        blank(&disk);
+        let disk = blank_disk(&guest.run_dir, 5);
         self.encrypted_disk(guest);
         timed("attach a disk", || self.libvirt.attach_disk(guest.uuid, &disk).unwrap());
         self.libvirt.attach_disk(guest.uuid, &disk).unwrap();
-        assert_eq!(attached().disks.get(&path), Some(&5));
-        let late = GuestDisk {
-            path: guest.run_dir.join("late"),
-            slot: 8,
-            serial: "late".into(),
-            ..GuestDisk::default()
-        };
-        blank(&late);
+        assert_eq!(attached().disks.get(&disk.volume), Some(&5));
+        let late = blank_disk(&guest.run_dir, 8);
         refusal(self.libvirt.attach_disk(guest.uuid, &late));
         let limited =
             GuestDisk { limits: VolumeLimits { iops: 500, bytes_per_second: 9 << 20 }, ..disk.clone() };
         timed("limit a disk", || self.libvirt.limit_disk(guest.uuid, &limited).unwrap());
-        assert_eq!(attached().limits.get(&path), Some(&limited.limits));
+        assert_eq!(attached().limits.get(&disk.volume), Some(&limited.limits));
         self.libvirt.limit_disk(guest.uuid, &disk).unwrap();
         assert_eq!(attached().limits, AttachedDevices::from_guest(guest).limits);
-        timed("ask for a disk", || self.libvirt.detach_disk(guest.uuid, &disk).unwrap());
-        timed("ask again", || self.libvirt.detach_disk(guest.uuid, &disk).unwrap());
-        assert_eq!(attached().disks.get(&path), Some(&5), "it is the guest's until that lets go");
-        self.libvirt.detach_disk(guest.uuid, &late).unwrap();
+        timed("ask for a disk", || self.libvirt.detach_disk(guest.uuid, disk.volume).unwrap());
+        timed("ask again", || self.libvirt.detach_disk(guest.uuid, disk.volume).unwrap());
+        assert_eq!(attached().disks.get(&disk.volume), Some(&5), "it is the guest's until that lets go");
+        self.libvirt.detach_disk(guest.uuid, late.volume).unwrap();
     }
 
     /// Checks that an encrypted disk attaches only after libvirt has received the right key.
     fn encrypted_disk(&self, guest: &Guest) {
-        let (path, volume) = (guest.run_dir.join("safe.qcow2"), Uuid::now_v7());
-        let key = VolumeKey::new(&[1; 32]).unwrap();
+        let disk = GuestDisk { encrypted: true, ..blank_disk(&guest.run_dir, 6) };
+        let (volume, key) = (disk.volume, VolumeKey::new(&[1; 32]).unwrap());
+        let path = DataDir::new(&guest.run_dir).volume_file(volume);
+        fs::remove_file(&path).unwrap();
         volume::create(VolumePath { path: &path, key: Some(&key) }, 1 << 20, None).unwrap();
-        let disk = GuestDisk {
-            path: path.clone(),
-            slot: 6,
-            serial: "safe".into(),
-            key: Some(volume),
-            ..GuestDisk::default()
-        };
         refusal(self.libvirt.attach_disk(guest.uuid, &disk));
         self.libvirt.set_key(volume, &VolumeKey::new(&[2; 32]).unwrap()).unwrap();
         refusal(self.libvirt.attach_disk(guest.uuid, &disk));
@@ -224,16 +208,7 @@ impl Fixture {
     /// Checks that libvirt and QEMU accept a disk in every slot.
     fn all_slots_used(&self, machine: &str) {
         let mut guest = self.guest("full", machine, Firmware::Bios);
-        for slot in 1..SLOTS {
-            let disk = GuestDisk {
-                path: guest.run_dir.join(slot.to_string()),
-                slot,
-                serial: slot.to_string(),
-                ..GuestDisk::default()
-            };
-            blank(&disk);
-            guest.disks.push(disk);
-        }
+        guest.disks.extend((1..SLOTS).map(|slot| blank_disk(&guest.run_dir, slot)));
         timed("define with 88 disks", || self.libvirt.define(&guest).unwrap());
         timed("start with 88 disks", || self.libvirt.start(guest.uuid).unwrap());
         self.check(&guest, true, None);
@@ -244,14 +219,7 @@ impl Fixture {
     fn hostile_names(&self, machine: &str) {
         let mut guest = self.guest("hostile", machine, Firmware::Bios);
         for (slot, name) in (1..).zip(["<source>&lt;'\",x=y", "a,format=raw", "\u{e9} ]]> \t%s"]) {
-            let disk = GuestDisk {
-                path: guest.run_dir.join(name),
-                slot,
-                serial: "data".into(),
-                ..GuestDisk::default()
-            };
-            fs::rename(blank_at(&guest.run_dir.join("plain")), &disk.path).unwrap();
-            guest.disks.push(disk);
+            guest.disks.push(blank_disk(&guest.run_dir.join(name), slot));
         }
         self.libvirt.define(&guest).unwrap();
         self.libvirt.start(guest.uuid).unwrap();
@@ -270,8 +238,8 @@ impl Fixture {
         assert!(refusal(self.libvirt.start(guest.uuid)).contains("NoSuchCpu"));
         self.check(&unknown, false, Some(OffCause::Crashed));
         self.libvirt.define(&guest).unwrap();
-        fs::remove_file(&guest.disks[0].path).unwrap();
-        assert!(refusal(self.libvirt.start(guest.uuid)).contains("boot.qcow2"));
+        fs::remove_file(DataDir::new(&guest.run_dir).volume_file(guest.disks[0].volume)).unwrap();
+        assert!(refusal(self.libvirt.start(guest.uuid)).contains(&guest.disks[0].volume.to_string()));
         self.remove(&guest);
     }
 
@@ -408,14 +376,15 @@ fn refusal(outcome: Result<(), HypervisorError>) -> String {
     }
 }
 
-fn blank(disk: &GuestDisk) {
-    blank_at(&disk.path);
-}
-
-fn blank_at(path: &std::path::Path) -> &std::path::Path {
-    let status = Command::new("qemu-img").args(["create", "-q", "-f", "qcow2"]).arg(path).arg("1M").status();
-    assert!(status.unwrap().success());
-    path
+/// Creates a blank volume in the data directory `directory`.
+fn blank_disk(directory: &std::path::Path, slot: u32) -> GuestDisk {
+    let (data, volume) = (DataDir::new(directory), Uuid::now_v7());
+    fs::create_dir_all(data.volumes_dir()).unwrap();
+    volume::create(&data.volume_file(volume), 1 << 20, None).unwrap();
+    GuestDisk {
+        serial: slot.to_string(),
+        ..GuestDisk::new(volume, DiskSource::File(data.volume_file(volume)), slot)
+    }
 }
 
 fn signal(pid: i32, signal: Signal) {

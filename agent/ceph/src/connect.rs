@@ -219,7 +219,8 @@ fn authorise(admin: &ClusterAccess, host_name: &str, pool: &str) -> Result<Cephx
         refuse!("Ceph returned no key for {entity}; check it with: ceph auth get {entity}");
     };
     let mut extended = caps.clone();
-    for (service, grant) in [("mon", RBD_PROFILE), ("osd", &pool_grant)] {
+    let noout = crate::maintenance::GRANTS.map(|grant| ("mon", grant));
+    for (service, grant) in [("mon", RBD_PROFILE), ("osd", &pool_grant)].into_iter().chain(noout) {
         let grants = extended.entry(service.to_owned()).or_default();
         if grants.is_empty() {
             grant.clone_into(grants);

@@ -72,12 +72,12 @@ impl CephError {
         self.has_errno(Errno::EXIST)
     }
 
-    /// Returns whether the object is in use, or still has snapshots or clones.
-    pub fn is_busy(&self) -> bool {
-        self.has_errno(Errno::BUSY) || self.has_errno(Errno::NOTEMPTY)
+    /// Returns whether an image could not be removed because it has snapshots.
+    pub fn has_snapshots(&self) -> bool {
+        self.has_errno(Errno::NOTEMPTY)
     }
 
-    fn has_errno(&self, expected: Errno) -> bool {
+    pub(crate) fn has_errno(&self, expected: Errno) -> bool {
         matches!(self, Self::Failed { errno: Some(errno), .. } if *errno == expected.raw_os_error())
     }
 

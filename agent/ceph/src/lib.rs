@@ -4,11 +4,14 @@
 //!
 //! Invariants: no key appears in a command line or an error message, and a connection never contains the administrator's key.
 
+mod attributes;
 mod command;
 mod connect;
 mod error;
 mod files;
+mod images;
 mod keyring;
+mod maintenance;
 mod monitors;
 mod pool;
 mod setup;
@@ -18,6 +21,7 @@ mod tool;
 pub use command::{CephCommand, run};
 pub use connect::{ConnectArguments, connect};
 pub use error::CephError;
+pub use images::{ImageInfo, ImageSnapshot};
 pub use pool::CephPool;
 pub use setup::SetupArguments;
 pub use status::{Health, PoolStatus};

@@ -14,6 +14,8 @@ use crate::{CephError, CephPool, files, tool};
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The queries, for one `ceph` process: starting it costs far more than they do.
 const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\n";
+/// The check that fails while a host has `noout`.
+const MAINTENANCE_CHECK: &str = "OSD_FLAGS";
 
 /// The state of a storage pool. Ceph's statistics lag by a few seconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,19 +26,17 @@ pub struct PoolStatus {
     pub free_bytes: u64,
     /// The health of the whole cluster.
     pub health: Health,
-    /// Whether any placement group of the cluster cannot serve I/O.
-    pub has_inactive_groups: bool,
 }
 
-/// The health of a Ceph cluster, with the summaries of its failing checks. Muted checks are ignored.
+/// The health of a Ceph cluster, with the codes of its failing checks. Muted checks and the flags of a maintenance are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
     /// `HEALTH_OK`.
     Ok,
     /// `HEALTH_WARN`.
-    Warning(String),
+    Warning(Vec<String>),
     /// `HEALTH_ERR`.
-    Error(String),
+    Error(Vec<String>),
 }
 
 /// An entry of `ceph osd lspools`.
@@ -50,36 +50,18 @@ pub(crate) struct PoolName {
 #[derive(Deserialize)]
 struct ClusterStatus {
     health: HealthReport,
-    pgmap: GroupSummary,
 }
 
 #[derive(Deserialize)]
 struct HealthReport {
-    status: String,
     checks: BTreeMap<String, HealthCheck>,
 }
 
 #[derive(Deserialize)]
 struct HealthCheck {
-    summary: CheckSummary,
+    severity: String,
     #[serde(default)]
     muted: bool,
-}
-
-#[derive(Deserialize)]
-struct CheckSummary {
-    message: String,
-}
-
-#[derive(Deserialize)]
-struct GroupSummary {
-    #[serde(default)]
-    pgs_by_state: Vec<GroupState>,
-}
-
-#[derive(Deserialize)]
-struct GroupState {
-    state_name: String,
 }
 
 /// The output of `ceph df`.
@@ -144,7 +126,6 @@ impl CephPool {
             used_bytes: bytes.stored,
             free_bytes: bytes.max_avail,
             health: cluster.health.summarise(),
-            has_inactive_groups: cluster.pgmap.pgs_by_state.iter().any(|group| !serves_io(&group.state_name)),
         })
     }
 
@@ -166,31 +147,12 @@ fn next_reply<T: DeserializeOwned>(
 
 impl HealthReport {
     fn summarise(&self) -> Health {
-        let checks = self.checks.values().filter(|check| !check.muted);
-        let summary = checks.map(|check| check.summary.message.as_str()).collect::<Vec<_>>().join("; ");
-        match self.status.as_str() {
-            "HEALTH_OK" => Health::Ok,
-            "HEALTH_WARN" => Health::Warning(summary),
-            _ => Health::Error(summary),
+        let failing = self.checks.iter().filter(|(code, check)| !check.muted && *code != MAINTENANCE_CHECK);
+        let codes: Vec<String> = failing.clone().map(|(code, _)| code.clone()).collect();
+        match failing.into_iter().any(|(_, check)| check.severity == "HEALTH_ERR") {
+            true => Health::Error(codes),
+            false if codes.is_empty() => Health::Ok,
+            false => Health::Warning(codes),
         }
-    }
-}
-
-/// Returns whether a placement group in `state` serves I/O. A stale group keeps the last state that its lost OSD reported.
-fn serves_io(state: &str) -> bool {
-    let has = |flag: &str| state.split('+').any(|part| part == flag);
-    has("active") && !has("stale")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_active_groups_that_are_not_stale_serve_io() {
-        assert!(["active+clean", "active+undersized+degraded"].into_iter().all(serves_io));
-        assert!(
-            !["stale+active+clean", "undersized+peered", "activating", "unknown"].into_iter().any(serves_io)
-        );
     }
 }

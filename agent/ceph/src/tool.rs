@@ -53,7 +53,7 @@ pub(crate) struct ClusterAccess {
 }
 
 impl ClusterAccess {
-    /// Prepares a call of `ceph` or `rbd`.
+    /// Prepares a call of `ceph`, `rbd` or `rados`.
     pub(crate) fn call(&self, program: &str, arguments: &[&str]) -> ToolCall {
         let mut call = ToolCall::new(program, &[]);
         call.command.arg("--conf").arg(&self.config).args(["--id", &self.user]);
@@ -70,11 +70,7 @@ impl ClusterAccess {
 
     /// Runs a `ceph` command and parses its JSON output.
     pub(crate) fn query<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T, CephError> {
-        let output = self.call("ceph", arguments).arguments(&["--format=json"]).run()?;
-        serde_json::from_str(&output).map_err(|error| CephError::Unreadable {
-            command: format!("ceph {}", arguments.join(" ")),
-            cause: error.to_string(),
-        })
+        self.call("ceph", arguments).json()
     }
 }
 
@@ -83,6 +79,7 @@ impl ToolCall {
         let mut command = Command::new(program);
         // The caller's environment must not select another cluster or user.
         command.env_remove("CEPH_ARGS").env_remove("CEPH_CONF").env_remove("CEPH_KEYRING").env("LC_ALL", "C");
+        command.env("TZ", "UTC");
         Self { command, description: program.to_owned(), input: Vec::new(), timeout: DEFAULT_TIMEOUT }
             .arguments(arguments)
     }
@@ -104,7 +101,7 @@ impl ToolCall {
         self.argument(option)
     }
 
-    /// Sets the standard input, which must fit into a pipe's buffer.
+    /// Sets the standard input. The deadline does not cover writing more than a pipe holds.
     pub(crate) fn input(mut self, input: impl Into<Vec<u8>>) -> Self {
         self.input = input.into();
         self
@@ -118,6 +115,15 @@ impl ToolCall {
     /// Runs the program and returns its standard output.
     pub(crate) fn run(self) -> Result<String, CephError> {
         self.output().map(|output| output.stdout)
+    }
+
+    /// Runs the program and parses its JSON output.
+    pub(crate) fn json<T: DeserializeOwned>(self) -> Result<T, CephError> {
+        let command = self.description.clone();
+        let output = self.argument("--format=json").run()?;
+        // `rbd` prints nothing for some empty lists.
+        serde_json::from_str(if output.trim().is_empty() { "null" } else { &output })
+            .map_err(|error| CephError::Unreadable { command, cause: error.to_string() })
     }
 
     /// Runs the program, and kills it at the deadline.

@@ -9,23 +9,20 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use rempart_ceph::{CephError, CephPool, ConnectArguments, Health, connect};
-use rustix::process::{Pid, Signal, kill_process};
+use rempart_lab::Ceph;
+use rustix::process::Signal;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/ceph");
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct TestCluster {
+    ceph: Ceph,
     dir: tempfile::TempDir,
 }
 
 impl TestCluster {
-    /// Starts a cluster on a loopback address of its own.
     fn start() -> Self {
-        let cluster = Self { dir: tempfile::tempdir().expect("a temporary directory") };
-        let [_, high, middle, low] = std::process::id().to_be_bytes();
-        let address = format!("127.{}.{middle}.{low}", 128 + high);
-        succeed(Command::new(SCRIPT).arg("up").arg(cluster.path("ceph")).arg(address));
-        cluster
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        Self { ceph: Ceph::start(&dir.path().join("ceph")).expect("a cluster"), dir }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -33,7 +30,7 @@ impl TestCluster {
     }
 
     fn ceph(&self, arguments: &[&str]) -> String {
-        succeed(Command::new("ceph").arg("-c").arg(self.path("ceph/ceph.conf")).args(arguments))
+        self.ceph.run("ceph", arguments).expect("it succeeds")
     }
 
     fn connect(
@@ -44,25 +41,14 @@ impl TestCluster {
         keyring: Option<&Path>,
     ) -> Result<CephPool, CephError> {
         let arguments = ConnectArguments {
-            name: name.to_owned(),
-            pool: Some(pool.to_owned()),
-            conf: self.path("ceph/ceph.conf"),
-            admin_keyring: None,
             user_keyring: keyring.map(Path::to_owned),
+            ..self.ceph.connection(name, pool)
         };
         connect(&arguments, &self.path(host), host)
     }
 
     fn signal(&self, daemon: &str, signal: Signal) {
-        let pid = fs::read_to_string(self.path(&format!("ceph/{daemon}.pid"))).expect("a PID file");
-        let pid = Pid::from_raw(pid.trim().parse().expect("a number")).expect("a PID");
-        kill_process(pid, signal).expect("the daemon is running");
-    }
-}
-
-impl Drop for TestCluster {
-    fn drop(&mut self) {
-        let _ = Command::new(SCRIPT).arg("down").arg(self.path("ceph")).status();
+        self.ceph.signal(daemon, signal).expect("the daemon is running");
     }
 }
 
@@ -83,6 +69,7 @@ fn hosts_connect_to_pools_and_use_them() {
     let cluster = TestCluster::start();
     let pool = cluster.connect("host-1", "fast", "rbd", None).expect("connected");
     connection_holds_only_the_hosts_key(&cluster, &pool);
+    maintenance_sets_noout_for_one_host(&cluster, &pool);
     status_reports_capacity_and_refreshes_monitors(&cluster, &pool);
     rbd_errors_are_classified(&pool);
     qemu_reaches_the_pool(&pool);
@@ -105,6 +92,25 @@ fn connection_holds_only_the_hosts_key(cluster: &TestCluster, pool: &CephPool) {
     assert_eq!(pool.rbd(&["ls"], TIMEOUT).expect("a list"), "", "the write check leaves no image");
 }
 
+fn maintenance_sets_noout_for_one_host(cluster: &TestCluster, pool: &CephPool) {
+    let flags = || {
+        let map: serde_json::Value =
+            serde_json::from_str(&cluster.ceph(&["osd", "dump", "-f", "json"])).expect("JSON");
+        map["crush_node_flags"].to_string()
+    };
+    pool.set_maintenance("host-1", true).expect("a host without OSDs needs no flag");
+    cluster.ceph(&["osd", "crush", "add-bucket", "host-1", "host"]);
+    pool.set_maintenance("host-1", true).expect("set");
+    assert_eq!(flags(), r#"{"host-1":["noout"]}"#);
+    assert_eq!(pool.status().expect("a status").health, Health::Ok);
+    pool.set_maintenance("host-1", false).expect("cleared");
+    assert_eq!(flags(), "{}");
+
+    cluster.ceph(&["osd", "set-group", "noout", "host-1"]);
+    pool.set_maintenance("host-1", false).expect("nothing to do");
+    assert_ne!(flags(), "{}", "the administrator's flag stays");
+}
+
 fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &CephPool) {
     let config = fs::read_to_string(pool.config_file()).expect("text");
     let removed_monitor = format!("mon_host = {}:3301,", pool.monitors[0].ip());
@@ -112,12 +118,12 @@ fn status_reports_capacity_and_refreshes_monitors(cluster: &TestCluster, pool: &
     assert_eq!(CephPool::load(&cluster.path("host-1/pools/fast")).expect("loaded").monitors.len(), 2);
 
     let status = pool.status().expect("a status");
-    assert_eq!((&status.health, status.has_inactive_groups), (&Health::Ok, false));
+    assert_eq!(status.health, Health::Ok);
     assert!(status.free_bytes > 1 << 30 && status.used_bytes < 1 << 20, "{status:?}");
     assert_eq!(fs::read_to_string(pool.config_file()).expect("text"), config);
 
     cluster.ceph(&["osd", "set", "noout"]);
-    assert_eq!(pool.status().expect("a status").health, Health::Warning("noout flag(s) set".to_owned()));
+    assert_eq!(pool.status().expect("a status").health, Health::Warning(vec!["OSDMAP_FLAGS".to_owned()]));
 }
 
 fn rbd_errors_are_classified(pool: &CephPool) {
@@ -126,7 +132,7 @@ fn rbd_errors_are_classified(pool: &CephPool) {
     rbd(&["create", "--size=4M", "disk"]).expect("created");
     assert!(rbd(&["create", "--size=4M", "disk"]).expect_err("a duplicate").already_exists());
     rbd(&["snap", "create", "disk@first"]).expect("created");
-    assert!(rbd(&["rm", "disk"]).expect_err("it has a snapshot").is_busy());
+    assert!(rbd(&["rm", "disk"]).expect_err("it has a snapshot").has_snapshots());
 
     for file in [pool.config_file(), pool.config_file().with_file_name("keyring")] {
         let hidden = file.with_extension("hidden");
@@ -164,11 +170,8 @@ fn second_pool_extends_the_user(cluster: &TestCluster, first: &CephPool) -> Ceph
     assert_ne!(second.id, first.id);
     assert_eq!(&cluster.connect("host-1", "fast", "rbd", None).expect("connected again"), first);
     let user = cluster.ceph(&["auth", "get", "client.rempart-host-1"]);
-    let capabilities: Vec<&str> = user.lines().filter_map(|line| line.trim().strip_prefix("caps ")).collect();
-    assert_eq!(
-        capabilities,
-        [r#"mon = "profile rbd""#, r#"osd = "profile rbd pool=rbd, profile rbd pool=other""#]
-    );
+    assert!(user.contains(r#"osd = "profile rbd pool=rbd, profile rbd pool=other""#), "{user}");
+    assert_eq!(user.matches("osd set-group").count(), 1, "{user}");
     second
 }
 

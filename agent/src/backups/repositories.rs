@@ -163,8 +163,8 @@ pub(super) fn open_location(
     {
         let device = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.dev());
         // An unmounted mount point is just an empty directory on the system disk.
-        let file = volume.map(|volume| host.data.volume_file(volume));
-        let mut own = [host.data.volumes_dir(), "/".into()].into_iter().chain(file);
+        let file = volume.map(|volume| host.volumes.data.volume_file(volume));
+        let mut own = [host.volumes.data.volumes_dir(), "/".into()].into_iter().chain(file);
         if device(directory)
             .ok()
             .is_some_and(|target_device| own.any(|own| device(&own).ok() == Some(target_device)))

@@ -1,18 +1,15 @@
 //! The three tasks on a backup: store, check and remove. Each returns the events to report, by the uid of their backup.
 
 use super::Backups;
-use super::export::NbdExport;
 use super::repositories::{self, BackupError};
-use crate::disk::saved_variables::{SavePoint, SavedVariables};
-use crate::disk::volume_path::VolumePath;
-use crate::disk::{snapshots, uefi_variables};
+use crate::disk::driver::VolumeDriver;
+use crate::disk::snapshot_reader::SnapshotReader;
 use rempart_proto::backup::v1 as wire;
 use rempart_proto::backup::v1::report_request::Event;
 use rempart_vault::index::{IndexHeader, InstanceConfig};
-use rempart_vault::{BackupId, GcOutcome, Lineage, SourceDisk};
+use rempart_vault::{BackupId, GcOutcome, Lineage};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -20,22 +17,6 @@ use uuid::Uuid;
 const GRACE: Duration = Duration::from_secs(24 * 3600);
 
 type Events = Vec<(String, Event)>;
-
-/// A snapshot that is open for a backup.
-struct SnapshotSource {
-    export: NbdExport,
-    uefi_variables: Option<Vec<u8>>,
-}
-
-impl SourceDisk for SnapshotSource {
-    fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.export.read(offset, buffer)
-    }
-
-    fn uefi_variables(&self) -> Option<Vec<u8>> {
-        self.uefi_variables.clone()
-    }
-}
 
 impl Backups {
     pub(super) async fn store(&self, task: &wire::Task, of_tenants: bool) -> Result<Events, BackupError> {
@@ -50,7 +31,13 @@ impl Backups {
             {
                 tracing::warn!(%volume, %error, "an abandoned attempt stays until the next garbage collection");
             }
-            let (source, size_bytes) = self.open_snapshot(volume, snapshot, of_tenants).await?;
+            let base = repositories::generation(disk.base.as_ref())?;
+            let socket = self.volumes.data.backup_socket(of_tenants);
+            let open = move |driver| {
+                SnapshotReader::open(driver, snapshot, &socket)?.for_backup(base).map_err(io::Error::other)
+            };
+            let source = self.with_driver(volume, open).await?;
+            let size_bytes = source.size_bytes;
             // Without a generation, a new size cannot be reported, and the controllers would restore to a volume that is too small.
             if generation.is_none() && size_bytes > disk.size_bytes {
                 return Err(BackupError::VolumeGrew);
@@ -65,9 +52,14 @@ impl Backups {
                 recipient: None,
                 record: generation.map(|_| task.record.clone()),
             };
-            let base = repositories::generation(disk.base.as_ref())?;
             let lineage = generation.map(|generation| Lineage { generation, base });
             let stats = repository.take(head, lineage, source, Some(self.rate_limit)).await?;
+            if let Some(generation) = generation {
+                self.with_driver(volume, move |driver| {
+                    driver.record_backup(snapshot, generation).map_err(io::Error::other)
+                })
+                .await?;
+            }
             metrics::counter!("rempart_agent_backup_stored_bytes_total").increment(stats.new_bytes);
             tracing::info!(%volume, backup = %snapshot, new_bytes = stats.new_bytes, "backup completed");
             stored.new_bytes += stats.new_bytes;
@@ -81,24 +73,17 @@ impl Backups {
         Ok(vec![(task.backup_uid.clone(), event)])
     }
 
-    /// Opens a snapshot, and returns it with its size.
-    async fn open_snapshot(
+    /// Runs blocking `work` with a volume's driver.
+    async fn with_driver<T: Send + 'static>(
         &self,
         volume: Uuid,
-        snapshot: Uuid,
-        of_tenants: bool,
-    ) -> Result<(SnapshotSource, u64), BackupError> {
-        let (file, socket) = (self.data.volume_file(volume), self.data.backup_socket(of_tenants));
-        let key = self.keys.of(volume);
-        let opened = tokio::task::spawn_blocking(move || {
-            let export = NbdExport::open(VolumePath { path: &file, key: key.as_ref() }, snapshot, &socket)?;
-            let size_bytes = snapshots::size_bytes(&file, snapshot)?;
-            let uefi_variables = saved_variables(&file, snapshot)?;
-            Ok((SnapshotSource { export, uefi_variables }, size_bytes))
-        });
-        opened
-            .await
-            .map_err(|_| BackupError::Invalid("opening the volume panicked"))?
+        work: impl FnOnce(Box<dyn VolumeDriver>) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, BackupError> {
+        let volumes = self.volumes.clone();
+        let done =
+            tokio::task::spawn_blocking(move || work(volumes.driver(volume).map_err(io::Error::other)?));
+        done.await
+            .map_err(|_| BackupError::Invalid("accessing the volume panicked"))?
             .map_err(BackupError::Volume)
     }
 
@@ -171,16 +156,6 @@ impl Backups {
         }
         Ok(vec![(task.backup_uid.clone(), Event::Removed(wire::Removed {}))])
     }
-}
-
-/// Returns the UEFI variable store that was saved with a snapshot. A damaged one is left out, so that the disk is still backed up.
-fn saved_variables(file: &Path, snapshot: Uuid) -> io::Result<Option<Vec<u8>>> {
-    let encoded = SavedVariables::of(file).read(SavePoint::Snapshot(snapshot)).map_err(io::Error::other)?;
-    let decoded = encoded.as_deref().map(uefi_variables::decode).transpose();
-    Ok(decoded.unwrap_or_else(|error| {
-        tracing::warn!(file = %file.display(), %snapshot, %error, "the snapshot's UEFI variables are damaged; omitting them");
-        None
-    }))
 }
 
 fn id(backup: &wire::Sibling) -> Result<BackupId, BackupError> {

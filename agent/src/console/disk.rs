@@ -1,15 +1,14 @@
 //! Exports snapshots as disk files for tenants to download.
 //!
 //! ```text
-//!   snapshot in the volume's file ── qemu-nbd (read-only) ── allocation map ──> a qcow2 file, computed ──> the requested range
+//!   snapshot ── qemu-nbd (read-only) ── allocation map ──> a qcow2 file, computed ──> the requested range
 //! ```
 //!
 //! Invariants: nothing is written; only a few disks are read concurrently, each by a thread with a bounded buffer; a snapshot always
 //! yields the same file, so an interrupted download can resume. Out of scope: authorisation, which the leader does.
 
-use crate::backups::export::NbdExport;
-use crate::keys::VolumeKeys;
-use crate::layout::DataDir;
+use crate::disk::snapshot_reader::SnapshotReader;
+use crate::disk::volumes::Volumes;
 use rempart_proto::agent::v1::DiskPart;
 use rempart_proto::console::close;
 use rempart_proto::console::v1::{Close, FileHead, Reason};
@@ -35,8 +34,7 @@ const CACHED_FILES: usize = 8;
 /// Server of disk downloads. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct DiskDownloads {
-    data: DataDir,
-    keys: VolumeKeys,
+    volumes: Volumes,
     free: Arc<Mutex<Vec<usize>>>,
     files: Arc<Mutex<VecDeque<SnapshotFile>>>,
 }
@@ -83,10 +81,9 @@ impl DiskStream {
 }
 
 impl DiskDownloads {
-    pub(super) fn new(data: DataDir, keys: VolumeKeys) -> DiskDownloads {
+    pub(super) fn new(volumes: Volumes) -> DiskDownloads {
         DiskDownloads {
-            data,
-            keys,
+            volumes,
             free: Arc::new(Mutex::new((0..MAX_DOWNLOADS).collect())),
             files: Arc::default(),
         }
@@ -124,8 +121,8 @@ impl DiskDownloads {
         (offset, length): (u64, u64),
         sender: &mpsc::Sender<Option<Vec<u8>>>,
     ) -> io::Result<()> {
-        let socket = self.data.download_socket(permit.number);
-        let (mut export, file) = self.file(ids, &self.data.volume_file(ids.0), &socket)?;
+        let socket = self.volumes.data.download_socket(permit.number);
+        let (mut export, file) = self.file(ids, &socket)?;
         let size_bytes = file.size_bytes();
         let rest = size_bytes.saturating_sub(offset);
         let length = if length == 0 { rest } else { length.min(rest) };
@@ -150,19 +147,14 @@ impl DiskDownloads {
     }
 
     /// Opens a disk and computes the layout of its qcow2 file, unless that is cached.
-    fn file(
-        &self,
-        ids: (Uuid, Uuid),
-        volume: &Path,
-        socket: &Path,
-    ) -> io::Result<(NbdExport, Arc<GeneratedQcow2>)> {
-        let key = self.keys.of(ids.0);
-        let volume = crate::disk::volume_path::VolumePath { path: volume, key: key.as_ref() };
-        let mut export = NbdExport::open(volume, ids.1, socket)?;
+    fn file(&self, ids: (Uuid, Uuid), socket: &Path) -> io::Result<(SnapshotReader, Arc<GeneratedQcow2>)> {
+        let mut export =
+            SnapshotReader::open(self.volumes.driver(ids.0).map_err(io::Error::other)?, ids.1, socket)?;
         if let Some((_, file)) = lock(&self.files).iter().find(|(known, _)| *known == ids) {
             return Ok((export, file.clone()));
         }
-        let file = Arc::new(GeneratedQcow2::new(export.size_bytes(), export.data()?));
+        let (size_bytes, data) = export.layout()?;
+        let file = Arc::new(GeneratedQcow2::new(size_bytes, data));
         let mut files = lock(&self.files);
         files.push_front((ids, file.clone()));
         files.truncate(CACHED_FILES);
@@ -173,7 +165,7 @@ impl DiskDownloads {
 /// Reads a part piece by piece, until it is complete or `take` returns false.
 fn pieces(
     file: &GeneratedQcow2,
-    disk: &mut NbdExport,
+    disk: &mut SnapshotReader,
     offset: u64,
     length: u64,
     mut take: impl FnMut(Vec<u8>) -> bool,

@@ -57,7 +57,8 @@ fn end_of(path: &Path, bytes: usize) -> io::Result<Vec<u8>> {
     Ok(end)
 }
 
-fn open(path: &Path, write: bool) -> io::Result<File> {
+/// Opens a regular file in a directory that QEMU can write to. A link or FIFO there is refused.
+pub(crate) fn open(path: &Path, write: bool) -> io::Result<File> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
     let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
     let file = OpenOptions::new().read(true).write(write).custom_flags(flags).open(path)?;

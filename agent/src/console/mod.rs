@@ -15,18 +15,20 @@
 //! a guest.
 
 mod disk;
+mod guest_watch;
 pub(crate) mod log;
 mod ring;
 mod serial;
 
 use crate::disk::uefi_variables;
+use crate::disk::volumes::Volumes;
 use crate::identity::Controllers;
-use crate::keys::VolumeKeys;
 use crate::layout::DataDir;
 use crate::networks::{NetworkError, Networks};
 use crate::stop::StopSignal;
 use crate::vm::Hypervisor;
 use disk::{DiskDownloads, DiskStream};
+use guest_watch::GuestWatch;
 use rempart_proto::agent::v1::{ConsoleKind, OpenConsole};
 use rempart_proto::console::v1::console_client::ConsoleClient;
 use rempart_proto::console::v1::frame::Frame as Kind;
@@ -69,7 +71,7 @@ pub struct Consoles {
 enum ConsoleOutput {
     Serial(SerialViewer),
     Screen(OwnedReadHalf),
-    Ssh(tcp::OwnedReadHalf),
+    Ssh(tcp::OwnedReadHalf, GuestWatch),
     /// The bytes that remain to be sent.
     Log(Vec<u8>),
     Disk(DiskStream),
@@ -84,15 +86,15 @@ enum ConsoleInput {
 }
 
 impl Consoles {
-    /// Creates the console server for the guests in `data`.
+    /// Creates the console server for the guests and `volumes` of this host.
     pub fn new(
-        data: DataDir,
-        keys: VolumeKeys,
+        volumes: Volumes,
         hypervisor: Arc<dyn Hypervisor>,
         controllers: Controllers,
         networks: Option<Arc<Networks>>,
     ) -> Self {
-        let (serials, disks) = (SerialPorts::new(data.clone()), DiskDownloads::new(data.clone(), keys));
+        let data = volumes.data.clone();
+        let (serials, disks) = (SerialPorts::new(data.clone()), DiskDownloads::new(volumes));
         let places = Arc::new(Semaphore::new(MAX_CONSOLES));
         Self { data, hypervisor, controllers, serials, disks, networks, permits: places }
     }
@@ -198,7 +200,10 @@ impl Consoles {
                     close(Reason::Failed, message)
                 })?;
                 let (from_guest, to_guest) = connected.into_split();
-                Ok((ConsoleOutput::Ssh(from_guest), ConsoleInput::Ssh(to_guest)))
+                Ok((
+                    ConsoleOutput::Ssh(from_guest, GuestWatch::new(self.hypervisor.clone(), guest)),
+                    ConsoleInput::Ssh(to_guest),
+                ))
             }
             ConsoleKind::SerialLog => {
                 let run_dir = self.data.run_dir(guest);
@@ -256,9 +261,11 @@ async fn relay(
         }
         match output {
             ConsoleOutput::Log(_) => close(Reason::Done, "end of data"),
-            ConsoleOutput::Ssh(_) => close(Reason::Done, "the SSH server closed the connection"),
+            ConsoleOutput::Ssh(_, guest) if !guest.has_ended() => {
+                close(Reason::Done, "the SSH server closed the connection")
+            }
             ConsoleOutput::Disk(reading) => reading.end(),
-            _ => close(Reason::GuestOff, "the instance was stopped or restarted"),
+            _ => close(Reason::GuestOff, "the instance was stopped, restarted or moved to another host"),
         }
     };
     tokio::pin!(read_loop);
@@ -295,7 +302,11 @@ impl ConsoleOutput {
         match self {
             Self::Serial(viewer) => viewer.next().await,
             Self::Screen(from_guest) => chunk(from_guest).await,
-            Self::Ssh(from_guest) => chunk(from_guest).await,
+            Self::Ssh(from_guest, guest) => tokio::select! {
+                biased;
+                bytes = chunk(from_guest) => bytes,
+                () = guest.ended() => None,
+            },
             Self::Disk(reading) => reading.next().await,
             Self::Log(rest) if rest.is_empty() => None,
             Self::Log(rest) => Some(std::mem::take(rest)),

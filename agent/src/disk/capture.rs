@@ -8,6 +8,7 @@
 
 use super::DiskError;
 use super::fetch::ImageSource;
+use super::tool_image::ToolImage;
 use super::volume::{self, ToolLimits};
 use crate::durable;
 use rempart_proto::blob::v1 as wire;
@@ -28,8 +29,6 @@ use uuid::Uuid;
 #[cfg(test)]
 mod tests;
 
-/// Limits for copying, which takes time proportional to the volume's size.
-const COPY_LIMITS: ToolLimits = ToolLimits { time: Duration::from_secs(6 * 3600), cpu_s: 3600 };
 const PIECE_BYTES: usize = 256 << 10;
 const PIECES: usize = 4;
 /// Timeout for finding and connecting to the leader, per attempt.
@@ -38,16 +37,17 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const MIN_DEPOSIT_TIMEOUT: Duration = Duration::from_secs(120);
 const DEPOSIT_BYTES_PER_SECOND: u64 = 4 << 20;
 
-/// Copies the volume at `volume` to `copy`.
-pub fn create(volume: &Path, copy: &Path) -> Result<(), DiskError> {
+/// Copies `volume` to the file `copy`.
+pub fn create(volume: &ToolImage, copy: &Path) -> Result<(), DiskError> {
     let at = DiskError::at(copy);
     let unfinished = durable::unfinished(copy);
     durable::remove(&unfinished).map_err(&at)?;
     // qemu-img would create the file world-readable, but keeps the mode of an existing file, which it truncates.
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished).map_err(&at)?;
     let mut command = volume::qemu_img("convert");
-    command.args(["-f", "qcow2", "-O", "qcow2"]).arg(volume).arg(&unfinished);
-    let copied = volume::run("convert", &mut command, COPY_LIMITS);
+    let _key_guard = volume.add_to(&mut command)?;
+    command.args(["-O", "qcow2"]).arg(&unfinished);
+    let copied = volume::run("convert", &mut command, ToolLimits::COPY);
     // A copy that failed for lack of space must release that space.
     copied.inspect_err(|_| _ = fs::remove_file(&unfinished))?;
     volume::sync(&unfinished).map_err(&at)?;

@@ -1,64 +1,46 @@
-//! A host's real disks: files below the data directory.
+//! A host's real disks: files below the data directory, and volumes in its storage pools.
 
+use super::driver::{BaseImage, VolumeContent, VolumeDriver};
 use super::fetch::ImageSource;
 use super::image::{ImageState, ImageStore};
-use super::pool::{self, PoolLink, StoragePool};
+use super::pool::{self, PoolLink};
 use super::saved_variables::{SavePoint, SavedVariables};
-use super::volume::{self, VolumeFile};
-use super::volume_path::VolumePath;
-use super::{DiskError, Disks, capture, overlay, seed, snapshots, uefi_variables, usage};
+use super::tool_image::ToolImage;
+use super::volumes::Volumes;
+use super::{
+    DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore, capture, seed, uefi_variables, usage,
+    volume,
+};
 use crate::backups::Backups;
 use crate::console;
-use crate::desired::{Blob, CopySource, ImageFormat, Seed, VolumePool};
+use crate::desired::{Blob, CopySource, Seed, VolumePool};
 use crate::durable;
-use crate::keys::{VolumeKey, VolumeKeys};
-use crate::layout::{self, DataDir};
+use crate::layout;
 use rempart_proto::agent::v1::{self as wire, DiskUsage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
-/// File-backed storage in one data directory.
+/// The storage of a real host.
 #[derive(Clone)]
 pub struct LocalDisks {
-    /// The data directory.
-    pub data: DataDir,
+    /// The volumes and storage pools.
+    pub volumes: Volumes,
     /// The base image cache.
     pub images: ImageStore,
     /// Client for downloading base images and uploading captures.
     pub source: ImageSource,
-    /// Keys of encrypted volumes.
-    pub keys: VolumeKeys,
     /// Client for restoring backups.
     pub backups: Backups,
     /// Capacity for volumes in MiB, if the operator overrides the measured one.
     pub offered_mib: Option<u64>,
-    /// Additional storage pools.
-    pub pools: Vec<StoragePool>,
 }
 
 impl LocalDisks {
-    /// Returns the path of a volume's file, which may not exist yet, following its link into a storage pool.
-    pub(crate) fn file(&self, volume: Uuid) -> PathBuf {
-        let own = self.data.volume_file(volume);
-        fs::read_link(&own).unwrap_or(own)
-    }
-
-    fn file_in(&self, wanted: &VolumePool, volume: Uuid) -> Result<PathBuf, DiskError> {
-        let pool = self
-            .pools
-            .iter()
-            .find(|pool| pool.name == wanted.name)
-            .ok_or_else(|| DiskError::no_pool(wanted))?;
-        pool.file(wanted.id, volume)
-            .map_err(|error| DiskError::Pool { name: pool.name.clone(), cause: error.to_string() })
-    }
-
-    fn check_verified(&self, blob: &Blob) -> Result<(), DiskError> {
+    fn verified(&self, blob: &Blob) -> Result<BaseImage, DiskError> {
         if self.images.state(blob) == ImageState::Verified {
-            return Ok(());
+            return Ok(BaseImage { file: self.images.file(blob), blob: blob.clone() });
         }
         Err(DiskError::ImageRefused {
             digest: blob.sha256.clone(),
@@ -66,209 +48,117 @@ impl LocalDisks {
         })
     }
 
-    fn saved_variables(&self, volume: Uuid) -> SavedVariables {
-        SavedVariables::of(&self.data.volume_file(volume))
+    fn copy_snapshot(
+        &self,
+        from: CopySource,
+        target: &dyn VolumeDriver,
+        size_bytes: u64,
+        base: Option<&Blob>,
+    ) -> Result<(), DiskError> {
+        let source = self.volumes.driver(from.volume)?;
+        // The plan excludes a restore during the copy, so the source can only grow from here on.
+        let view = source.open_snapshot(from.snapshot)?;
+        // Controllers know only the size at the snapshot's request; the volume may have grown before it was taken.
+        if view.size_bytes > size_bytes {
+            return Err(DiskError::SnapshotTooLarge { snapshot_bytes: view.size_bytes, size_bytes });
+        }
+        let variables = source.uefi_variables(SavePoint::Snapshot(from.snapshot))?;
+        target.save_uefi_variables(SavePoint::Initial, variables.as_deref())?;
+        let base = base.map(|blob| self.verified(blob)).transpose()?;
+        let (source, visible_bytes) = (&view.image, view.visible_bytes);
+        target.create(size_bytes, VolumeContent::Copy { source, visible_bytes, base: base.as_ref() })
     }
 
-    /// Saves a new volume's initial UEFI variables, then calls `create` to make its file appear.
-    fn create_with_variables(
+    fn restore_backup(
         &self,
         volume: Uuid,
-        encoded: Option<&str>,
-        create: impl FnOnce() -> Result<(), DiskError>,
+        target: &dyn VolumeDriver,
+        size_bytes: u64,
     ) -> Result<(), DiskError> {
-        let saved = self.saved_variables(volume);
-        let created = saved.write(SavePoint::Initial, encoded).and_then(|()| create());
-        // Without a file, the volume is never deleted, so its variables would stay.
-        if created.is_err() && self.file(volume).try_exists().is_ok_and(|exists| !exists) {
-            _ = saved.delete();
+        target.create(
+            size_bytes,
+            VolumeContent::Restore(&|destination| {
+                let variables = self.backups.restore(volume, destination, size_bytes)?;
+                let encoded = variables.as_deref().map(uefi_variables::encode).transpose();
+                let encoded = encoded.map_err(|error| DiskError::RestoreFailed(error.to_string()))?;
+                target.save_uefi_variables(SavePoint::Initial, encoded.as_deref())
+            }),
+        )
+    }
+}
+
+impl VolumeStore for LocalDisks {
+    fn usage(&self) -> io::Result<Option<DiskUsage>> {
+        usage::measure(&self.volumes.data, self.images.directory(), self.offered_mib).map(Some)
+    }
+
+    fn pools(&self) -> Option<Vec<wire::Pool>> {
+        self.volumes.pools()
+    }
+
+    fn link(&self, volume: Uuid, pool: &VolumePool) -> Result<PoolLink, DiskError> {
+        self.volumes.link(volume, pool)
+    }
+
+    fn create_link(&self, volume: Uuid, pool: &VolumePool) -> Result<(), DiskError> {
+        self.volumes.create_link(volume, pool)
+    }
+
+    fn volume(&self, volume: Uuid) -> Result<Box<dyn VolumeDriver + '_>, DiskError> {
+        self.volumes.driver(volume)
+    }
+
+    fn create_volume(
+        &self,
+        volume: Uuid,
+        size_bytes: u64,
+        origin: VolumeOrigin<'_>,
+    ) -> Result<(), DiskError> {
+        let target = self.volumes.driver(volume)?;
+        let created = match origin {
+            VolumeOrigin::Blank => return target.create(size_bytes, VolumeContent::Blank),
+            VolumeOrigin::Image(blob) => {
+                return target.create(size_bytes, VolumeContent::Image(&self.verified(blob)?));
+            }
+            VolumeOrigin::Upload(container, format, key) => {
+                let source = &ToolImage::upload(&self.verified(container)?.file, format, key);
+                return target.create(
+                    size_bytes,
+                    VolumeContent::Copy { source, visible_bytes: size_bytes, base: None },
+                );
+            }
+            VolumeOrigin::Snapshot(from, base) => self.copy_snapshot(from, &*target, size_bytes, base),
+            VolumeOrigin::Backup => self.restore_backup(volume, &*target, size_bytes),
+        };
+        // A local volume without a file is never deleted, so its UEFI variables would stay.
+        if created.is_err() && matches!(target.observe(), Ok(None)) {
+            _ = SavedVariables::of(&self.volumes.data.volume_file(volume)).delete();
         }
         created
     }
 
-    /// Calls `act` with a volume's path and its key, if any.
-    fn at<T>(&self, volume: Uuid, act: impl FnOnce(VolumePath<'_>) -> T) -> T {
-        let (path, key) = (self.file(volume), self.keys.of(volume));
-        act(VolumePath { path: &path, key: key.as_ref() })
-    }
-}
-
-/// Returns the temporary path for a restore. After a crash it is cleaned up at the next start.
-fn restored_file(file: &Path) -> PathBuf {
-    file.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX))
-}
-
-impl Disks for LocalDisks {
-    fn usage(&self) -> io::Result<Option<DiskUsage>> {
-        usage::measure(&self.data, self.images.directory(), self.offered_mib).map(Some)
-    }
-
-    fn pools(&self) -> Vec<wire::Pool> {
-        self.pools.iter().map(StoragePool::observe).collect()
-    }
-
-    fn link(&self, volume: Uuid, pool: &VolumePool) -> Result<PoolLink, DiskError> {
-        let file = self.file_in(pool, volume)?;
-        Ok(PoolLink {
-            exists: self.file(volume) == file,
-            has_file: file.try_exists().map_err(DiskError::at(&file))?,
-        })
-    }
-
-    fn create_link(&self, volume: Uuid, pool: &VolumePool) -> Result<(), DiskError> {
-        let link = self.data.volume_file(volume);
-        pool::link(&self.file_in(pool, volume)?, &link).map_err(DiskError::at(&link))
-    }
-
-    fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError> {
-        volume::read(&self.data.volume_file(volume))
-    }
-
-    fn create_volume(&self, volume: Uuid, size_bytes: u64, base: Option<&Blob>) -> Result<(), DiskError> {
-        base.map(|blob| self.check_verified(blob)).transpose()?;
-        let base = base.map(|blob| (self.images.file(blob), blob.format));
-        let base = base.as_ref().map(|(file, format)| (file.as_path(), *format));
-        self.at(volume, |target| match base {
-            Some(image) if self.data.volume_file(volume).is_symlink() => {
-                snapshots::copy_image(image, target, size_bytes)
-            }
-            _ => volume::create(target, size_bytes, base),
-        })
-    }
-
-    fn grow_volume(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
-        self.at(volume, |target| volume::grow(target, size_bytes))
-    }
-
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
-        self.saved_variables(volume).delete()?;
-        self.delete_overlay(volume)?;
-        // Delete temporary files too: storage pools are never swept, because other hosts use them.
-        let file = self.file(volume);
-        let restored = restored_file(&file);
-        [
-            durable::unfinished(&file),
-            durable::unfinished(&restored),
-            restored,
-            file,
-            self.data.volume_file(volume),
-        ]
-        .iter()
-        .try_for_each(|path| volume::delete(path))
+        self.volumes.driver(volume)?.delete()?;
+        pool::unlink_volume(&self.volumes.data, volume)
+            .map_err(DiskError::at(&self.volumes.data.volumes_dir()))
     }
+}
 
-    fn has_overlay(&self, volume: Uuid) -> bool {
-        overlay::exists(&self.data.volume_file(volume))
-    }
-
-    fn commit_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
-        overlay::commit(VolumePath {
-            path: &self.data.volume_file(volume),
-            key: self.keys.of(volume).as_ref(),
-        })
-    }
-
-    fn retire_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
-        overlay::retire(&self.data.volume_file(volume))
-    }
-
-    fn delete_overlay(&self, volume: Uuid) -> Result<(), DiskError> {
-        overlay::delete(&self.data.volume_file(volume))
-    }
-
-    fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        self.at(volume, |target| snapshots::take(target, snapshot))
-    }
-
-    fn drop_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        self.at(volume, |target| snapshots::drop(target, snapshot))
-    }
-
-    fn restore_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        self.at(volume, |target| snapshots::restore(target, snapshot))
-    }
-
-    fn copy_snapshot(
-        &self,
-        from: CopySource,
-        volume: Uuid,
-        size_bytes: u64,
-        base: Option<&Blob>,
-    ) -> Result<(), DiskError> {
-        let base = base.map(|blob| (self.images.file(blob), blob.format));
-        let base = base.as_ref().map(|(file, format)| (file.as_path(), *format));
-        let variables = self.saved_variables(from.volume).read(SavePoint::Snapshot(from.snapshot))?;
-        self.create_with_variables(volume, variables.as_deref(), || {
-            self.at(from.volume, |source| {
-                self.at(volume, |target| snapshots::copy(source, from.snapshot, target, size_bytes, base))
-            })
-        })
-    }
-
-    fn copy_upload(
-        &self,
-        volume: Uuid,
-        size_bytes: u64,
-        (container, format, key): (&Blob, ImageFormat, &VolumeKey),
-    ) -> Result<(), DiskError> {
-        self.check_verified(container)?;
-        let file = self.images.file(container);
-        self.at(volume, |target| snapshots::copy_encrypted_image((&file, format, key), target, size_bytes))
-    }
-
-    fn restore_backup(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
-        let path = self.file(volume);
-        let restored = restored_file(&path);
-        durable::remove(&restored).map_err(DiskError::at(&restored))?;
-        let key = self.keys.of(volume);
-        let target = VolumePath { path: &restored, key: key.as_ref() };
-        let result = self.backups.restore(volume, target, size_bytes).and_then(|variables| {
-            let encoded =
-                variables.as_deref().map(uefi_variables::encode).transpose().map_err(DiskError::at(&path))?;
-            self.create_with_variables(volume, encoded.as_deref(), || volume::finish(&restored, &path))
-        });
-        result.inspect_err(|_| _ = fs::remove_file(&restored))
-    }
-
-    fn initial_uefi_variables(&self, volume: Uuid) -> Result<Option<String>, DiskError> {
-        self.saved_variables(volume).read(SavePoint::Initial)
-    }
-
-    fn save_uefi_variables(
-        &self,
-        volume: Uuid,
-        snapshot: Uuid,
-        guest: Option<Uuid>,
-    ) -> Result<(), DiskError> {
-        let mut encoded = None;
-        if let Some(run_dir) = guest.map(|guest| self.data.run_dir(guest)) {
-            encoded = Some(uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?);
-        }
-        let encoded = match encoded.filter(|encoded| !encoded.is_empty()) {
-            None => self.initial_uefi_variables(volume)?,
-            own => own,
-        };
-        self.saved_variables(volume).write(SavePoint::Snapshot(snapshot), encoded.as_deref())
-    }
-
-    fn drop_uefi_variables(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        self.saved_variables(volume).write(SavePoint::Snapshot(snapshot), None)
-    }
-
+impl ImageCache for LocalDisks {
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>> {
-        capture::list(&self.data.captures_dir())
+        capture::list(&self.volumes.data.captures_dir())
     }
 
     fn create_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {
-        capture::create(&self.data.volume_file(volume), &self.data.capture_file(volume, image))
+        capture::create(&self.volumes.driver(volume)?.open()?, &self.volumes.data.capture_file(volume, image))
     }
 
     fn send_capture(&self, volume: Uuid, epoch: u64, image: Uuid) -> Result<(), DiskError> {
-        self.source.deposit(&self.data.capture_file(volume, image), volume, epoch, image)
+        self.source.deposit(&self.volumes.data.capture_file(volume, image), volume, epoch, image)
     }
 
     fn drop_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError> {
-        volume::delete(&self.data.capture_file(volume, image))
+        volume::delete(&self.volumes.data.capture_file(volume, image))
     }
 
     fn image(&self, blob: &Blob) -> ImageState {
@@ -282,14 +172,16 @@ impl Disks for LocalDisks {
     fn verify_image(&self, blob: &Blob) -> Result<(), DiskError> {
         self.images.verify(blob)
     }
+}
 
+impl GuestFiles for LocalDisks {
     fn seed(&self, instance: Uuid) -> Option<String> {
-        let file = self.data.seed_file(instance);
+        let file = self.volumes.data.seed_file(instance);
         seed::read_fingerprint(&file).or_else(|| file.exists().then(String::new))
     }
 
     fn write_seed(&self, instance: Uuid, seed: &Seed) -> Result<(), DiskError> {
-        let path = self.data.seed_file(instance);
+        let path = self.volumes.data.seed_file(instance);
         // Before the seed is replaced: after a crash the mark may be there twice, but is not missing.
         if seed::has_other_instance_id(&path, seed) {
             self.mark_first_boot(instance, &format!("instance-id {}", seed.instance_id));
@@ -298,42 +190,42 @@ impl Disks for LocalDisks {
     }
 
     fn mark_first_boot(&self, instance: Uuid, description: &str) {
-        if let Err(error) = console::log::mark_first_boot(&self.data.run_dir(instance), description) {
+        if let Err(error) = console::log::mark_first_boot(&self.volumes.data.run_dir(instance), description) {
             tracing::warn!(%instance, %error, "cannot mark a first boot in the serial log; rempart ssh may read old host keys");
         }
     }
 
     fn remove_seed(&self, instance: Uuid) -> Result<(), DiskError> {
-        let path = self.data.seed_file(instance);
+        let path = self.volumes.data.seed_file(instance);
         durable::remove(&path).map_err(DiskError::at(&path))
     }
 
     fn is_frozen(&self, instance: Uuid) -> bool {
-        self.data.frozen_file(instance).exists()
+        self.volumes.data.frozen_file(instance).exists()
     }
 
     fn set_frozen(&self, instance: Uuid, frozen: bool) -> Result<(), DiskError> {
-        let path = self.data.frozen_file(instance);
+        let path = self.volumes.data.frozen_file(instance);
         // Not synced: no guest is frozen after a power cut.
         if frozen { fs::write(&path, []) } else { durable::remove(&path) }.map_err(DiskError::at(&path))
     }
 
     fn has_run_dir(&self, instance: Uuid) -> bool {
-        self.data.run_dir(instance).is_dir()
+        self.volumes.data.run_dir(instance).is_dir()
     }
 
     fn create_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
-        Ok(layout::create_directory(&self.data.run_dir(instance), 0o711)?)
+        Ok(layout::create_directory(&self.volumes.data.run_dir(instance), 0o711)?)
     }
 
     fn seed_uefi_variables(&self, instance: Uuid, encoded: &str) -> Result<(), DiskError> {
         let Some(firmware) = crate::vm::firmware::uefi_of_this_host() else { return Ok(()) };
-        let run_dir = self.data.run_dir(instance);
+        let run_dir = self.volumes.data.run_dir(instance);
         uefi_variables::seed(&run_dir, encoded, &firmware.variables_template).map_err(DiskError::at(&run_dir))
     }
 
     fn remove_run_dir(&self, instance: Uuid) -> Result<(), DiskError> {
-        let path = self.data.run_dir(instance);
+        let path = self.volumes.data.run_dir(instance);
         match fs::remove_dir_all(&path) {
             Err(cause) if cause.kind() != io::ErrorKind::NotFound => Err(DiskError::Io { path, cause }),
             _ => Ok(()),

@@ -5,6 +5,7 @@
 
 use crate::desired::{Blob, CopySource, ImageFormat, Seed, VolumePool};
 use crate::keys::VolumeKey;
+use driver::VolumeDriver;
 use image::ImageState;
 use rempart_proto::agent::v1::{DiskUsage, Pool};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,95 +13,77 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use uuid::Uuid;
-use volume::VolumeFile;
 
 pub mod capture;
+pub mod ceph;
+pub mod driver;
 pub mod fetch;
 pub mod image;
 pub mod local;
+pub mod nbd;
 pub mod overlay;
 pub mod pool;
 pub mod saved_variables;
 pub mod seed;
 pub mod simulated;
+pub mod snapshot_reader;
 pub mod snapshots;
+pub mod source;
+pub mod tool_image;
 pub mod uefi_variables;
 pub mod usage;
 pub mod volume;
 pub mod volume_path;
+pub mod volumes;
 
 /// A host's storage backend, which `world` observes and steps modify. [`local`] is the real one; [`simulated`] exists for scale
 /// tests. All calls block and are idempotent, so they can be repeated after a crash.
-pub trait Disks: Send + Sync + 'static {
+pub trait Disks: VolumeStore + ImageCache + GuestFiles + Send + Sync + 'static {}
+
+impl<T: VolumeStore + ImageCache + GuestFiles + Send + Sync + 'static> Disks for T {}
+
+/// A host's volumes and storage pools.
+pub trait VolumeStore {
     /// Returns the usage of the file system that holds the volumes; `None` if not applicable.
     fn usage(&self) -> io::Result<Option<DiskUsage>>;
-
-    /// Returns the status of the storage pools configured on this host.
-    fn pools(&self) -> Vec<Pool>;
-    /// Returns the state of this host's link to a pooled volume. Fails if the storage pool is unusable.
+    /// Returns the status of this host's storage pools; `None` until each has been checked. Never waits for Ceph.
+    fn pools(&self) -> Option<Vec<Pool>>;
+    /// Returns the state of this host's link to a pooled volume. Fails if the storage pool is unusable. Never waits for Ceph.
     fn link(&self, volume: Uuid, pool: &VolumePool) -> Result<pool::PoolLink, DiskError>;
-    /// Links a pooled volume into the local volume directory.
+    /// Links a pooled volume into the local volume directory, and loads its metadata.
     fn create_link(&self, volume: Uuid, pool: &VolumePool) -> Result<(), DiskError>;
-
-    /// Returns the metadata of a volume's file, or `None` if it does not exist.
-    fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError>;
-    /// Creates a volume's file of `size_bytes`, blank or backed by a verified base image. Never overwrites an existing file.
-    fn create_volume(&self, volume: Uuid, size_bytes: u64, base: Option<&Blob>) -> Result<(), DiskError>;
-    /// Grows a volume that no guest has open.
-    fn grow_volume(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError>;
-    /// Deletes a volume's file, if it exists.
-    fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError>;
-
-    /// Returns whether a migration has left an [`overlay`] on a volume. Only local disks ever have one.
-    fn has_overlay(&self, _volume: Uuid) -> bool {
-        false
-    }
-    /// Commits the overlay of a volume that no guest has open.
-    fn commit_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
-        Ok(())
-    }
-    /// Records durably that a volume's file holds all of its overlay's data.
-    fn retire_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
-        Ok(())
-    }
-    /// Deletes a volume's overlay, if it has one.
-    fn delete_overlay(&self, _volume: Uuid) -> Result<(), DiskError> {
-        Ok(())
-    }
-
-    /// Takes a snapshot of a volume that no guest has open.
-    fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;
-    /// Deletes a snapshot of a volume that no guest has open.
-    fn drop_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;
-    /// Rolls a volume that no guest has open back to a snapshot.
-    fn restore_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;
-    /// Creates a volume's file of `size_bytes` from a snapshot of another volume, on the same base image.
-    fn copy_snapshot(
-        &self,
-        from: CopySource,
-        volume: Uuid,
-        size_bytes: u64,
-        base: Option<&Blob>,
-    ) -> Result<(), DiskError>;
-
-    /// Creates a volume's file of `size_bytes` from the image in a verified LUKS container.
-    fn copy_upload(
-        &self,
-        volume: Uuid,
-        size_bytes: u64,
-        upload: (&Blob, ImageFormat, &VolumeKey),
-    ) -> Result<(), DiskError>;
-
-    /// Creates a volume's file of `size_bytes` from the backup that the controllers specify.
-    fn restore_backup(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError>;
-
-    /// Returns the encoded UEFI variables that a volume got from its source backup or snapshot, if any.
-    fn initial_uefi_variables(&self, volume: Uuid) -> Result<Option<String>, DiskError>;
-    /// Saves UEFI variables for a snapshot of a volume: those of `guest`, or else the volume's initial ones, if any.
-    fn save_uefi_variables(&self, volume: Uuid, snapshot: Uuid, guest: Option<Uuid>)
+    /// Returns the driver of a volume, which need not exist: that of its link, or else of this host's own disk.
+    fn volume(&self, volume: Uuid) -> Result<Box<dyn VolumeDriver + '_>, DiskError>;
+    /// Creates a volume of `size_bytes`. Never overwrites an existing one.
+    fn create_volume(&self, volume: Uuid, size_bytes: u64, origin: VolumeOrigin<'_>)
     -> Result<(), DiskError>;
-    /// Deletes the UEFI variables of a snapshot, if it has any.
-    fn drop_uefi_variables(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError>;
+    /// Deletes a volume and its link, if they exist.
+    fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError>;
+}
+
+/// The origin of a new volume's data.
+#[derive(Debug, Clone, Copy)]
+pub enum VolumeOrigin<'a> {
+    /// None.
+    Blank,
+    /// A verified base image.
+    Image(&'a Blob),
+    /// A snapshot of another volume, and the base image that both volumes were created from.
+    Snapshot(CopySource, Option<&'a Blob>),
+    /// A verified LUKS container, with the format of the image in it and its key.
+    Upload(&'a Blob, ImageFormat, &'a VolumeKey),
+    /// The backup that the controllers specify.
+    Backup,
+}
+
+/// Images on their way from the controllers, and captures of volumes on their way to them.
+pub trait ImageCache {
+    /// Returns the cache state of a base image.
+    fn image(&self, blob: &Blob) -> ImageState;
+    /// Downloads a base image from the controllers and verifies it.
+    fn fetch_image(&self, blob: &Blob) -> Result<(), DiskError>;
+    /// Verifies a cached base image against its declaration.
+    fn verify_image(&self, blob: &Blob) -> Result<(), DiskError>;
 
     /// Lists the complete captures, as image uids by volume.
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>>;
@@ -110,14 +93,10 @@ pub trait Disks: Send + Sync + 'static {
     fn send_capture(&self, volume: Uuid, epoch: u64, image: Uuid) -> Result<(), DiskError>;
     /// Deletes a capture, if it exists.
     fn drop_capture(&self, volume: Uuid, image: Uuid) -> Result<(), DiskError>;
+}
 
-    /// Returns the cache state of a base image.
-    fn image(&self, blob: &Blob) -> ImageState;
-    /// Downloads a base image from the controllers and verifies it.
-    fn fetch_image(&self, blob: &Blob) -> Result<(), DiskError>;
-    /// Verifies a cached base image against its declaration.
-    fn verify_image(&self, blob: &Blob) -> Result<(), DiskError>;
-
+/// The files of instances: cloud-init seeds and run directories.
+pub trait GuestFiles {
     /// Returns the fingerprint of an instance's seed; empty if the file exists but is not one of our seeds.
     fn seed(&self, instance: Uuid) -> Option<String>;
     /// Writes an instance's seed.
@@ -202,9 +181,18 @@ pub enum DiskError {
         /// The underlying error.
         cause: String,
     },
-    /// The volume file already exists.
-    #[error("the volume file {0} already exists and is never overwritten")]
-    VolumeExists(std::path::PathBuf),
+    /// One of Ceph's programs failed.
+    #[error(transparent)]
+    Ceph(#[from] rempart_ceph::CephError),
+    /// The metadata of a volume in Ceph is not in memory.
+    #[error("the volume's metadata has not been read from Ceph yet")]
+    NotLoaded,
+    /// The snapshot does not exist, or cannot be read at the moment.
+    #[error("snapshot {0} cannot be read: {1}")]
+    SnapshotUnreadable(Uuid, &'static str),
+    /// The volume's file or RBD image already exists.
+    #[error("the volume {0} already exists and is never overwritten")]
+    VolumeExists(String),
     /// qemu-img failed or timed out.
     #[error("qemu-img {verb} failed: {cause}")]
     Tool {
@@ -234,7 +222,8 @@ impl DiskError {
     fn no_pool(pool: &VolumePool) -> Self {
         Self::Pool {
             name: pool.name.clone(),
-            cause: "it is not listed in this agent's pools setting".to_owned(),
+            cause: "it is neither in this agent's pools setting nor connected with rempart-agent ceph"
+                .to_owned(),
         }
     }
 

@@ -4,7 +4,7 @@
 //!   UID.qcow2.overlay ── committed into UID.qcow2 ──> UID.qcow2.merged ── the guest runs again ──> deleted
 //! ```
 //!
-//! Invariant: as long as the overlay has its name, it is at least as new as the volume's file, whatever libvirt's XML says. The guest
+//! Invariant: as long as the overlay has its name, it is at least as new as the volume's file, regardless of libvirt's XML. The guest
 //! is therefore paused from the end of the commit until the rename.
 
 use super::DiskError;
@@ -17,10 +17,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::time::Duration;
 
-/// Limits for operations that may copy all of a volume's data.
-const COPY_LIMITS: ToolLimits = ToolLimits { time: Duration::from_secs(6 * 3600), cpu_s: 3600 };
 /// Offset in the qcow2 header of the backing file name's offset, which its length follows.
 const BACKING_NAME_FIELDS: u64 = 8;
 /// The name must lie in the header's cluster, which is at least this large in the files that Rempart creates.
@@ -57,7 +54,7 @@ pub fn commit(base: VolumePath<'_>) -> Result<(), DiskError> {
     let backing = format!(",backing.driver=qcow2{key},backing.file.driver=file,backing.file.filename={file}");
     let mut command = volume::qemu_img("commit");
     let _key_guard = VolumePath { path: &overlay, ..base }.open(command.arg("-d"), &backing)?;
-    volume::run("commit", &mut command, COPY_LIMITS)
+    volume::run("commit", &mut command, ToolLimits::COPY)
 }
 
 /// Records durably that the volume's file holds all of its overlay's data.
@@ -100,5 +97,5 @@ pub fn set_base_image(file: &Path, image: &Path) -> Result<(), DiskError> {
 pub fn flatten(target: VolumePath<'_>) -> Result<(), DiskError> {
     let mut command = volume::qemu_img("rebase");
     let _key_guard = target.open(command.args(["-b", ""]), "")?;
-    volume::run("rebase", &mut command, COPY_LIMITS)
+    volume::run("rebase", &mut command, ToolLimits::COPY)
 }

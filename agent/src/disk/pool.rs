@@ -1,4 +1,4 @@
-//! Storage pools: additional volume directories, which other hosts may have mounted too.
+//! Directory pools: additional volume directories, which other hosts may have mounted too.
 //!
 //! ```text
 //!   POOL/volumes/              created by the operator: without it, the pool counts as not mounted
@@ -11,8 +11,10 @@
 //!
 //! Invariant: if a pool is not mounted, or the wrong one is, no file in it is considered missing or created.
 
+use super::source::RbdAccess;
 use super::usage;
 use crate::durable;
+use crate::layout::DataDir;
 use rempart_daemon::settings::value;
 use rempart_proto::agent::v1 as wire;
 use rustix::fs::Access;
@@ -29,12 +31,14 @@ pub struct StoragePool {
 }
 
 /// State of this host's link to a pooled volume.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PoolLink {
-    /// Whether this host has the link to the volume's file.
+    /// Whether this host has the link to the volume.
     pub exists: bool,
-    /// Whether the file exists in the pool.
-    pub has_file: bool,
+    /// False if the volume is known not to exist in the pool.
+    pub may_have_data: bool,
+    /// This host's access to the pool, if that is in Ceph.
+    pub rbd: Option<RbdAccess>,
 }
 
 impl std::str::FromStr for StoragePool {
@@ -55,7 +59,7 @@ impl StoragePool {
         let name = self.name.clone();
         match self.id().and_then(|id| Ok((id, usage::of_file_system(&self.volumes_dir())?))) {
             Ok((id, disk)) => {
-                wire::Pool { name, id: id.to_string(), trouble: String::new(), disk: Some(disk) }
+                wire::Pool { name, id: id.to_string(), disk: Some(disk), ..wire::Pool::default() }
             }
             Err(error) => wire::Pool { name, trouble: error.to_string(), ..wire::Pool::default() },
         }
@@ -104,8 +108,13 @@ pub fn link(file: &Path, link: &Path) -> io::Result<()> {
     durable::sync_directory(durable::parent(link)?)
 }
 
+/// Removes this host's link to a pooled volume, if it has one.
+pub fn unlink_volume(data: &DataDir, volume: Uuid) -> io::Result<()> {
+    unlink(&data.volume_file(volume)).and_then(|()| unlink(&data.rbd_link(volume)))
+}
+
 /// Removes `link` if it is a symlink.
-pub fn unlink(link: &Path) -> io::Result<()> {
+fn unlink(link: &Path) -> io::Result<()> {
     if link.is_symlink() { durable::remove(link) } else { Ok(()) }
 }
 

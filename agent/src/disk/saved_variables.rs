@@ -30,6 +30,15 @@ pub enum SavePoint {
     Snapshot(Uuid),
 }
 
+impl std::fmt::Display for SavePoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Initial => f.write_str("initial"),
+            Self::Snapshot(uid) => uid.fmt(f),
+        }
+    }
+}
+
 impl SavedVariables {
     /// Locates the stores of the volume at `file`, following a link into a storage pool.
     pub fn of(file: &Path) -> Self {
@@ -39,10 +48,7 @@ impl SavedVariables {
 
     /// Returns the path of a saved store, which may not exist.
     pub fn path(&self, point: SavePoint) -> PathBuf {
-        match point {
-            SavePoint::Initial => self.directory.join("initial"),
-            SavePoint::Snapshot(uid) => self.directory.join(uid.hyphenated().to_string()),
-        }
+        self.directory.join(point.to_string())
     }
 
     /// Returns an encoded store, if one was saved.

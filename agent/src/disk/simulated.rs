@@ -3,21 +3,23 @@
 //! They follow the same contract as real disks but hold no data: a fetched image is only marked as present, and a capture cannot be
 //! uploaded.
 
+use super::driver::{BaseImage, VolumeContent, VolumeDriver};
 use super::image::{ImageState, ImageStore};
 use super::seed;
 use super::volume::VolumeFile;
-use super::{DiskError, Disks};
-use crate::desired::{Blob, CopySource, ImageFormat, Seed};
-use crate::keys::VolumeKey;
+use super::{DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore};
+use crate::desired::{Blob, Seed};
 use crate::layout::DataDir;
 use rempart_proto::agent::v1::DiskUsage;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use uuid::Uuid;
+use volume::SimulatedVolume;
 
 #[cfg(test)]
 mod tests;
+mod volume;
 
 /// The disks in memory.
 #[derive(Debug)]
@@ -80,13 +82,13 @@ impl SimulatedDisks {
     }
 }
 
-impl Disks for SimulatedDisks {
+impl VolumeStore for SimulatedDisks {
     fn usage(&self) -> io::Result<Option<DiskUsage>> {
         Ok(self.lock().usage)
     }
 
-    fn pools(&self) -> Vec<super::Pool> {
-        Vec::new()
+    fn pools(&self) -> Option<Vec<super::Pool>> {
+        Some(Vec::new())
     }
 
     fn link(&self, _volume: Uuid, pool: &super::VolumePool) -> Result<super::pool::PoolLink, DiskError> {
@@ -97,85 +99,30 @@ impl Disks for SimulatedDisks {
         Err(DiskError::no_pool(pool))
     }
 
-    fn volume(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError> {
-        Ok(self.lock().volumes.get(&volume).cloned())
+    fn volume(&self, uid: Uuid) -> Result<Box<dyn VolumeDriver + '_>, DiskError> {
+        Ok(Box::new(SimulatedVolume { disks: self, uid }))
     }
 
-    fn create_volume(&self, volume: Uuid, size_bytes: u64, base: Option<&Blob>) -> Result<(), DiskError> {
-        let mut state = self.lock();
-        if state.volumes.contains_key(&volume) {
-            return Err(DiskError::VolumeExists(self.data.volume_file(volume)));
-        }
-        if let Some(blob) = base.filter(|blob| !state.images.contains(blob)) {
-            return Err(DiskError::ImageMissing(blob.sha256.clone()));
-        }
-        let base = base.map(|blob| (self.images.file(blob), blob.format.name().to_owned()));
-        state.volumes.insert(
-            volume,
-            VolumeFile {
-                virtual_size_bytes: size_bytes,
-                base,
-                encrypted: false,
-                snapshots: Default::default(),
-            },
-        );
-        Ok(())
-    }
-
-    fn grow_volume(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
-        let mut state = self.lock();
-        let file = state.volumes.get_mut(&volume).ok_or_else(|| self.missing(volume))?;
-        file.virtual_size_bytes = size_bytes;
-        Ok(())
+    fn create_volume(
+        &self,
+        volume: Uuid,
+        size_bytes: u64,
+        origin: VolumeOrigin<'_>,
+    ) -> Result<(), DiskError> {
+        let (VolumeOrigin::Image(blob) | VolumeOrigin::Snapshot(_, Some(blob))) = origin else {
+            return self.volume(volume)?.create(size_bytes, VolumeContent::Blank);
+        };
+        self.verify_image(blob)?;
+        let base = BaseImage { file: self.images.file(blob), blob: blob.clone() };
+        self.volume(volume)?.create(size_bytes, VolumeContent::Image(&base))
     }
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
-        self.lock().volumes.remove(&volume);
-        Ok(())
+        self.volume(volume)?.delete()
     }
+}
 
-    fn take_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        let mut state = self.lock();
-        let file = state.volumes.get_mut(&volume).ok_or_else(|| self.missing(volume))?;
-        file.snapshots.insert(snapshot, 0);
-        Ok(())
-    }
-
-    fn drop_snapshot(&self, volume: Uuid, snapshot: Uuid) -> Result<(), DiskError> {
-        if let Some(file) = self.lock().volumes.get_mut(&volume) {
-            file.snapshots.remove(&snapshot);
-        }
-        Ok(())
-    }
-
-    /// Only checks that the volume exists: there is no data to roll back.
-    fn restore_snapshot(&self, volume: Uuid, _snapshot: Uuid) -> Result<(), DiskError> {
-        self.lock().volumes.contains_key(&volume).then_some(()).ok_or_else(|| self.missing(volume))
-    }
-
-    fn copy_snapshot(
-        &self,
-        _from: CopySource,
-        volume: Uuid,
-        size_bytes: u64,
-        base: Option<&Blob>,
-    ) -> Result<(), DiskError> {
-        self.create_volume(volume, size_bytes, base)
-    }
-
-    fn copy_upload(
-        &self,
-        volume: Uuid,
-        size_bytes: u64,
-        _: (&Blob, ImageFormat, &VolumeKey),
-    ) -> Result<(), DiskError> {
-        self.create_volume(volume, size_bytes, None)
-    }
-
-    fn restore_backup(&self, volume: Uuid, size_bytes: u64) -> Result<(), DiskError> {
-        self.create_volume(volume, size_bytes, None)
-    }
-
+impl ImageCache for SimulatedDisks {
     fn captures(&self) -> io::Result<BTreeMap<Uuid, BTreeSet<Uuid>>> {
         Ok(self.lock().captures.clone())
     }
@@ -220,7 +167,9 @@ impl Disks for SimulatedDisks {
             Err(DiskError::ImageMissing(blob.sha256.clone()))
         }
     }
+}
 
+impl GuestFiles for SimulatedDisks {
     fn seed(&self, instance: Uuid) -> Option<String> {
         self.lock().seeds.get(&instance).cloned()
     }
@@ -258,18 +207,6 @@ impl Disks for SimulatedDisks {
 
     /// Simulated guests have no firmware.
     fn seed_uefi_variables(&self, _: Uuid, _: &str) -> Result<(), DiskError> {
-        Ok(())
-    }
-
-    fn initial_uefi_variables(&self, _: Uuid) -> Result<Option<String>, DiskError> {
-        Ok(None)
-    }
-
-    fn save_uefi_variables(&self, _: Uuid, _: Uuid, _: Option<Uuid>) -> Result<(), DiskError> {
-        Ok(())
-    }
-
-    fn drop_uefi_variables(&self, _: Uuid, _: Uuid) -> Result<(), DiskError> {
         Ok(())
     }
 

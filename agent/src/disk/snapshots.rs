@@ -2,30 +2,15 @@
 //!
 //! While a guest has the file open, QEMU takes and deletes them (`vm`); this module uses qemu-img on closed files. A snapshot can be
 //! read at any time, because its data is immutable whatever the guest does.
-//!
-//! Invariants: formats are never probed (where a tool has no format flag, image options specify it); an incomplete copy never has a
-//! volume's name.
 
 use super::DiskError;
 use super::volume::{self, ToolLimits};
 use super::volume_path::VolumePath;
-use crate::desired::ImageFormat;
-use crate::keys::VolumeKey;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 use uuid::Uuid;
-
-#[cfg(test)]
-mod tests;
-
-/// Limits for operations that read all of a disk's tables but none of its data.
-const TABLE_LIMITS: ToolLimits = ToolLimits { time: Duration::from_secs(300), cpu_s: 120 };
-/// Limits for copying, which takes time proportional to the volume's size.
-const COPY_LIMITS: ToolLimits = ToolLimits { time: Duration::from_secs(6 * 3600), cpu_s: 3600 };
 
 /// Offset in the qcow2 header of the snapshot count and the snapshot table's offset.
 const HEADER_FIELDS: u64 = 60;
@@ -42,21 +27,8 @@ pub(super) fn read(file: &File) -> io::Result<BTreeMap<Uuid, i64>> {
 }
 
 /// Returns the size that the disk had in a snapshot. QEMU's tools show a snapshot with the disk's present size instead.
-pub(crate) fn size_bytes(path: &Path, snapshot: Uuid) -> io::Result<u64> {
-    let size = read_entries(&File::open(path)?)?.get(&snapshot).and_then(|entry| entry.size_bytes);
-    size.ok_or_else(|| io::Error::other(format!("{} has no snapshot {snapshot} with a size", path.display())))
-}
-
-/// Returns the size of a snapshot, or fails if a tool that sees a disk of `visible_bytes` would miss its end. That is the case from
-/// the restore of an older, smaller snapshot until the volume has grown back.
-pub(crate) fn readable_size_bytes(path: &Path, snapshot: Uuid, visible_bytes: u64) -> io::Result<u64> {
-    let size = size_bytes(path, snapshot)?;
-    if visible_bytes < size {
-        return Err(io::Error::other(format!(
-            "the volume is temporarily smaller than its snapshot {snapshot}"
-        )));
-    }
-    Ok(size)
+pub(super) fn size_bytes(path: &Path, snapshot: Uuid) -> io::Result<Option<u64>> {
+    Ok(read_entries(&File::open(path)?)?.get(&snapshot).and_then(|entry| entry.size_bytes))
 }
 
 /// An entry of the snapshot table.
@@ -135,79 +107,6 @@ fn change(flag: &str, target: VolumePath<'_>, snapshot: Uuid) -> Result<(), Disk
     let mut command = volume::qemu_img("snapshot");
     command.args([flag, &snapshot.hyphenated().to_string()]);
     let _key_guard = target.open(&mut command, "")?;
-    volume::run("snapshot", &mut command, TABLE_LIMITS)?;
+    volume::run("snapshot", &mut command, ToolLimits::TABLES)?;
     volume::sync(target.path).map_err(DiskError::at(target.path))
-}
-
-/// Creates a volume file of `size_bytes` from a snapshot of `source`, on the same base image. QEMU may have `source` open. Fails
-/// instead of truncating the snapshot.
-pub fn copy<'a, 'b>(
-    source: impl Into<VolumePath<'a>>,
-    snapshot: Uuid,
-    to: impl Into<VolumePath<'b>>,
-    size_bytes: u64,
-    base: Option<(&Path, ImageFormat)>,
-) -> Result<(), DiskError> {
-    let (source, to) = (source.into(), to.into());
-    // The plan excludes a restore during the copy, so the source can only grow from here on.
-    let visible_bytes = volume::read(source.path)?.map_or(0, |file| file.virtual_size_bytes);
-    let snapshot_bytes =
-        readable_size_bytes(source.path, snapshot, visible_bytes).map_err(DiskError::at(source.path))?;
-    // Controllers know only the size at the snapshot's request; the volume may have grown before it was taken.
-    if snapshot_bytes > size_bytes {
-        return Err(DiskError::SnapshotTooLarge { snapshot_bytes, size_bytes });
-    }
-
-    let mut command = volume::qemu_img("convert");
-    command.args(["-U", "-l", &format!("snapshot.name={}", snapshot.hyphenated()), "-O", "qcow2"]);
-    if let Some((base, format)) = base {
-        command.args(["-F", format.name(), "-B"]).arg(base);
-    }
-    let _old = source.open(&mut command, "")?;
-    convert(command, to, size_bytes)
-}
-
-/// Creates a volume file of `size_bytes` as a full copy of a verified base image, without a backing file.
-pub fn copy_image(
-    (image, format): (&Path, ImageFormat),
-    to: VolumePath<'_>,
-    size_bytes: u64,
-) -> Result<(), DiskError> {
-    let mut command = volume::qemu_img("convert");
-    command.args(["-O", "qcow2", "-f", format.name()]).arg(image);
-    convert(command, to, size_bytes)
-}
-
-/// Like [`copy_image`], for an image in a LUKS container. The controllers have checked that the image refers to no other file.
-pub fn copy_encrypted_image(
-    (container, format, key): (&Path, ImageFormat, &VolumeKey),
-    to: VolumePath<'_>,
-    size_bytes: u64,
-) -> Result<(), DiskError> {
-    let lent = key.lend().map_err(DiskError::at(container))?;
-    let file = container.to_string_lossy().replace(',', ",,");
-    let mut command = volume::qemu_img("convert");
-    command.args(["-O", "qcow2", "--object", &lent.object("upload"), "--image-opts"]);
-    command.arg(format!(
-        "driver={},file.driver=luks,file.key-secret=upload,file.file.driver=file,file.file.filename={file}",
-        format.name()
-    ));
-    convert(command, to, size_bytes)
-}
-
-/// Runs a `qemu-img convert` command whose source is already set.
-fn convert(mut command: Command, to: VolumePath<'_>, size_bytes: u64) -> Result<(), DiskError> {
-    let unfinished = volume::begin(to.path)?;
-    let _new = to.encrypt(&mut command)?;
-    command.arg(&unfinished);
-    let copied = volume::run("convert", &mut command, COPY_LIMITS).and_then(|()| {
-        // The copy has the source's current size.
-        let mut command = volume::qemu_img("resize");
-        command.arg("--shrink");
-        let _key_guard = VolumePath { path: &unfinished, ..to }.open(&mut command, "")?;
-        volume::run("resize", command.arg(size_bytes.to_string()), TABLE_LIMITS)
-    });
-    // Free the space of a failed copy.
-    let result = copied.and_then(|()| volume::finish(&unfinished, to.path));
-    result.inspect_err(|_| _ = fs::remove_file(&unfinished))
 }

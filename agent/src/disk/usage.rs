@@ -67,13 +67,18 @@ pub fn of_file_system(directory: &Path) -> io::Result<DiskUsage> {
     let disk = rustix::fs::statvfs(directory)?;
     // Blocks reserved for root are not available to QEMU.
     let size_mib = (disk.f_blocks - disk.f_bfree + disk.f_bavail).saturating_mul(disk.f_frsize) >> 20;
-    Ok(DiskUsage {
+    Ok(of_capacity(size_mib, disk.f_bavail.saturating_mul(disk.f_frsize) >> 20))
+}
+
+/// Returns the size, free space and thresholds of any storage.
+pub fn of_capacity(size_mib: u64, free_mib: u64) -> DiskUsage {
+    DiskUsage {
         size_mib,
-        free_mib: disk.f_bavail.saturating_mul(disk.f_frsize) >> 20,
+        free_mib,
         reserve_mib: size_mib.div_ceil(20).min(MAX_RESERVE_MIB),
         warning_mib: size_mib * WARNING_PERCENT / 100,
         ..DiskUsage::default()
-    })
+    }
 }
 
 /// Returns the allocated size of a file or directory tree. Files deleted meanwhile count as 0.

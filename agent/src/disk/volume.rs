@@ -48,9 +48,13 @@ pub(super) struct ToolLimits {
 impl ToolLimits {
     /// For work on metadata alone.
     pub(super) const SHORT: ToolLimits = ToolLimits { time: Duration::from_secs(60), cpu_s: 30 };
+    /// For work on all of a disk's tables, but none of its data.
+    pub(super) const TABLES: ToolLimits = ToolLimits { time: Duration::from_secs(300), cpu_s: 120 };
+    /// For work that may copy all of a volume's data.
+    pub(super) const COPY: ToolLimits = ToolLimits { time: Duration::from_secs(6 * 3600), cpu_s: 3600 };
 }
 
-/// A volume file, as its header describes it.
+/// The metadata of a volume's file or RBD image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeFile {
     /// Size of the disk a guest sees.
@@ -126,7 +130,7 @@ pub(crate) fn finish(unfinished: &Path, path: &Path) -> Result<(), DiskError> {
     };
     match named {
         Ok(()) => path.parent().map_or(Ok(()), durable::sync_directory).map_err(at),
-        Err(rustix::io::Errno::EXIST) => Err(DiskError::VolumeExists(path.to_path_buf())),
+        Err(rustix::io::Errno::EXIST) => Err(DiskError::VolumeExists(path.display().to_string())),
         Err(errno) => Err(at(errno.into())),
     }
 }
@@ -156,9 +160,19 @@ pub(super) fn qemu_img(verb: &str) -> Command {
 
 /// Runs qemu-img with limits on time, CPU and memory. Its error output is meant for operators.
 pub(super) fn run(verb: &'static str, command: &mut Command, bounds: ToolLimits) -> Result<(), DiskError> {
+    run_with_cleanup(verb, command, bounds, || Ok(()))
+}
+
+/// Like [`run`]. Calls `clean_up` before it repeats a run that failed spuriously.
+pub(super) fn run_with_cleanup(
+    verb: &'static str,
+    command: &mut Command,
+    bounds: ToolLimits,
+    clean_up: impl Fn() -> Result<(), DiskError>,
+) -> Result<(), DiskError> {
     for _ in 1..LUKS_TRIES {
         match run_once(verb, command, bounds) {
-            Err(DiskError::Tool { cause, .. }) if cause.contains(LUKS_TOO_QUICK) => {}
+            Err(DiskError::Tool { cause, .. }) if cause.contains(LUKS_TOO_QUICK) => clean_up()?,
             done => return done,
         }
     }
@@ -170,6 +184,8 @@ fn run_once(verb: &'static str, command: &mut Command, bounds: ToolLimits) -> Re
     let mut child = command
         .current_dir("/")
         .env("LC_ALL", "C")
+        // Each of librbd's threads would reserve an arena, and together they would exceed the limit on address space.
+        .env("MALLOC_ARENA_MAX", "2")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
@@ -220,7 +236,7 @@ fn limit(child: &Child, cpu_s: u64) -> io::Result<()> {
 }
 
 /// Waits for the child to exit; kills and reaps it on timeout.
-fn wait(child: &mut Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
+pub(super) fn wait(child: &mut Child, timeout: Duration) -> io::Result<Option<ExitStatus>> {
     let deadline = Instant::now() + timeout;
     let mut pause = POLL_FIRST;
     loop {

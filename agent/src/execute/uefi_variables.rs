@@ -3,9 +3,10 @@
 //! A guest without a variable store gets the first of these that exists and fits the firmware: the variables of its import, those
 //! of its boot volume, the firmware's defaults.
 
-use super::Executor;
+use super::{ActionError, Executor};
 use crate::desired::Instance;
-use crate::disk::DiskError;
+use crate::disk::saved_variables::SavePoint;
+use crate::disk::{DiskError, uefi_variables};
 use crate::vm::HypervisorError;
 use uuid::Uuid;
 
@@ -19,14 +20,27 @@ impl Executor {
             self.disks.seed_uefi_variables(instance, &record.instance.uefi_variables)?;
         }
         let Some(volume) = uefi_boot_volume(&record.instance) else { return Ok(()) };
-        match self.disks.initial_uefi_variables(volume)? {
+        match self.disks.volume(volume)?.uefi_variables(SavePoint::Initial)? {
             Some(encoded) => self.disks.seed_uefi_variables(instance, &encoded),
             None => Ok(()),
         }
     }
 
+    /// Saves the variables for a snapshot of a volume: those of its guest, or else its initial ones, if any.
+    pub(super) fn save_uefi_variables(&self, volume: Uuid, snapshot: Uuid) -> Result<(), ActionError> {
+        let (driver, mut encoded) = (self.disks.volume(volume)?, None);
+        if let Some(run_dir) = self.uefi_guest_of(volume)?.map(|guest| self.host.data.run_dir(guest)) {
+            encoded = Some(uefi_variables::read(&run_dir).map_err(DiskError::at(&run_dir))?);
+        }
+        let encoded = match encoded.filter(|encoded| !encoded.is_empty()) {
+            None => driver.uefi_variables(SavePoint::Initial)?,
+            own => own,
+        };
+        Ok(driver.save_uefi_variables(SavePoint::Snapshot(snapshot), encoded.as_deref())?)
+    }
+
     /// Returns the guest whose variable store belongs to `volume`, if any.
-    pub(super) fn uefi_guest_of(&self, volume: Uuid) -> Result<Option<Uuid>, HypervisorError> {
+    fn uefi_guest_of(&self, volume: Uuid) -> Result<Option<Uuid>, HypervisorError> {
         let ledger = self.ledger.lock().snapshot();
         let boots = |uid: &Uuid| {
             let record = ledger.instances.get(uid);
@@ -34,9 +48,8 @@ impl Executor {
         };
         let Some(instance) = ledger.users(volume).find(boots) else { return Ok(None) };
         // Until its domain is redefined with a new boot volume, a guest's store belongs to the former one.
-        let file = self.host.data.volume_file(volume);
         let domains = self.hypervisor.domains_among(&[instance].into())?;
-        Ok(domains.iter().any(|domain| domain.attached.disks.contains_key(&file)).then_some(instance))
+        Ok(domains.iter().any(|domain| domain.attached.disks.contains_key(&volume)).then_some(instance))
     }
 }
 

@@ -109,17 +109,20 @@ impl LedgerSnapshot {
             .map(|member| member.object)
     }
 
+    /// Returns whether `object` is among the [members](Self::members_of) of a migration.
+    pub fn is_member(&self, migration: &Migration, object: Object) -> bool {
+        self.members_of(migration).any(|member| member == object)
+    }
+
     /// Returns whether a migration holds the object.
     pub fn is_held(&self, object: Object) -> bool {
         let mut holding = self.migrations.values().filter(|record| record.holds_members());
-        holding.any(|record| self.members_of(&record.migration).any(|member| member == object))
+        holding.any(|record| self.is_member(&record.migration, object))
     }
 
     /// Returns whether the object is a member of a migration, held or not.
     pub fn is_migrating(&self, object: Object) -> bool {
-        self.migrations
-            .values()
-            .any(|record| self.members_of(&record.migration).any(|member| member == object))
+        self.migrations.values().any(|record| self.is_member(&record.migration, object))
     }
 
     /// Returns a desired network, with the NICs of migrating guests on the host that this one knows them to be on. The controllers
@@ -127,9 +130,10 @@ impl LedgerSnapshot {
     pub fn network(&self, uid: Uuid) -> Option<Arc<Network>> {
         let mut network = self.networks.get(&uid)?.clone()?;
         for record in self.migrations.values() {
-            let instance = record.migration.instance().filter(|uid| {
-                self.members_of(&record.migration).any(|member| member == Object::Instance(*uid))
-            });
+            let instance = record
+                .migration
+                .instance()
+                .filter(|uid| self.is_member(&record.migration, Object::Instance(*uid)));
             let hardware = instance.and_then(|uid| self.instances.get(&uid)?.instance.hardware.as_ref());
             for nic in
                 hardware.iter().flat_map(|hardware| &hardware.nics).filter(|nic| nic.network == Some(uid))

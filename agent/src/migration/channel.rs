@@ -5,8 +5,10 @@
 
 use super::{MigrationError, Result};
 use crate::desired::Blob;
+use crate::disk::source::RbdAccess;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -70,9 +72,11 @@ pub(super) struct Layout {
     pub(super) missing_images: Vec<Blob>,
     /// The volumes that enter a storage pool, and so lose their base image.
     pub(super) flattened: Vec<Uuid>,
+    /// The volumes in Ceph, with the target's access to each.
+    pub(super) in_ceph: BTreeMap<Uuid, RbdAccess>,
 }
 
-/// The source's word that it will never use its copy again.
+/// The message with which the source gives up its copy for good.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct HandOver {
     /// The guest's serial output since its log was sent, in base64.

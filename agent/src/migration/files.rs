@@ -98,7 +98,7 @@ pub(super) fn receive(channel: &mut Channel, file: &File, size_bytes: u64) -> io
     }
 }
 
-/// A bandwidth limit. Time that was not used is not saved up.
+/// A bandwidth limit. It allows no bursts after an idle period.
 pub(super) struct Throttle {
     mib_per_second: Option<u32>,
     next: Instant,
@@ -109,7 +109,7 @@ impl Throttle {
         Self { mib_per_second, next: Instant::now() }
     }
 
-    /// Waits until `bytes` more have been paid for.
+    /// Sleeps for as long as `bytes` take at the limit.
     pub(super) fn pace(&mut self, bytes: u64) {
         let Some(limit) = self.mib_per_second else { return };
         let cost = Duration::from_nanos(bytes * 1_000_000_000 / (u64::from(limit) << 20));

@@ -12,10 +12,11 @@ use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
+use crate::disk::source::DiskSource;
 use crate::ledger::migrations::MigrationProgress;
 use crate::vm::definition::{self, target_name};
 use crate::vm::migration::SendRequest;
-use crate::vm::{Acceleration, GuestDisk, HypervisorError};
+use crate::vm::{Acceleration, Domain, GuestDisk, HypervisorError};
 use rustix::process::Signal;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -43,25 +44,18 @@ impl Migrations {
     pub(super) fn send_guest(
         self: &Arc<Self>,
         migration: &Migration,
-        instance: Uuid,
+        guest: &Domain,
         overlaid: &[GuestDisk],
         layout: &Layout,
         handover: HandOverChannel,
         meter: ProgressMeter<'_>,
     ) -> Result<()> {
-        let (migrator, libvirt, host) =
-            (&self.context.migrator, &self.context.libvirt, &self.context.executor.host);
+        let instance = guest.uuid;
+        let (migrator, libvirt) = (&self.context.migrator, &self.context.libvirt);
         let qemu = libvirt
             .qemu(instance)?
             .ok_or_else(|| MigrationError::Other("the guest has stopped".to_owned()))?;
-        let moves = [
-            (host.data.root().to_owned(), layout.data_dir.clone()),
-            (host.images.directory().to_owned(), layout.image_dir.clone()),
-        ];
-        let mut definition = definition::relocated(&migrator.migratable_definition(instance)?, &moves);
-        for volume in &layout.flattened {
-            definition = definition::without_base_image(&definition, &format!("{volume}.qcow2"));
-        }
+        let definition = self.definition_on_target(guest, layout)?;
         let (events, event) = mpsc::channel();
         let owner = migrator.qemu_owner()?;
         libvirt.create_sockets(migration.uid, owner)?;
@@ -134,6 +128,29 @@ impl Migrations {
                 Err(_) => Err(MigrationError::Other("the call of libvirt panicked".to_owned())),
             }
         })
+    }
+
+    /// Returns the running guest's definition with the target's paths and Ceph users.
+    fn definition_on_target(&self, guest: &Domain, layout: &Layout) -> Result<String> {
+        let (host, ledger) = (&self.context.executor.host, self.ledger());
+        let moves = [
+            (host.data.root().to_owned(), layout.data_dir.clone()),
+            (host.images.directory().to_owned(), layout.image_dir.clone()),
+        ];
+        let mut document =
+            definition::relocated(&self.context.migrator.migratable_definition(guest.uuid)?, &moves);
+        for volume in &layout.flattened {
+            document = definition::without_base_image(&document, &format!("{volume}.qcow2"));
+        }
+        for (volume, slot) in &guest.attached.disks {
+            let Some(access) = layout.in_ceph.get(volume) else { continue };
+            let encrypted = ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted);
+            let disk =
+                GuestDisk { encrypted, ..GuestDisk::new(*volume, DiskSource::Rbd(access.clone()), *slot) };
+            document = definition::with_disk_source(&document, &disk)
+                .map_err(|error| MigrationError::Other(error.to_string()))?;
+        }
+        Ok(document)
     }
 
     /// Reports progress, lengthens the allowed pause, and aborts a transfer that is cancelled or stalled. Returns the reason for that.

@@ -28,7 +28,7 @@ impl Migrations {
             |uid| migration.volumes().find(|member| *member == (uid, false)).map(|_| uid).ok_or_else(foreign);
         Ok(match role {
             FileRole::Image(blob) => host.images.file(blob),
-            FileRole::Volume(uid) => self.context.disks.file(copied(*uid)?),
+            FileRole::Volume(uid) => self.context.volumes.file(copied(*uid)?),
             FileRole::SavedVariables(uid, snapshot) => {
                 SavedVariables::of(&host.data.volume_file(copied(*uid)?))
                     .path(snapshot.map_or(SavePoint::Initial, SavePoint::Snapshot))
@@ -85,6 +85,7 @@ impl Migrations {
             data_dir: executor.host.data.root().to_owned(),
             image_dir: executor.host.images.directory().to_owned(),
             missing_images,
+            in_ceph: self.volumes_in_ceph(migration)?,
             flattened: offer.volumes.iter().filter(is_flattened).map(|volume| volume.uid).collect(),
         })
     }
@@ -162,7 +163,11 @@ impl Migrations {
         for offered in &offer.volumes {
             let (path, key) =
                 (executor.host.data.volume_file(offered.uid), executor.ledger.keys().of(offered.uid));
-            volume::read(&path)?.ok_or_else(|| DiskError::at(&path)(std::io::ErrorKind::NotFound.into()))?;
+            let missing =
+                || MigrationError::Other(format!("volume {} is missing on the target", offered.uid));
+            // The source may have changed a shared volume since the preparation.
+            executor.disks.volume(offered.uid)?.reload()?.ok_or_else(missing)?;
+            executor.give_ceph_key(offered.uid)?;
             if offered.has_overlay {
                 overlay::create(VolumePath { path: &path, key: key.as_ref() })?;
             }

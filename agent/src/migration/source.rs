@@ -8,8 +8,10 @@ use super::files::{self, FileHead, FileRole, Throttle};
 use super::libvirt_paths::or_missing;
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::{Migration, MigrationOrder};
+use crate::disk::source::DiskSource;
 use crate::disk::volume_path::VolumePath;
-use crate::disk::{DiskError, Disks as _, overlay, usage};
+use crate::disk::{DiskError, overlay, usage};
+use crate::layout::overlay_file;
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::PowerStep;
 use crate::vm::{Domain, GuestDisk, OffCause};
@@ -84,7 +86,7 @@ impl Migrations {
         let layout: Layout = channel.outcome()?;
         let mut meter = ProgressMeter { migrations: self, uid: migration.uid, file_bytes: 0, reported: None };
         let sent = self.send_files(migration, &mut channel, &layout, &mut meter);
-        // A target that fails stops reading, and says why.
+        // A target that fails stops reading, and sends its error.
         let serial_log_bytes = match sent {
             Err(MigrationError::Io(error)) => {
                 return Err(channel.outcome::<()>().err().unwrap_or_else(|| lost(error)));
@@ -97,7 +99,7 @@ impl Migrations {
             serial_log_bytes,
         };
         match guest {
-            Some(guest) => self.send_guest(migration, guest.uuid, &overlaid, &layout, handover, meter),
+            Some(guest) => self.send_guest(migration, &guest, &overlaid, &layout, handover, meter),
             None => self.hand_over(migration, handover),
         }
     }
@@ -144,7 +146,7 @@ impl Migrations {
         let mut disks = Vec::new();
         for (volume, shared) in migration.volumes() {
             let path = executor.host.data.volume_file(volume);
-            let slot = attached.remove(&path);
+            let slot = attached.remove(&volume);
             // An earlier attempt has left one.
             while overlay::exists(&path) {
                 executor.merge_overlay(volume, slot.and(guest).map(|guest| guest.uuid))?;
@@ -160,26 +162,26 @@ impl Migrations {
                     "this host no longer has the key of {name}; its tenant must unlock it again"
                 )));
             }
-            disks.extend((!shared).then(|| GuestDisk {
-                path,
-                slot,
-                key: record.volume.encrypted.then_some(volume),
-                ..GuestDisk::default()
-            }));
+            let overlay = GuestDisk::new(volume, DiskSource::File(overlay_file(&path)), slot);
+            disks.extend((!shared).then_some(GuestDisk { encrypted: record.volume.encrypted, ..overlay }));
         }
-        if let Some(path) = attached.keys().next() {
+        let foreign = guest.into_iter().flat_map(|guest| &guest.attached.foreign_disks);
+        if let Some(slot) = attached.values().chain(foreign).next() {
             return Err(MigrationError::Other(format!(
                 "the guest has the unknown disk {}; stop the instance first",
-                path.display()
+                crate::vm::definition::target_name(*slot)
             )));
         }
         if !disks.is_empty() {
             self.check_space_for_overlays()?;
         }
         for disk in &disks {
-            let key = disk.key.and_then(|volume| executor.ledger.keys().of(volume));
-            overlay::create(VolumePath { path: &disk.path, key: key.as_ref() })?;
-            disk.key.zip(key).map(|(volume, key)| executor.hypervisor.set_key(volume, &key)).transpose()?;
+            let key = executor.ledger.keys().of(disk.volume).filter(|_| disk.encrypted);
+            overlay::create(VolumePath {
+                path: &executor.host.data.volume_file(disk.volume),
+                key: key.as_ref(),
+            })?;
+            key.map(|key| executor.hypervisor.set_key(disk.volume, &key)).transpose()?;
         }
         if let Some(guest) = guest.filter(|_| !disks.is_empty()) {
             self.context.migrator.use_overlays(guest.uuid, &disks)?;
@@ -206,12 +208,12 @@ impl Migrations {
             let path = executor.host.data.volume_file(uid);
             let missing = || DiskError::at(&path)(std::io::ErrorKind::NotFound.into());
             let (file, record) =
-                self.context.disks.volume(uid)?.zip(ledger.volumes.get(&uid)).ok_or_else(missing)?;
+                executor.disks.volume(uid)?.reload()?.zip(ledger.volumes.get(&uid)).ok_or_else(missing)?;
             let key = executor.ledger.keys().of(uid).filter(|_| record.volume.customer_key.is_some());
             Ok(OfferedVolume {
                 uid,
                 image: file.base.and(record.volume.source.clone()),
-                has_overlay: overlaid.iter().any(|disk| disk.path == path),
+                has_overlay: overlaid.iter().any(|disk| disk.volume == uid),
                 key: key.map(|key| key.text().to_owned()),
             })
         };
@@ -228,7 +230,14 @@ impl Migrations {
     ) -> Result<u64> {
         let mut roles: Vec<FileRole> = layout.missing_images.iter().cloned().map(FileRole::Image).collect();
         for (volume, _) in migration.volumes().filter(|(_, shared)| !shared) {
-            let snapshots = self.context.disks.volume(volume)?.map(|file| file.snapshots).unwrap_or_default();
+            let snapshots = self
+                .context
+                .executor
+                .disks
+                .volume(volume)?
+                .observe()?
+                .map(|file| file.snapshots)
+                .unwrap_or_default();
             roles.extend(
                 snapshots
                     .into_keys()
@@ -250,28 +259,30 @@ impl Migrations {
         for role in roles {
             let path = self.path_of(migration, &role)?;
             let is_required = matches!(role, FileRole::Image(_) | FileRole::Volume(_));
-            let opened =
-                if is_required { File::open(&path).map(Some) } else { or_missing(open_no_follow(&path)) };
-            files.extend(opened.map_err(DiskError::at(&path))?.map(|file| (role, file)));
+            let opened = if is_required {
+                File::open(&path).map(Some)
+            } else {
+                or_missing(crate::console::log::open(&path, false))
+            };
+            let Some(file) = opened.map_err(DiskError::at(&path))? else { continue };
+            let (size_bytes, blocks) = file.metadata().map(|found| (found.len(), found.blocks()))?;
+            files.push((FileHead { role, size_bytes, allocated_bytes: size_bytes.min(blocks * 512) }, file));
         }
         let ledger = self.ledger();
         let hardware = migration
             .live
             .and(migration.instance())
             .and_then(|uid| ledger.instances.get(&uid)?.instance.hardware.as_ref());
-        let allocated = files
-            .iter()
-            .filter_map(|(_, file)| file.metadata().ok())
-            .map(|found| found.len().min(found.blocks() * 512));
+        let allocated = files.iter().map(|(head, _)| head.allocated_bytes);
         let total_bytes = allocated.sum::<u64>() + hardware.map_or(0, |hardware| hardware.memory_mib << 20);
         let (mut throttle, mut serial_log_bytes) = (Throttle::new(self.bandwidth_mib(migration)), 0);
-        for (role, file) in files {
-            let (size_bytes, is_volume) = (file.metadata()?.len(), matches!(role, FileRole::Volume(_)));
-            if role == FileRole::SerialLog {
+        for (head, file) in files {
+            // The guest's serial log grows while the volumes are sent.
+            let (size_bytes, is_volume) = (file.metadata()?.len(), matches!(head.role, FileRole::Volume(_)));
+            if head.role == FileRole::SerialLog {
                 serial_log_bytes = size_bytes;
             }
-            let allocated_bytes = size_bytes.min(file.metadata()?.blocks() * 512);
-            channel.send(&Some(FileHead { role, size_bytes, allocated_bytes }))?;
+            channel.send(&Some(FileHead { size_bytes, ..head }))?;
             files::send(channel, &file, size_bytes, &mut |bytes| {
                 meter.file_bytes += bytes;
                 meter.report(meter.file_bytes, total_bytes);
@@ -314,7 +325,9 @@ impl Migrations {
         self.context.executor.ledger.lock().note_activity(migration.uid, MigrationActivity::Killed);
         let is_known = matches!(migration.order, Some(MigrationOrder::Keep | MigrationOrder::Discard));
         let told = if is_known { Ok(()) } else { self.tell_target(migration, open) };
-        self.switch_networks(migration);
+        if is_known || told.is_err() {
+            self.switch_networks(migration);
+        }
         // Not earlier: the reconciler would compete with the guest's resumption for CPU time.
         self.context.notify.notify_one();
         // A restored cluster does not list the migration, and waits for this host: it must not depend on the target.
@@ -382,10 +395,4 @@ impl Migrations {
         }
         self.record_progress(migration.uid, MigrationProgress::Aborted(why), power)
     }
-}
-
-/// Opens a file in a directory that QEMU can write to.
-fn open_no_follow(path: &std::path::Path) -> std::io::Result<File> {
-    use rustix::fs::{Mode, OFlags, open};
-    Ok(open(path, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?.into())
 }

@@ -7,12 +7,13 @@ use super::channel::{Channel, HandOver};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
 use crate::desired::{Object, Presence};
-use crate::disk::{Disks as _, overlay};
+use crate::disk::source::{DiskSource, RbdAccess};
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::PowerStep;
 use crate::networks::GuestConnections;
 use crate::plan;
 use base64::Engine as _;
+use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 use uuid::Uuid;
 
@@ -49,9 +50,9 @@ impl Migrations {
             let in_pool = match member.object {
                 Object::Volume(uid) if !member.shared => {
                     let pool = ledger.volumes.get(&uid).and_then(|record| record.volume.pool.as_ref());
-                    pool.map(|pool| self.context.disks.link(uid, pool))
+                    pool.map(|pool| self.context.executor.disks.link(uid, pool))
                         .transpose()?
-                        .is_some_and(|link| link.has_file)
+                        .is_some_and(|link| link.may_have_data)
                 }
                 _ => false,
             };
@@ -60,7 +61,7 @@ impl Migrations {
             }
             // Discarding must not follow a link from an earlier stay into the file that the source uses.
             if let Object::Volume(uid) = member.object {
-                crate::disk::pool::unlink(&self.context.executor.host.data.volume_file(uid))?;
+                crate::disk::pool::unlink_volume(&self.context.executor.host.data, uid)?;
             }
         }
         Ok(None)
@@ -78,13 +79,27 @@ impl Migrations {
         if self.domain(uid)?.is_some() {
             return Ok(());
         }
-        let guest =
-            ledger.instances.get(&uid).and_then(|record| plan::guest(&executor.host.data, &ledger, record));
+        let in_ceph = self.volumes_in_ceph(migration)?;
+        let guest = ledger
+            .instances
+            .get(&uid)
+            .and_then(|record| plan::guest(&executor.host.data, &ledger, record, &in_ceph));
         executor.disks.create_run_dir(uid)?;
         self.context.libvirt.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
-        // A defined domain also keeps the reconciler from ever creating a missing volume anew.
+        // A defined domain also keeps the reconciler from recreating a missing volume.
         Ok(executor.hypervisor.define(&guest.ok_or_else(|| unknown(Object::Instance(uid)))?)?)
+    }
+
+    /// Returns the members that are in Ceph, with this host's access to each. They must be linked.
+    pub(super) fn volumes_in_ceph(&self, migration: &Migration) -> Result<BTreeMap<Uuid, RbdAccess>> {
+        let mut in_ceph = BTreeMap::new();
+        for (uid, _) in migration.volumes() {
+            if let DiskSource::Rbd(access) = self.context.volumes.driver(uid)?.source() {
+                in_ceph.insert(uid, access);
+            }
+        }
+        Ok(in_ceph)
     }
 
     /// Moves the taps of an incoming guest into their networks.
@@ -129,32 +144,35 @@ impl Migrations {
             MigrationProgress::TakingOver => {}
             _ => return Ok(()),
         }
-        let mut power = None;
-        if let Some(instance) = migration.live.and(migration.instance()) {
-            // Before the guest's first packets, which would be judged as new connections.
+        let guest = migration.live.and(migration.instance());
+        let resumed = guest.map(|instance| {
+            // Before the guest's first packets, which would be treated as new connections.
             let tracked = connections();
             executor.networks.iter().for_each(|networks| networks.track(&tracked));
-            let resumed = executor.hypervisor.unpause(instance);
-            self.switch_networks(migration);
-            resumed?;
+            executor.hypervisor.unpause(instance)
+        });
+        self.switch_networks(migration);
+        resumed.transpose()?;
+        let mut power = None;
+        if let Some(instance) = guest {
             let is_running = self.domain(instance)?.is_some_and(|domain| domain.running);
             power = self
                 .power_record(migration, if is_running { PowerStep::Settled } else { PowerStep::Starting });
         }
-        self.switch_networks(migration);
         self.record_progress(uid, MigrationProgress::TakenOver, power)
     }
 
     /// Records the arrival once the reconciler has merged the overlays, and has started a guest that lost its QEMU.
     pub(super) fn confirm(&self, migration: &Migration) -> Result<()> {
-        let (ledger, data) = (self.ledger(), &self.context.executor.host.data);
+        let ledger = self.ledger();
         for member in ledger.members_of(migration) {
             if ledger.record(member).is_none_or(|record| record.desired_meta().presence == Presence::Absent) {
                 continue;
             }
             let is_proven = match member {
                 Object::Volume(uid) => {
-                    !overlay::exists(&data.volume_file(uid)) && self.context.disks.volume(uid)?.is_some()
+                    let driver = self.context.volumes.driver(uid)?;
+                    !driver.has_overlay() && driver.observe().is_ok_and(|file| file.is_some())
                 }
                 Object::Instance(uid) => {
                     ledger.power.get(&uid).is_none_or(|power| power.step != PowerStep::Starting)

@@ -15,7 +15,6 @@ use super::{Action, PlanInput};
 use crate::ledger::InstanceRecord;
 use crate::ledger::power::PowerStep;
 use crate::vm::{AttachedDevices, GuestDisk};
-use std::path::PathBuf;
 use uuid::Uuid;
 
 /// The steps that give a running guest its desired devices.
@@ -38,28 +37,23 @@ impl HotPlug {
         attached: &AttachedDevices,
         waiting: &[Uuid],
     ) -> Self {
-        let Some(guest) = super::guest(&input.host.data, input.ledger, record) else {
+        let Some(guest) = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph) else {
             return Self::default();
         };
-        let waiting: Vec<_> = waiting.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
-        // Leave manually attached disks alone, and those that a restore of the cluster lost track of.
-        let volumes = input.host.data.volumes_dir();
-        let kept: Vec<_> =
-            record.kept_volumes.iter().map(|volume| input.host.data.volume_file(*volume)).collect();
-        let former = |path: &PathBuf| {
-            path.starts_with(&volumes)
-                && !kept.contains(path)
-                && !guest.disks.iter().any(|disk| disk.path == *path)
+        // Leave the volumes alone that a restore of the cluster lost track of.
+        let former = |volume: &Uuid| {
+            !record.kept_volumes.contains(volume) && !guest.disks.iter().any(|disk| disk.volume == *volume)
         };
         // The port exists, and is free or will be after a hot-unplug.
         let has_port = |slot: u32| {
             slot < attached.slots
                 && !attached.nic_slots.contains(&slot)
-                && attached.disks.iter().all(|(path, used)| *used != slot || former(path))
+                && !attached.foreign_disks.contains(&slot)
+                && attached.disks.iter().all(|(volume, used)| *used != slot || former(volume))
         };
         let is_free = |slot: u32| has_port(slot) && !attached.disks.values().any(|used| *used == slot);
 
-        let disks = guest.disks.iter().filter(|disk| !attached.disks.contains_key(&disk.path));
+        let disks = guest.disks.iter().filter(|disk| !attached.disks.contains_key(&disk.volume));
         let nics = guest.nics.iter().filter(|nic| !attached.taps.contains(&nic.tap));
         let mut missing_slots = disks.clone().map(|disk| disk.slot).chain(nics.map(|nic| nic.slot));
         let awaits_restart = !missing_slots.all(has_port);
@@ -70,16 +64,14 @@ impl HotPlug {
         if input.world.starts_blocked {
             steps.clear();
         }
-        for disk in disks.filter(|disk| is_free(disk.slot) && !waiting.contains(&disk.path)) {
-            steps.extend(disk.key.map(Action::GiveKey));
+        for disk in disks.filter(|disk| is_free(disk.slot) && !waiting.contains(&disk.volume)) {
+            steps.extend(disk.encrypted.then_some(Action::GiveKey(disk.volume)));
             steps.push(Action::AttachDisk(guest.uuid, disk.clone()));
         }
         // Hot-unplug depends on the guest and may be slow, so it runs only when nothing is left to attach.
         if steps.is_empty() {
-            steps.extend(attached.disks.iter().filter(|(path, _)| former(path)).map(|(path, slot)| {
-                let disk = GuestDisk { path: path.clone(), slot: *slot, ..GuestDisk::default() };
-                Action::DetachDisk(guest.uuid, disk)
-            }));
+            let volumes = attached.disks.keys().copied().filter(former);
+            steps.extend(volumes.map(|volume| Action::DetachDisk { instance: guest.uuid, volume }));
         }
         is_pending |= !steps.is_empty();
         // Leave a guest alone while it shuts down: it is redefined once it is off.
@@ -88,8 +80,8 @@ impl HotPlug {
         }
 
         let differs = |disk: &&GuestDisk| {
-            attached.disks.contains_key(&disk.path)
-                && attached.limits.get(&disk.path).copied().unwrap_or_default() != disk.limits
+            attached.disks.contains_key(&disk.volume)
+                && attached.limits.get(&disk.volume).copied().unwrap_or_default() != disk.limits
         };
         let limits = guest.disks.iter().filter(differs);
         let limits = limits.map(|disk| Action::LimitDisk(guest.uuid, disk.clone())).collect();

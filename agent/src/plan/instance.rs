@@ -48,10 +48,8 @@ fn absent(input: PlanInput<'_>, record: &InstanceRecord, domain: Option<&Domain>
 fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&Domain>) -> ObjectPlan {
     let uid = record.instance.uid;
     let running = domain.is_some_and(|domain| domain.running);
-    let is_attached = |volume: &Uuid| {
-        let file = input.host.data.volume_file(*volume);
-        running && domain.is_some_and(|domain| domain.attached.disks.contains_key(&file))
-    };
+    let is_attached =
+        |volume: &Uuid| running && domain.is_some_and(|domain| domain.attached.disks.contains_key(volume));
     let is_available = |volume: &Uuid| {
         if is_attached(volume) { volume::is_usable(input, *volume) } else { volume::is_ready(input, *volume) }
     };
@@ -167,7 +165,7 @@ fn preparation(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Optio
     if input.world.seeds.get(&uid) != Some(&record.seed_fingerprint) {
         actions.push(Action::WriteSeed(uid, SharedSeed(record.clone())));
     }
-    if let Some(guest) = super::guest(&input.host.data, input.ledger, record)
+    if let Some(guest) = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph)
         && domain.and_then(|domain| domain.definition.as_deref()) != Some(guest.digest().as_str())
     {
         if let Some(volume) = domain.and_then(|domain| new_boot_volume(input, record, domain))
@@ -188,9 +186,7 @@ fn is_from_image(volume: &Volume) -> bool {
 /// Returns the boot volume if `domain` was defined without it.
 fn new_boot_volume<'a>(input: PlanInput<'a>, record: &InstanceRecord, domain: &Domain) -> Option<&'a Volume> {
     let volume = &input.ledger.volumes.get(&record.instance.volumes().next()?)?.volume;
-    // Compare file names, so that no volume appears new after the data directory has moved.
-    let file = input.host.data.volume_file(volume.uid);
-    let is_new = domain.attached.disks.keys().all(|path| path.file_name() != file.file_name());
+    let is_new = !domain.attached.disks.contains_key(&volume.uid);
     (domain.definition.is_some() && is_new).then_some(volume)
 }
 

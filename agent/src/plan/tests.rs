@@ -353,10 +353,9 @@ impl Fixture {
                 file.virtual_size_bytes = *size_bytes;
             }
             Action::DeleteVolume(volume) => {
-                let (file, mut domains) =
-                    (self.host.data.volume_file(*volume), self.world.domains.iter().flatten());
+                let mut domains = self.world.domains.iter().flatten();
                 assert!(
-                    domains.all(|(_, domain)| !domain.attached.disks.contains_key(&file)),
+                    domains.all(|(_, domain)| !domain.attached.disks.contains_key(volume)),
                     "deleted under a domain"
                 );
                 self.world.volumes.remove(volume);
@@ -403,17 +402,17 @@ impl Fixture {
                 let taken = self.domain().attached.disks.values().any(|slot| *slot == disk.slot);
                 let taken = taken || self.domain().attached.nic_slots.contains(&disk.slot);
                 assert!(self.is_running() && !taken && disk.slot < self.domain().attached.slots);
-                self.domain().attached.disks.insert(disk.path.clone(), disk.slot);
+                self.domain().attached.disks.insert(disk.volume, disk.slot);
                 self.domain().attached.limit(disk);
             }
             Action::LimitDisk(_, disk) => {
-                assert!(self.domain().attached.disks.contains_key(&disk.path), "it does not have it");
+                assert!(self.domain().attached.disks.contains_key(&disk.volume), "it does not have it");
                 self.domain().attached.limit(disk);
             }
-            Action::DetachDisk(_, disk) => {
+            Action::DetachDisk { volume, .. } => {
                 assert!(self.is_running(), "no running guest");
                 if self.missed_unplugs == 0 {
-                    self.domain().attached.disks.remove(&disk.path).expect("it had it");
+                    self.domain().attached.disks.remove(volume).expect("it had it");
                 }
                 self.missed_unplugs = self.missed_unplugs.saturating_sub(1);
             }

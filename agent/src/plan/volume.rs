@@ -123,10 +123,9 @@ fn mismatch(input: PlanInput<'_>, volume: &Volume, file: &VolumeFile) -> Option<
 /// Returns whether the volume had a file, or `None` if unknown. The evidence is a domain that lists the file: domains are defined
 /// only after their volumes exist.
 fn had_file(input: PlanInput<'_>, volume: Uuid) -> Option<bool> {
-    let file = input.host.data.volume_file(volume);
     for uid in input.ledger.users(volume) {
         let domain = input.world.domains.as_ref()?.get(&uid);
-        if domain.is_some_and(|domain| domain.attached.disks.contains_key(&file)) {
+        if domain.is_some_and(|domain| domain.attached.disks.contains_key(&volume)) {
             return Some(true);
         }
     }
@@ -272,13 +271,13 @@ pub(super) struct VolumeUsers {
 }
 
 pub(super) fn users(input: PlanInput<'_>, domains: &BTreeMap<Uuid, Domain>, volume: Uuid) -> VolumeUsers {
-    let (file, mut users) = (input.host.data.volume_file(volume), VolumeUsers::default());
+    let mut users = VolumeUsers::default();
     for (uid, domain) in domains {
         let Some(record) = input.ledger.instances.get(uid) else {
             users.maybe_unknown_domain |= domain.definition.is_some();
             continue;
         };
-        let is_attached = domain.attached.disks.contains_key(&file);
+        let is_attached = domain.attached.disks.contains_key(&volume);
         let is_desired = record.instance.volumes().any(|used| used == volume);
         if is_attached || is_desired {
             if domain.running && is_attached {

@@ -70,18 +70,11 @@ impl TestHost {
         let host = HostContext { boot_id: boot_id.into(), data, images };
         let (stopper, stop) = StopSender::new();
         let controllers = crate::identity::tests::controllers(self.controllers.clone());
-        let backups =
-            Backups::new(controllers.clone(), host.data.clone(), ledger.keys().clone(), 1, stop.clone());
+        let volumes = crate::disk::volumes::Volumes::new(host.data.clone(), ledger.keys().clone());
+        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, stop.clone());
         let source = ImageSource::new(controllers, stop.clone());
-        let disks = Arc::new(LocalDisks {
-            data: host.data.clone(),
-            images: host.images.clone(),
-            source,
-            keys: ledger.keys().clone(),
-            backups,
-            offered_mib: None,
-            pools: Vec::new(),
-        });
+        let disks =
+            Arc::new(LocalDisks { volumes, images: host.images.clone(), source, backups, offered_mib: None });
         let executor = Executor {
             host,
             hypervisor: self.hypervisor.clone(),

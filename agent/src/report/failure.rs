@@ -170,9 +170,13 @@ fn of_disk_error(error: &DiskError) -> Failure {
         DiskError::SeedTooLarge(_) => {
             failure("SeedTooLarge", "User data and SSH keys are too large together.", error)
         }
-        DiskError::VolumeExists(_) | DiskError::Tool { .. } | DiskError::Layout(_) | DiskError::Io { .. } => {
-            failure("StorageFailed", "A storage operation failed; retrying.", error)
-        }
+        DiskError::VolumeExists(_)
+        | DiskError::Ceph(_)
+        | DiskError::NotLoaded
+        | DiskError::SnapshotUnreadable(..)
+        | DiskError::Tool { .. }
+        | DiskError::Layout(_)
+        | DiskError::Io { .. } => failure("StorageFailed", "A storage operation failed; retrying.", error),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn collect(sources: ReportSources<'_>) -> Option<wire::Everything> {
         let stale = ledger.migrations.values().filter(|record| {
             record.holds_members() && !(record.migration.is_source && record.progress == Progress::Pending)
         });
-        stale.into_iter().any(|record| ledger.members_of(&record.migration).any(|member| member == object))
+        stale.into_iter().any(|record| ledger.is_member(&record.migration, object))
     };
     let lying: BTreeMap<Uuid, &wire::Orphan> =
         orphans?.iter().filter_map(|left| Some((Uuid::parse_str(&left.uid).ok()?, left))).collect();

@@ -27,9 +27,9 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
     let controllers = crate::identity::tests::controllers(controllers);
     let data = crate::layout::DataDir::new(&host.root);
     let context = SessionContext {
+        ceph: Default::default(),
         consoles: Consoles::new(
-            data,
-            agent.ledger.keys().clone(),
+            crate::disk::volumes::Volumes::new(data, agent.ledger.keys().clone()),
             host.hypervisor.clone(),
             controllers.clone(),
             None,

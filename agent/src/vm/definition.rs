@@ -8,13 +8,13 @@
 //!   represent are rejected here, before libvirt (whose binding would panic on a NUL) sees them.
 //! - The format of every disk is explicit. The only listeners are Unix sockets.
 
-use super::{Acceleration, Firmware, Guest, GuestDisk, GuestNic};
+use super::{Acceleration, Firmware, Guest, GuestNic};
 use devices::{
-    Audio, Balloon, Boot, Channel, ChannelTarget, Controller, Devices, Disk, DiskDriver, DiskTarget,
-    Encryption, File, Graphics, Input, Interface, InterfaceModel, IoTune, KeyOf, Listen, Log, MacAddress,
-    Mtu, NamedElement, PortTarget, Rng, RngBackend, Secret, Serial, SerialTarget, SocketSource, TapTarget,
-    Usage, Video, VideoModel,
+    Audio, Balloon, Channel, ChannelTarget, Controller, Devices, Graphics, Input, Interface, InterfaceModel,
+    Listen, Log, MacAddress, Mtu, NamedElement, PortTarget, Rng, RngBackend, Serial, SerialTarget,
+    SocketSource, TapTarget, Video, VideoModel,
 };
+use disks::{Boot, seed, volume};
 use domain::{
     Clock, Cpu, CpuFeature, CpuModel, Domain, Empty, Enabled, Features, Loader, Mebibytes, Metadata, Nvram,
     Origin, Os, OsType, PowerManagement, State, Timer, Topology, Vcpu,
@@ -23,25 +23,28 @@ use pci::RootPort;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use uuid::Uuid;
 
 mod attached;
 mod devices;
 mod digest;
+mod disks;
 mod domain;
 mod encrypted;
 mod origin;
 mod overlays;
 mod pci;
+mod secrets;
 #[cfg(test)]
 mod tests;
 
 pub use attached::AttachedDevices;
+pub use disks::{disk_element, write_disk};
 pub(crate) use domain::NAMESPACE;
 pub use encrypted::{SplitDomain, split};
 pub use origin::DefinedFrom;
-pub use overlays::{relocated, without_base_image, write_overlays};
+pub use overlays::{relocated, with_disk_source, without_base_image, write_overlays};
 pub use pci::{SLOTS, target_name};
+pub use secrets::{write_ceph_secret, write_secret};
 
 /// Capacity of `sockaddr_un`, less its final NUL.
 const UNIX_PATH_MAX_BYTES: usize = 107;
@@ -165,22 +168,6 @@ fn cpu_feature(name: &str) -> Result<CpuFeature<'_>, DefinitionError> {
     Ok(CpuFeature { policy: "require", name: writable("cpu_features", name)? })
 }
 
-/// Writes the document of the secret that has the key of a volume.
-pub fn write_secret(volume: Uuid) -> Result<String, DefinitionError> {
-    let uuid = volume.hyphenated().to_string();
-    print(&Secret {
-        ephemeral: "yes",
-        private: "yes",
-        uuid: &uuid,
-        usage: Usage { kind: "volume", volume: &uuid },
-    })
-}
-
-/// Writes the element of a disk that is attached to a running guest, or detached from it.
-pub fn write_disk(disk: &GuestDisk) -> Result<String, DefinitionError> {
-    print(&volume(disk, None)?)
-}
-
 /// Writes the element of a NIC that is hot-plugged into a running guest, with its link down.
 pub fn write_nic(nic: &GuestNic) -> Result<String, DefinitionError> {
     print(&Interface { link: Some(State { state: "down" }), ..interface(nic)? })
@@ -293,36 +280,6 @@ fn controllers(highest_slot: u32) -> Vec<Controller> {
         .collect()
 }
 
-fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, DefinitionError> {
-    if disk.serial.len() > DISK_SERIAL_MAX_BYTES {
-        return Err(DefinitionError::Serial(disk.serial.clone()));
-    }
-    let port = RootPort::of_slot(disk.slot).ok_or(DefinitionError::Slot(disk.slot))?;
-    Ok(Disk {
-        kind: "file",
-        device: "disk",
-        driver: DiskDriver { name: "qemu", format: "qcow2", cache: "none", discard: Some("unmap") },
-        source: source(disk)?,
-        target: DiskTarget { name: target_name(disk.slot), bus: "virtio" },
-        readonly: None,
-        serial: writable("disk serial", &disk.serial)?,
-        boot,
-        limits: (!disk.limits.is_unlimited())
-            .then_some(IoTune { bytes: disk.limits.bytes_per_second, operations: disk.limits.iops }),
-        address: port.address_behind(),
-    })
-}
-
-fn source(disk: &GuestDisk) -> Result<File<'_>, DefinitionError> {
-    Ok(File {
-        path: writable_path("disk path", &disk.path)?,
-        encryption: disk.key.map(|volume| Encryption {
-            format: "luks",
-            secret: KeyOf { kind: "passphrase", uuid: volume.hyphenated().to_string() },
-        }),
-    })
-}
-
 fn interface(nic: &GuestNic) -> Result<Interface<'_>, DefinitionError> {
     let port = RootPort::of_slot(nic.slot).ok_or(DefinitionError::Slot(nic.slot))?;
     Ok(Interface {
@@ -333,22 +290,6 @@ fn interface(nic: &GuestNic) -> Result<Interface<'_>, DefinitionError> {
         mtu: (nic.mtu > 0).then_some(Mtu { size: nic.mtu }),
         link: None,
         address: port.address_behind(),
-    })
-}
-
-fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
-    Ok(Disk {
-        kind: "file",
-        device: "disk",
-        driver: DiskDriver { name: "qemu", format: "raw", cache: "none", discard: None },
-        source: File { path: writable_path("seed path", path)?, encryption: None },
-        // The name after the last slot's.
-        target: DiskTarget { name: target_name(SLOTS), bus: "virtio" },
-        readonly: Some(Empty {}),
-        serial: SEED_SERIAL,
-        boot: None,
-        limits: None,
-        address: RootPort::SEED.address_behind(),
     })
 }
 

@@ -12,7 +12,7 @@
 //!   [`CallTimeout`](call::Patience). A call that ended as `Unavailable` may still have had its effect.
 //! - `virt`'s handles are never dropped by `virt` (which panics if libvirt objects), nor on libvirt's event thread.
 
-use super::definition::{self, DefinitionError};
+use super::definition::{self, DefinitionError, target_name};
 use super::{
     ChangedDomains, Domain, Guest, GuestDisk, GuestNic, GuestRequest, HostShutdown, Hypervisor,
     HypervisorError, HypervisorSurvey, RunningDomain,
@@ -24,7 +24,6 @@ use handle::DomainHandle;
 use link::LibvirtLink;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use supervisor::LinkSupervisor;
 use tokio::sync::watch;
@@ -191,8 +190,18 @@ impl Hypervisor for Libvirt {
 
     fn set_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError> {
         let key = key.clone();
-        let result = self.call(CallTimeout::Query, move |link| secrets::set(link, volume, &key));
+        let result = self.call(CallTimeout::Query, move |link| {
+            secrets::set(link, &definition::write_secret(volume)?, key.text().as_bytes())
+        });
         result.map_err(|failure| failure.for_domain("take the key", volume))
+    }
+
+    fn set_ceph_key(&self, pool: Uuid, key: &[u8]) -> Result<(), HypervisorError> {
+        let key = key.to_vec();
+        let result = self.call(CallTimeout::Query, move |link| {
+            secrets::set(link, &definition::write_ceph_secret(pool)?, &key)
+        });
+        result.map_err(|failure| failure.for_domain("take the key", pool))
     }
 
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError> {
@@ -235,19 +244,21 @@ impl Hypervisor for Libvirt {
         })
     }
 
-    fn commit_overlay(&self, uuid: Uuid, disk: &Path) -> Result<bool, HypervisorError> {
-        let disk = disk.to_path_buf();
+    fn commit_overlay(&self, uuid: Uuid, volume: Uuid) -> Result<bool, HypervisorError> {
         // The next plan merges the overlay of a guest that has stopped.
         self.call_domain("commit an overlay", uuid, Ok(false), move |domain| {
-            commit::advance(domain, &disk)
+            commit::advance(domain, volume)
                 .or_else(|failure| if has_exited(domain) { Ok(false) } else { Err(failure) })
         })
     }
 
-    fn direct_disks(&self, uuid: Uuid) -> Result<Vec<std::path::PathBuf>, HypervisorError> {
-        self.call_domain("list open disks", uuid, Ok(Vec::new()), |domain| {
-            commit::direct_disks(domain)
-                .or_else(|failure| if has_exited(domain) { Ok(Vec::new()) } else { Err(failure) })
+    fn writes_directly(&self, uuid: Uuid, volume: Uuid) -> Result<bool, HypervisorError> {
+        self.call_domain("find an open file", uuid, Ok(false), move |domain| {
+            let is_direct = || {
+                Ok(listing::attached(domain)?.disks.contains_key(&volume)
+                    && !monitor::uses_overlay(domain, volume)?)
+            };
+            is_direct().or_else(|failure| if has_exited(domain) { Ok(false) } else { Err(failure) })
         })
     }
 
@@ -264,12 +275,11 @@ impl Hypervisor for Libvirt {
         })
     }
 
-    fn grow_disk(&self, uuid: Uuid, path: &Path, size_bytes: u64) -> Result<(), HypervisorError> {
-        // Our paths are made of UUIDs below the data directory; libvirt takes text.
-        let path = path.to_string_lossy().into_owned();
+    fn grow_disk(&self, uuid: Uuid, volume: Uuid, size_bytes: u64) -> Result<(), HypervisorError> {
         let unknown = Err(CallFailure::refused("the domain is not defined"));
         self.call_domain("grow a disk", uuid, unknown, move |domain| {
-            let resized = domain.block_resize(&path, size_bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES);
+            let disk = target_name(listing::slot_of(domain, volume)?);
+            let resized = domain.block_resize(&disk, size_bytes, sys::VIR_DOMAIN_BLOCK_RESIZE_BYTES);
             resized.map(drop).or_else(|error| unless_exiting(domain, error))
         })
     }
@@ -286,18 +296,21 @@ impl Hypervisor for Libvirt {
                 match domain.attach_device_flags(&xml, sys::VIR_DOMAIN_AFFECT_LIVE) {
                     Ok(_) => Ok(()),
                     // The disk was attached since the last observation.
-                    Err(_) if listing::attached(domain)?.disks.contains_key(&disk.path) => Ok(()),
+                    Err(_) if listing::attached(domain)?.disks.contains_key(&disk.volume) => Ok(()),
                     Err(error) => unless_exiting(domain, error),
                 }
             },
         )
     }
 
-    fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        let disk = disk.clone();
+    fn detach_disk(&self, uuid: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
         self.call_domain("detach a disk", uuid, Ok(()), move |domain| {
-            let xml = definition::write_disk(&disk)?;
-            match domain.detach_device_flags(&xml, sys::VIR_DOMAIN_AFFECT_LIVE) {
+            let document = domain.get_xml_desc(0)?;
+            let slot = listing::read_attached(&document)?.disks.remove(&volume);
+            let Some(xml) = slot.and_then(|slot| definition::disk_element(&document, slot)) else {
+                return Ok(());
+            };
+            match domain.detach_device_flags(xml, sys::VIR_DOMAIN_AFFECT_LIVE) {
                 // The guest released the disk since the last observation.
                 Err(error) if error.code() == ErrorNumber::DeviceMissing => Ok(()),
                 // QEMU does not forward an unplug request within a few seconds of the previous one.
@@ -311,7 +324,8 @@ impl Hypervisor for Libvirt {
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
         let disk = disk.clone();
         self.call_domain("limit a disk", uuid, Ok(()), move |domain| {
-            limits::set(domain, &disk.path, disk.limits).or_else(|error| unless_exiting(domain, error))
+            let name = target_name(listing::slot_of(domain, disk.volume)?);
+            limits::set(domain, &name, disk.limits).or_else(|error| unless_exiting(domain, error))
         })
     }
 
@@ -345,11 +359,11 @@ impl Hypervisor for Libvirt {
         })
     }
 
-    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError> {
-        let disks = disks.to_vec();
+    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError> {
+        let volumes = volumes.to_vec();
         let unknown = Err(CallFailure::refused("the domain is not defined"));
         self.call_domain("take a snapshot", uuid, unknown, move |domain| {
-            monitor::take_snapshot(domain, snapshot, &disks)
+            monitor::take_snapshot(domain, snapshot, &volumes)
         })
     }
 
@@ -365,11 +379,10 @@ impl Hypervisor for Libvirt {
         })
     }
 
-    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, disk: &Path) -> Result<(), HypervisorError> {
-        let disk = disk.to_path_buf();
+    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
         let unknown = Err(CallFailure::refused("the domain is not defined"));
         self.call_domain("delete a snapshot", uuid, unknown, move |domain| {
-            monitor::drop_snapshot(domain, snapshot, &disk)
+            monitor::drop_snapshot(domain, snapshot, volume)
         })
     }
 

@@ -7,7 +7,7 @@ use uuid::Uuid;
 pub trait Migrator: Send + Sync + 'static {
     /// Returns the user and group that QEMU runs as.
     fn qemu_owner(&self) -> Result<(u32, u32), HypervisorError>;
-    /// Redirects a running guest's writes to the existing overlays of `disks`, all at once.
+    /// Redirects a running guest's writes to existing overlays, all at once. Each disk's source is its overlay.
     fn use_overlays(&self, uuid: Uuid, disks: &[GuestDisk]) -> Result<(), HypervisorError>;
     /// Returns the definition with which a running guest can continue elsewhere, in the hypervisor's format.
     fn migratable_definition(&self, uuid: Uuid) -> Result<String, HypervisorError>;

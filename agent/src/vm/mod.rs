@@ -15,6 +15,7 @@ pub mod simulated;
 pub mod virtualization;
 
 use crate::desired::VolumeLimits;
+use crate::disk::source::DiskSource;
 use crate::keys::VolumeKey;
 pub(crate) use change_notifier::ChangeNotifier;
 pub use change_notifier::ChangedDomains;
@@ -23,7 +24,7 @@ use guest_hardware::GuestHardware;
 pub use host_shutdown::HostShutdown;
 use std::collections::BTreeSet;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use uuid::Uuid;
 
 /// The operations that the agent needs from a hypervisor. Every call is idempotent, so it can be repeated after a crash.
@@ -45,6 +46,10 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn define(&self, guest: &Guest) -> Result<(), HypervisorError>;
     /// Takes the key of a volume that a guest is about to open. It stays in memory, until the hypervisor service ends.
     fn set_key(&self, volume: Uuid, key: &VolumeKey) -> Result<(), HypervisorError>;
+    /// Takes this host's cephx key for a storage pool, and keeps it like a volume's key. Only libvirt opens RBD images.
+    fn set_ceph_key(&self, _pool: Uuid, _key: &[u8]) -> Result<(), HypervisorError> {
+        Ok(())
+    }
     /// Drops the key of a volume.
     fn forget_key(&self, volume: Uuid) -> Result<(), HypervisorError>;
     /// Launches a defined guest's QEMU, paused until [`Hypervisor::resume`]. Does nothing if QEMU is already running.
@@ -59,39 +64,39 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn unpause(&self, uuid: Uuid) -> Result<(), HypervisorError> {
         self.resume(uuid)
     }
-    /// Continues the commit of the overlay on a running guest's disk. Returns true once the guest writes to `disk` itself, and may
+    /// Continues the commit of the overlay on a running guest's volume. Returns true once the guest writes to the volume itself, and may
     /// then leave it paused. Only a hypervisor that migrates guests ever has overlays.
-    fn commit_overlay(&self, _uuid: Uuid, _disk: &Path) -> Result<bool, HypervisorError> {
+    fn commit_overlay(&self, _uuid: Uuid, _volume: Uuid) -> Result<bool, HypervisorError> {
         Ok(true)
     }
-    /// Returns the disks that a running guest writes to without an overlay, according to its QEMU.
-    fn direct_disks(&self, _uuid: Uuid) -> Result<Vec<PathBuf>, HypervisorError> {
-        Ok(Vec::new())
+    /// Returns whether a running guest writes to the volume's file and not to its overlay, according to its QEMU.
+    fn writes_directly(&self, _uuid: Uuid, _volume: Uuid) -> Result<bool, HypervisorError> {
+        Ok(false)
     }
     /// Presses the ACPI power button. The guest may take its time, or ignore it. An off guest is left alone.
     fn press_power_button(&self, uuid: Uuid) -> Result<(), HypervisorError>;
     /// Turns a guest off at once, as pulling the plug would. An off guest is left alone.
     fn power_off(&self, uuid: Uuid) -> Result<(), HypervisorError>;
-    /// Grows a running guest's disk at `path`, and its file; the guest sees the new size at once. Does nothing if the disk already
-    /// has that size. Fails for a guest that is off, whose file the agent resizes itself.
-    fn grow_disk(&self, uuid: Uuid, path: &Path, size_bytes: u64) -> Result<(), HypervisorError>;
+    /// Grows a running guest's volume; the guest sees the new size at once. Does nothing if the disk already
+    /// has that size. Fails for a guest that is off, whose volume the agent resizes itself.
+    fn grow_disk(&self, uuid: Uuid, volume: Uuid, size_bytes: u64) -> Result<(), HypervisorError>;
     /// Hot-plugs a disk into a running guest.
     fn attach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
     /// Requests the hot-unplug of a disk. The guest may be slow or miss the request: until the disk is gone from
     /// [`Domain::attached`] it is still in use, and the request must be repeated. May block for some seconds.
-    fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
+    fn detach_disk(&self, uuid: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
     /// Applies a disk's I/O limits to a running guest.
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError>;
     /// Hot-plugs a NIC into a running guest, with its link down. Its tap appears in the host's network namespace.
     fn attach_nic(&self, uuid: Uuid, nic: &GuestNic) -> Result<(), HypervisorError>;
     /// Brings up the link of a running guest's NIC. Does nothing if it is up.
     fn enable_link(&self, uuid: Uuid, tap: &str) -> Result<(), HypervisorError>;
-    /// Takes a snapshot of disks of a running guest, all at one moment. The guest is not paused.
-    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError>;
+    /// Takes a snapshot of volumes of a running guest, all at one moment. The guest is not paused.
+    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError>;
     /// Sends a request to the guest agent, and waits a few seconds at most. Does nothing for a guest that is off.
     fn call_guest_agent(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError>;
-    /// Deletes a snapshot of a disk of a running guest.
-    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, disk: &Path) -> Result<(), HypervisorError>;
+    /// Deletes a snapshot of a volume of a running guest.
+    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
     /// Opens an already authenticated VNC connection to a guest's screen. Returns `None` if the guest is off.
     fn open_screen(&self, uuid: Uuid) -> Result<Option<UnixStream>, HypervisorError>;
     /// Undefines a guest that is off, and deletes its firmware variables. Does nothing for an unknown guest.
@@ -235,19 +240,35 @@ pub enum Firmware {
 }
 
 /// A virtio-blk disk.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestDisk {
-    /// The qcow2 file.
-    pub path: PathBuf,
+    /// The volume's uid.
+    pub volume: Uuid,
+    /// The location of its data.
+    pub source: DiskSource,
     /// 0-based index of the PCIe root port that carries it, below [`definition::SLOTS`]; kept for the life of the
     /// attachment.
     pub slot: u32,
     /// Serial the guest sees, at most 20 characters.
     pub serial: String,
-    /// The volume with whose key the file is encrypted, if it is.
-    pub key: Option<Uuid>,
+    /// Whether the volume is encrypted.
+    pub encrypted: bool,
     /// The disk's I/O limits.
     pub limits: VolumeLimits,
+}
+
+impl GuestDisk {
+    /// Creates a plain disk without a serial or limits.
+    pub fn new(volume: Uuid, source: DiskSource, slot: u32) -> Self {
+        Self {
+            volume,
+            source,
+            slot,
+            serial: String::new(),
+            encrypted: false,
+            limits: VolumeLimits::default(),
+        }
+    }
 }
 
 /// A virtio network interface. Its tap is created when the guest starts or the NIC is hot-plugged, and removed when the guest

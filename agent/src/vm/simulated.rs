@@ -7,12 +7,15 @@ use super::{
     Acceleration, AttachedDevices, ChangeNotifier, ChangedDomains, Domain, Guest, GuestDisk, GuestNic,
     Hypervisor, HypervisorError, HypervisorSurvey, OffCause, RunningDomain,
 };
+use crate::disk::driver::VolumeDriver;
+use crate::disk::driver::file::FileVolume;
 use crate::disk::simulated::SimulatedDisks;
-use crate::disk::{DiskError, Disks as _, snapshots, volume};
+use crate::disk::source::DiskSource;
+use crate::disk::{DiskError, VolumeStore as _};
 use crate::keys::VolumeKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -45,6 +48,8 @@ struct State {
     domains: BTreeMap<Uuid, Domain>,
     /// The files that each domain has open while it runs.
     files: BTreeMap<Uuid, Vec<PathBuf>>,
+    /// The file of each volume that a guest has been given.
+    volumes: BTreeMap<Uuid, PathBuf>,
     outage: Option<String>,
 }
 
@@ -117,23 +122,22 @@ impl SimulatedHypervisor {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes a file that a running guest has: a simulated one, or a real one.
-    fn change_file(
+    /// Changes a volume that a running guest has: a simulated one, or a real file.
+    fn change_volume(
         &self,
         uuid: Uuid,
-        path: &Path,
-        simulated: impl FnOnce(&SimulatedDisks, Uuid) -> Result<(), DiskError>,
-        real: impl FnOnce() -> Result<(), DiskError>,
+        volume: Uuid,
+        change: impl FnOnce(&dyn VolumeDriver) -> Result<(), DiskError>,
     ) -> Result<(), HypervisorError> {
         let refused = |cause: String| HypervisorError::Refused { action: "change a disk", uuid, cause };
         let state = self.available()?;
         if !state.domains.get(&uuid).is_some_and(|domain| domain.running) {
             return Err(refused("the domain is not running".into()));
         }
-        let volume = path.file_stem().and_then(|stem| Uuid::try_parse(stem.to_str()?).ok());
-        let changed = match (&self.disks, volume) {
-            (Some(disks), Some(volume)) => simulated(disks, volume),
-            _ => real(),
+        let changed = match (&self.disks, state.volumes.get(&volume)) {
+            (Some(disks), _) => disks.volume(volume).and_then(|driver| change(&*driver)),
+            (None, Some(file)) => change(&FileVolume::new(file.clone(), None)),
+            (None, None) => return Err(refused(format!("volume {volume} was not found in the guest"))),
         };
         changed.map_err(|error| refused(error.to_string()))
     }
@@ -149,7 +153,8 @@ impl SimulatedHypervisor {
             return Err(HypervisorError::Refused { action: "change the devices", uuid, cause });
         };
         change(&mut domain.attached);
-        let files = domain.attached.disks.keys().cloned().collect();
+        let volumes: Vec<Uuid> = domain.attached.disks.keys().copied().collect();
+        let files = volumes.iter().filter_map(|volume| state.volumes.get(volume).cloned()).collect();
         state.files.insert(uuid, files);
         drop(state);
         self.changes.notify(uuid);
@@ -212,8 +217,9 @@ impl Hypervisor for SimulatedHypervisor {
         });
         domain.definition = Some(guest.digest());
         domain.attached = AttachedDevices::from_guest(guest);
-        let disks = guest.disks.iter().map(|disk| disk.path.clone());
-        let files = disks.chain([guest.seed.clone()]).collect();
+        let disks = guest.disks.iter().filter_map(file_of);
+        let files = disks.clone().map(|(_, file)| file).chain([guest.seed.clone()]).collect();
+        state.volumes.extend(disks);
         state.files.insert(guest.uuid, files);
         drop(state);
         self.changes.notify(guest.uuid);
@@ -282,27 +288,23 @@ impl Hypervisor for SimulatedHypervisor {
         Ok(())
     }
 
-    fn grow_disk(&self, uuid: Uuid, path: &Path, size_bytes: u64) -> Result<(), HypervisorError> {
-        self.change_file(
-            uuid,
-            path,
-            |disks, volume| disks.grow_volume(volume, size_bytes),
-            || volume::grow(path, size_bytes),
-        )
+    fn grow_disk(&self, uuid: Uuid, volume: Uuid, size_bytes: u64) -> Result<(), HypervisorError> {
+        self.change_volume(uuid, volume, |driver| driver.grow(size_bytes))
     }
 
     fn attach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
+        self.lock().volumes.extend(file_of(disk));
         self.change_devices(uuid, |attached| {
-            attached.disks.insert(disk.path.clone(), disk.slot);
+            attached.disks.insert(disk.volume, disk.slot);
             attached.limit(disk);
         })
     }
 
     /// Simulated guests release the disk immediately.
-    fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
+    fn detach_disk(&self, uuid: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
         self.change_devices(uuid, |attached| {
-            attached.disks.remove(&disk.path);
-            attached.limits.remove(&disk.path);
+            attached.disks.remove(&volume);
+            attached.limits.remove(&volume);
         })
     }
 
@@ -322,24 +324,14 @@ impl Hypervisor for SimulatedHypervisor {
         Ok(())
     }
 
-    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError> {
-        disks.iter().try_for_each(|disk| {
-            self.change_file(
-                uuid,
-                disk,
-                |disks, volume| disks.take_snapshot(volume, snapshot),
-                || snapshots::take(disk, snapshot),
-            )
-        })
+    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError> {
+        volumes
+            .iter()
+            .try_for_each(|volume| self.change_volume(uuid, *volume, |driver| driver.take_snapshot(snapshot)))
     }
 
-    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, disk: &Path) -> Result<(), HypervisorError> {
-        self.change_file(
-            uuid,
-            disk,
-            |disks, volume| disks.drop_snapshot(volume, snapshot),
-            || snapshots::drop(disk, snapshot),
-        )
+    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
+        self.change_volume(uuid, volume, |driver| driver.drop_snapshot(snapshot))
     }
 
     /// Returns a socket whose other end is closed.
@@ -365,7 +357,9 @@ impl Hypervisor for SimulatedHypervisor {
                 cause: "the domain is running".into(),
             });
         }
-        state.domains.remove(&uuid);
+        let disks =
+            state.domains.remove(&uuid).into_iter().flat_map(|domain| domain.attached.disks.into_keys());
+        disks.for_each(|volume| _ = state.volumes.remove(&volume));
         state.files.remove(&uuid);
         drop(state);
         self.changes.notify(uuid);
@@ -379,6 +373,10 @@ impl Hypervisor for SimulatedHypervisor {
     fn take_changed(&self) -> ChangedDomains {
         self.changes.take_changed()
     }
+}
+
+fn file_of(disk: &GuestDisk) -> Option<(Uuid, PathBuf)> {
+    if let DiskSource::File(file) = &disk.source { Some((disk.volume, file.clone())) } else { None }
 }
 
 fn switch_off(domain: &mut Domain, cause: OffCause) {

@@ -22,6 +22,7 @@ use rempart_agent::disk::fetch::ImageSource;
 use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::volume;
+use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger};
 use rempart_agent::identity::Controllers;
 use rempart_agent::layout::DataDir;
@@ -691,25 +692,19 @@ fn an_agent() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     // Dropping the stopper would cancel all work in progress.
     let (_stopper, stop) = StopSender::new();
+    let directories = vec![format!("nas={}/nas", directory.display()).parse().unwrap()];
+    let volumes = Volumes { directories, ..Volumes::new(host.data.clone(), ledger.keys().clone()) };
     let (source, backups) = {
         let _entered = runtime.enter();
         let controller = std::env::var(CONTROLLER).unwrap();
         let own = blob_service::credentials(&directory, &Identity::Host("h1".to_owned()));
         let controllers = Controllers::new(vec![controller.clone()], own);
         controllers.set_leader(Some(controller));
-        let backups =
-            Backups::new(controllers.clone(), host.data.clone(), ledger.keys().clone(), 1, stop.clone());
+        let backups = Backups::new(controllers.clone(), volumes.clone(), 1, stop.clone());
         (ImageSource::new(controllers, stop), backups)
     };
-    let disks = Arc::new(LocalDisks {
-        data: host.data.clone(),
-        images: host.images.clone(),
-        source,
-        keys: ledger.keys().clone(),
-        backups,
-        offered_mib: None,
-        pools: vec![format!("nas={}/nas", directory.display()).parse().unwrap()],
-    });
+    let disks =
+        Arc::new(LocalDisks { volumes, images: host.images.clone(), source, backups, offered_mib: None });
     let plane = DataPlane::new(
         rempart_net::HostConfig {
             name: namespace_prefix(&directory),
@@ -747,7 +742,7 @@ fn an_agent() {
                 .iter()
                 .find(|action| !taken_once.contains(action.name()))
                 .filter(|action| !(sent && matches!(action, Action::SendCapture { .. })))
-                .filter(|action| !(detach_requested && matches!(action, Action::DetachDisk(..))))
+                .filter(|action| !(detach_requested && matches!(action, Action::DetachDisk { .. })))
                 .cloned()
         };
         let Some(action) = plans.values().find_map(first) else {
@@ -773,7 +768,7 @@ fn an_agent() {
             Action::AttachNic { .. } | Action::GiveKey(_) | Action::MarkFirstBoot { .. } => {
                 taken_once.insert(action.name());
             }
-            Action::DetachDisk(..) => detach_requested = true,
+            Action::DetachDisk { .. } => detach_requested = true,
             _ => {}
         }
         print_line(&format!("end {steps}"));

@@ -234,7 +234,7 @@ impl Qemu {
     }
 }
 
-fn checked(output: Output, description: &str) -> anyhow::Result<String> {
+pub(crate) fn checked(output: Output, description: &str) -> anyhow::Result<String> {
     if !output.status.success() {
         bail!("{description} failed: {}", String::from_utf8_lossy(&output.stderr));
     }

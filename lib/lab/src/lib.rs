@@ -3,6 +3,7 @@
 //! The demo and the end-to-end tests share these fixtures, which run the production binaries. No process outlives its [`Daemon`]
 //! unless it is deliberately detached, as in the demo.
 
+mod ceph;
 mod cluster;
 mod daemon;
 pub mod database;
@@ -13,6 +14,7 @@ mod image;
 mod shared_fixture;
 mod wait;
 
+pub use ceph::Ceph;
 pub use cluster::{Cluster, Controller, Layout, free_port};
 pub use daemon::{Daemon, binary, metrics, process_tree, pss_kib, run};
 pub use external_network::{ExternalNetwork, POOL, ROUTER};

@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rempart_agent::console::Consoles;
+use rempart_agent::disk::ceph::CephPools;
 use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::simulated::SimulatedDisks;
+use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger};
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::layout::{DataDir, DataDirLock};
@@ -104,8 +106,12 @@ pub(crate) async fn start(
         disks: disks.clone(),
         ledger: ledger.clone(),
     });
-    let consoles =
-        Consoles::new(data.clone(), ledger.keys().clone(), hypervisor.clone(), controllers.clone(), None);
+    let consoles = Consoles::new(
+        Volumes::new(data.clone(), ledger.keys().clone()),
+        hypervisor.clone(),
+        controllers.clone(),
+        None,
+    );
     // Guests exist only in this process's memory, so a process restart is a host reboot.
     let boot_id = Uuid::new_v4().to_string();
     let executor = Executor {
@@ -129,6 +135,7 @@ pub(crate) async fn start(
         ledger: ledger.clone(),
     });
     let context = SessionContext {
+        ceph: CephPools::default(),
         hello_source: introduction,
         ledger,
         notify,

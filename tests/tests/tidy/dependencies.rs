@@ -53,7 +53,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-mcp", &["rempart-api"]),
     ("rempart-cli", &["rempart-api", "rempart-dependence", "rempart-mcp"]),
     ("rempart-terraform", &["rempart-api"]),
-    ("rempart-lab", &["rempart-agent", "rempart-api"]),
+    ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
     ("rempart-demo", &["rempart-api", "rempart-lab"]),
     // The tests run the other crates as programs and compare their responses with the model. The simulated fleet links the agent
     // itself.
@@ -73,8 +73,14 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Further dependencies that only a crate's tests may have. The packet tests compare the model's trace with the kernel.
-const FOR_TESTS: &[(&str, &str)] = &[("rempart-net", "rempart-api"), ("rempart-net", "rempart-model")];
+/// Further dependencies that only a crate's tests may have. The packet tests compare the model's trace with the kernel, and the
+/// lab starts Ceph.
+const FOR_TESTS: &[(&str, &str)] = &[
+    ("rempart-agent", "rempart-lab"),
+    ("rempart-ceph", "rempart-lab"),
+    ("rempart-net", "rempart-api"),
+    ("rempart-net", "rempart-model"),
+];
 
 const WHY_CRATES: &str =
     "layering lets each crate be understood, built and tested without the layers above it";

@@ -2,6 +2,7 @@
 //! crash.
 
 mod backups;
+mod ceph;
 mod customer_key;
 mod encryption;
 mod export;

@@ -1,12 +1,14 @@
 //! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, it moves between two
-//! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run.
+//! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run, and
+//! `VOLUME_STORAGE=ceph` puts the volumes in Ceph.
 
-mod migration;
+pub(super) mod migration;
 
 use rempart_api::workflow::{ChangeAction, Mode, Plan};
 use rempart_tests::SeededRng;
 
 use super::backups::{backup, verified};
+use super::ceph::CephStorage;
 use super::*;
 use migration::{MigrationKind, OtherHost};
 
@@ -144,6 +146,8 @@ async fn random_volume_operations_lose_no_data() {
     let environment = [("REMPART_AGENT_DISK_MIB", "1000000")];
     let mut lab = Lab::open_with(1, &environment).await;
     let mut rng = SeededRng::new(seed);
+    let in_ceph = std::env::var("VOLUME_STORAGE").is_ok_and(|storage| storage == "ceph");
+    let ceph = if in_ceph { Some(CephStorage::start(&lab).await) } else { None };
     let _backup_dir = create_backup_target(&lab.operator, "main").await;
     let uid = start_guest(&lab, "web").await;
     let quiet = new_volume(&lab, "web", "quiet").await;
@@ -152,6 +156,9 @@ async fn random_volume_operations_lose_no_data() {
     let busy = new_volume(&lab, "web", "busy").await;
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
     let mut other = OtherHost::start(&lab, &environment);
+    if let Some(ceph) = &ceph {
+        ceph.connect(&lab, &other.agent).await;
+    }
     let (mut has_quiet, mut size_gb, mut snapshots, mut deck, mut backed_up) =
         (false, 1, Vec::new(), Vec::new(), None);
     let (mut memory_gib, mut boots, mut disk_boots) = (1, 1, 1);

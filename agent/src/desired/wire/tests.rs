@@ -3,6 +3,7 @@ use super::*;
 fn valid_message() -> wire::Desired {
     let volume = Uuid::from_u128(1).to_string();
     wire::Desired {
+        drained: None,
         migrations: None,
         stamp: Some(wire::Stamp {
             cluster_id: "c".into(),

@@ -18,7 +18,7 @@ fn capture_has_no_backing_file() {
     file.set_len(1 << 20).unwrap();
     file.write_all_at(b"from the base", 4096).unwrap();
     volume::create(&volume, 2 << 20, Some((&base, ImageFormat::Raw))).unwrap();
-    create(&volume, &copy).unwrap();
+    create(&ToolImage::qcow2((&volume).into()), &copy).unwrap();
     assert_eq!(std::fs::metadata(&copy).unwrap().permissions().mode() & 0o777, 0o600);
     let read = volume::read(&copy).unwrap().unwrap();
     assert_eq!((read.virtual_size_bytes, read.base), (2 << 20, None));
@@ -55,6 +55,6 @@ fn only_complete_captures_are_listed() {
 fn failed_capture_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
     let copy = dir.path().join("copy.qcow2");
-    create(&dir.path().join("missing.qcow2"), &copy).unwrap_err();
+    create(&ToolImage::qcow2((&dir.path().join("missing.qcow2")).into()), &copy).unwrap_err();
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }

@@ -1,8 +1,10 @@
 use super::*;
 use crate::backups::Backups;
 use crate::desired::{Digest, ImageFormat};
+use crate::disk::Disks;
 use crate::disk::fetch::ImageSource;
 use crate::disk::local::LocalDisks;
+use crate::disk::volumes::Volumes;
 use crate::stop::StopSender;
 
 const VOLUME: Uuid = Uuid::from_u128(1);
@@ -26,22 +28,22 @@ fn blob() -> Blob {
 
 /// Checks the contract shared by all `Disks` implementations.
 fn contract(disks: &dyn Disks) {
-    assert_eq!(disks.volume(VOLUME).unwrap(), None);
-    disks.create_volume(VOLUME, MIB, None).unwrap();
+    assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), None);
+    disks.create_volume(VOLUME, MIB, VolumeOrigin::Blank).unwrap();
     let file =
         VolumeFile { virtual_size_bytes: MIB, base: None, encrypted: false, snapshots: Default::default() };
-    assert_eq!(disks.volume(VOLUME).unwrap(), Some(file.clone()));
-    let again = disks.create_volume(VOLUME, 2 * MIB, None).unwrap_err();
+    assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), Some(file.clone()));
+    let again = disks.create_volume(VOLUME, 2 * MIB, VolumeOrigin::Blank).unwrap_err();
     assert!(matches!(again, DiskError::VolumeExists(_)), "{again:?}");
-    assert_eq!(disks.volume(VOLUME).unwrap(), Some(file), "nothing is overwritten");
-    disks.grow_volume(VOLUME, 2 * MIB).unwrap();
-    assert_eq!(disks.volume(VOLUME).unwrap().unwrap().virtual_size_bytes, 2 * MIB);
-    assert!(disks.grow_volume(OTHER, MIB).is_err(), "there is none");
+    assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), Some(file), "nothing is overwritten");
+    disks.volume(VOLUME).unwrap().grow(2 * MIB).unwrap();
+    assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap().unwrap().virtual_size_bytes, 2 * MIB);
+    assert!(disks.volume(OTHER).unwrap().grow(MIB).is_err(), "there is none");
 
     assert_eq!(disks.image(&blob()), ImageState::Missing);
     assert!(disks.verify_image(&blob()).is_err());
-    assert!(disks.create_volume(OTHER, MIB, Some(&blob())).is_err(), "its image is not here");
-    assert_eq!(disks.volume(OTHER).unwrap(), None);
+    assert!(disks.create_volume(OTHER, MIB, VolumeOrigin::Image(&blob())).is_err(), "its image is not here");
+    assert_eq!(disks.volume(OTHER).unwrap().observe().unwrap(), None);
 
     assert_eq!(disks.captures().unwrap(), BTreeMap::new());
     assert!(disks.create_capture(OTHER, VOLUME).is_err(), "there is no such volume");
@@ -68,7 +70,7 @@ fn contract(disks: &dyn Disks) {
         disks.delete_volume(VOLUME).unwrap();
     }
     assert_eq!((disks.seed(VOLUME), disks.has_run_dir(VOLUME)), (None, false));
-    assert_eq!(disks.volume(VOLUME).unwrap(), None);
+    assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,22 +84,15 @@ async fn real_and_simulated_disks_share_a_contract() {
     assert_eq!(simulated.content(), ObjectCounts { volumes: 0, seeds: 0, run_dirs: 0 });
     // Both implementations describe a volume on a base image alike.
     simulated.fetch_image(&blob()).unwrap();
-    simulated.create_volume(OTHER, MIB, Some(&blob())).unwrap();
+    simulated.create_volume(OTHER, MIB, VolumeOrigin::Image(&blob())).unwrap();
     let base = Some((images.file(&blob()), "raw".to_owned()));
-    assert_eq!(simulated.volume(OTHER).unwrap().unwrap().base, base);
+    assert_eq!(simulated.volume(OTHER).unwrap().observe().unwrap().unwrap().base, base);
 
     let (_stopper, stop) = StopSender::new();
     let controllers = crate::identity::tests::controllers(Vec::new());
-    let backups = Backups::new(controllers.clone(), data.clone(), Default::default(), 1, stop.clone());
+    let volumes = Volumes::new(data, Default::default());
+    let backups = Backups::new(controllers.clone(), volumes.clone(), 1, stop.clone());
     let source = ImageSource::new(controllers, stop);
-    let local = LocalDisks {
-        data,
-        images,
-        source,
-        keys: Default::default(),
-        backups,
-        offered_mib: None,
-        pools: Vec::new(),
-    };
+    let local = LocalDisks { volumes, images, source, backups, offered_mib: None };
     tokio::task::spawn_blocking(move || contract(&local)).await.unwrap();
 }

@@ -1,12 +1,12 @@
 //! A wrapper around the simulated hypervisor that counts calls and checks their preconditions.
 
+use crate::disk::source::DiskSource;
 use crate::vm::simulated::{GuestBehaviour, SimulatedHypervisor};
 use crate::vm::{
     ChangedDomains, Domain, Guest, GuestDisk, GuestNic, Hypervisor, HypervisorError, HypervisorSurvey,
     OffCause, RunningDomain,
 };
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use tokio::sync::watch;
@@ -120,7 +120,10 @@ impl Hypervisor for TestHypervisor {
     }
 
     fn define(&self, guest: &Guest) -> Result<(), HypervisorError> {
-        assert!(guest.disks.iter().all(|disk| disk.path.is_file()), "defined before its disks were made");
+        assert!(
+            guest.disks.iter().all(|disk| matches!(&disk.source, DiskSource::File(file) if file.is_file())),
+            "defined before its disks were made"
+        );
         assert!(guest.seed.is_file() && guest.run_dir.is_dir(), "defined before its seed was written");
         assert!(!self.is_running(guest.uuid), "redefined while running");
         self.simulated.define(guest)
@@ -167,16 +170,16 @@ impl Hypervisor for TestHypervisor {
         self.simulated.power_off(uuid)
     }
 
-    fn grow_disk(&self, uuid: Uuid, path: &std::path::Path, size_bytes: u64) -> Result<(), HypervisorError> {
-        self.simulated.grow_disk(uuid, path, size_bytes)
+    fn grow_disk(&self, uuid: Uuid, volume: Uuid, size_bytes: u64) -> Result<(), HypervisorError> {
+        self.simulated.grow_disk(uuid, volume, size_bytes)
     }
 
     fn attach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
         self.simulated.attach_disk(uuid, disk)
     }
 
-    fn detach_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
-        self.simulated.detach_disk(uuid, disk)
+    fn detach_disk(&self, uuid: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
+        self.simulated.detach_disk(uuid, volume)
     }
 
     fn limit_disk(&self, uuid: Uuid, disk: &GuestDisk) -> Result<(), HypervisorError> {
@@ -195,12 +198,12 @@ impl Hypervisor for TestHypervisor {
         self.simulated.call_guest_agent(uuid, request)
     }
 
-    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), HypervisorError> {
-        self.simulated.take_snapshot(uuid, snapshot, disks)
+    fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError> {
+        self.simulated.take_snapshot(uuid, snapshot, volumes)
     }
 
-    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, disk: &Path) -> Result<(), HypervisorError> {
-        self.simulated.drop_snapshot(uuid, snapshot, disk)
+    fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
+        self.simulated.drop_snapshot(uuid, snapshot, volume)
     }
 
     fn open_screen(&self, uuid: Uuid) -> Result<Option<std::os::unix::net::UnixStream>, HypervisorError> {

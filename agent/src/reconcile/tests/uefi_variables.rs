@@ -17,7 +17,9 @@ async fn clone_gets_the_variables_as_of_its_snapshot() {
     run(Action::CreateVolume { volume: VOLUME, size_bytes, base: None });
     run(Action::CreateRunDir(INSTANCE));
     std::fs::write(data.seed_file(INSTANCE), "").unwrap();
-    run(Action::Define(plan::guest(data, &ledger, &ledger.instances[&INSTANCE]).unwrap()));
+    run(Action::Define(
+        plan::guest(data, &ledger, &ledger.instances[&INSTANCE], &Default::default()).unwrap(),
+    ));
 
     let [snapshot, clone, of_clone] = [1, 2, 3].map(Uuid::from_u128);
     let store = data.run_dir(INSTANCE).join(uefi_variables::FILE);

@@ -204,6 +204,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
         nics: vec![],
     };
     wire::Desired {
+        drained: None,
         migrations: None,
         stamp: Some(wire::Stamp {
             cluster_id: "cluster".into(),

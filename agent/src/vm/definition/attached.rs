@@ -4,20 +4,24 @@
 
 use super::pci;
 use crate::desired::VolumeLimits;
+use crate::disk::source::volume_of_rbd_image;
+use crate::layout::volume_of_file;
 use crate::vm::{Guest, GuestDisk, GuestNic};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use uuid::Uuid;
 
 /// The attachable devices of a domain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AttachedDevices {
-    /// Disk files and their slots. The seed has no slot and is not included.
-    pub disks: BTreeMap<PathBuf, u32>,
-    /// The disks that are attached through a migration's overlay.
-    pub overlaid: BTreeSet<PathBuf>,
+    /// Volumes and their slots.
+    pub disks: BTreeMap<Uuid, u32>,
+    /// Slots of disks that were attached manually. The seed has no slot.
+    pub foreign_disks: BTreeSet<u32>,
+    /// The volumes that are attached through a migration's overlay.
+    pub overlaid: BTreeSet<Uuid>,
     /// I/O limits of the disks that have any.
-    pub limits: BTreeMap<PathBuf, VolumeLimits>,
+    pub limits: BTreeMap<Uuid, VolumeLimits>,
     /// Taps of its network interfaces.
     pub taps: BTreeSet<String>,
     /// Taps of the interfaces whose link is down, because their hot-plug is incomplete.
@@ -34,9 +38,10 @@ impl AttachedDevices {
         let slots = guest.disks.iter().map(|disk| disk.slot).chain(guest.nics.iter().map(|nic| nic.slot));
         let limited = guest.disks.iter().filter(|disk| !disk.limits.is_unlimited());
         Self {
-            disks: guest.disks.iter().map(|disk| (disk.path.clone(), disk.slot)).collect(),
+            disks: guest.disks.iter().map(|disk| (disk.volume, disk.slot)).collect(),
+            foreign_disks: BTreeSet::new(),
             overlaid: BTreeSet::new(),
-            limits: limited.map(|disk| (disk.path.clone(), disk.limits)).collect(),
+            limits: limited.map(|disk| (disk.volume, disk.limits)).collect(),
             taps: guest.nics.iter().map(|nic| nic.tap.clone()).collect(),
             links_down: BTreeSet::new(),
             nic_slots: guest.nics.iter().map(|nic| nic.slot).collect(),
@@ -47,8 +52,8 @@ impl AttachedDevices {
     /// Records a disk's current I/O limits.
     pub(crate) fn limit(&mut self, disk: &GuestDisk) {
         match disk.limits.is_unlimited() {
-            true => _ = self.limits.remove(&disk.path),
-            false => _ = self.limits.insert(disk.path.clone(), disk.limits),
+            true => _ = self.limits.remove(&disk.volume),
+            false => _ = self.limits.insert(disk.volume, disk.limits),
         }
     }
 
@@ -68,20 +73,20 @@ impl AttachedDevices {
             pci::slot_of_bus(u32::from_str_radix(bus.strip_prefix("0x")?, 16).ok()?)
         };
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
+        let mut foreign_disks = BTreeSet::new();
         for disk in devices.disk {
-            let (Some(slot), Some(file)) = (slot(disk.address), disk.source.and_then(|source| source.file))
-            else {
+            let Some(slot) = slot(disk.address) else { continue };
+            let Some((volume, is_overlay)) = disk.source.and_then(Source::volume) else {
+                foreign_disks.insert(slot);
                 continue;
             };
-            let volume = file.strip_suffix(crate::layout::OVERLAY_SUFFIX);
-            overlaid.extend(volume.map(PathBuf::from));
-            let file = volume.unwrap_or(&file);
+            overlaid.extend(is_overlay.then_some(volume));
             let tuned = disk.iotune.unwrap_or_default();
             let limit = VolumeLimits { iops: tuned.total_iops_sec, bytes_per_second: tuned.total_bytes_sec };
             if !limit.is_unlimited() {
-                limits.insert(PathBuf::from(file), limit);
+                limits.insert(volume, limit);
             }
-            disks.insert(file.into(), slot);
+            disks.insert(volume, slot);
         }
         let (mut taps, mut links_down, mut nic_slots) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for interface in devices.interface {
@@ -96,6 +101,7 @@ impl AttachedDevices {
         let ports = ports.filter_map(|controller| pci::slot_of_bus(controller.index?));
         Some(Self {
             disks,
+            foreign_disks,
             overlaid,
             limits,
             taps,
@@ -139,6 +145,18 @@ struct IoTune {
 struct Source {
     #[serde(rename = "@file")]
     file: Option<String>,
+    #[serde(rename = "@name")]
+    name: Option<String>,
+}
+
+impl Source {
+    /// Returns the volume, and whether this is its overlay.
+    fn volume(self) -> Option<(Uuid, bool)> {
+        match self.file {
+            Some(file) => volume_of_file(&file),
+            None => Some((volume_of_rbd_image(&self.name?)?, false)),
+        }
+    }
 }
 
 #[derive(Deserialize)]

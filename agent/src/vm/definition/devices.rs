@@ -1,6 +1,7 @@
 //! The `<devices>` half of libvirt's domain document: data only, like [`super::domain`].
 
-use super::domain::{Empty, State};
+use super::disks::Disk;
+use super::domain::State;
 use super::pci::PciAddress;
 use serde::Serialize;
 
@@ -51,97 +52,6 @@ pub(super) struct PortTarget {
 }
 
 #[derive(Debug, Serialize)]
-#[serde(rename = "disk")]
-pub(super) struct Disk<'a> {
-    #[serde(rename = "@type")]
-    pub(super) kind: &'static str,
-    #[serde(rename = "@device")]
-    pub(super) device: &'static str,
-    pub(super) driver: DiskDriver,
-    pub(super) source: File<'a>,
-    pub(super) target: DiskTarget,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) readonly: Option<Empty>,
-    pub(super) serial: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) boot: Option<Boot>,
-    #[serde(rename = "iotune", skip_serializing_if = "Option::is_none")]
-    pub(super) limits: Option<IoTune>,
-    pub(super) address: PciAddress,
-}
-
-/// I/O limits of a disk; 0 means unlimited.
-#[derive(Debug, Serialize)]
-pub(super) struct IoTune {
-    #[serde(rename = "total_bytes_sec")]
-    pub(super) bytes: u64,
-    #[serde(rename = "total_iops_sec")]
-    pub(super) operations: u32,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct DiskDriver {
-    #[serde(rename = "@name")]
-    pub(super) name: &'static str,
-    #[serde(rename = "@type")]
-    pub(super) format: &'static str,
-    #[serde(rename = "@cache")]
-    pub(super) cache: &'static str,
-    #[serde(rename = "@discard", skip_serializing_if = "Option::is_none")]
-    pub(super) discard: Option<&'static str>,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct File<'a> {
-    #[serde(rename = "@file")]
-    pub(super) path: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) encryption: Option<Encryption>,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct Encryption {
-    #[serde(rename = "@format")]
-    pub(super) format: &'static str,
-    pub(super) secret: KeyOf,
-}
-
-/// A reference to a [`Secret`].
-#[derive(Debug, Serialize)]
-pub(super) struct KeyOf {
-    #[serde(rename = "@type")]
-    pub(super) kind: &'static str,
-    #[serde(rename = "@uuid")]
-    pub(super) uuid: String,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename = "secret")]
-pub(super) struct Secret<'a> {
-    #[serde(rename = "@ephemeral")]
-    pub(super) ephemeral: &'static str,
-    #[serde(rename = "@private")]
-    pub(super) private: &'static str,
-    pub(super) uuid: &'a str,
-    pub(super) usage: Usage<'a>,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct Usage<'a> {
-    #[serde(rename = "@type")]
-    pub(super) kind: &'static str,
-    pub(super) volume: &'a str,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct DiskTarget {
-    #[serde(rename = "@dev")]
-    pub(super) name: String,
-    #[serde(rename = "@bus")]
-    pub(super) bus: &'static str,
-}
-
-#[derive(Debug, Serialize)]
 #[serde(rename = "interface")]
 pub(super) struct Interface<'a> {
     #[serde(rename = "@type")]
@@ -178,12 +88,6 @@ pub(super) struct InterfaceModel {
 pub(super) struct Mtu {
     #[serde(rename = "@size")]
     pub(super) size: u32,
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct Boot {
-    #[serde(rename = "@order")]
-    pub(super) order: u32,
 }
 
 #[derive(Debug, Serialize)]

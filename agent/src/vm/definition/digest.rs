@@ -2,6 +2,7 @@
 
 use super::{DefinitionFacts, UefiImage};
 use crate::desired::VolumeLimits;
+use crate::disk::source::{DiskSource, RbdAccess};
 use crate::vm::{Acceleration, Firmware, Guest, GuestDisk, GuestNic};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -37,8 +38,16 @@ impl Guest {
         });
         fields.number((*vcpus).into()).number(*memory_mib).path(seed).path(run_dir);
         fields.number(disks.len() as u64);
-        for GuestDisk { path, slot, serial, key: _, limits: _ } in disks {
-            fields.path(path).number((*slot).into()).text(serial);
+        for GuestDisk { volume, source, slot, serial, encrypted: _, limits: _ } in disks {
+            match source {
+                // The path contains the volume's uid.
+                DiskSource::File(path) => fields.path(path),
+                DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors }) => {
+                    let monitors: Vec<_> = monitors.iter().map(ToString::to_string).collect();
+                    fields.text(&format!("rbd {volume} {pool_id} {pool} {user} {}", monitors.join(",")))
+                }
+            };
+            fields.number((*slot).into()).text(serial);
         }
         for GuestNic { tap, mac, mtu, slot } in nics {
             fields.text(tap).text(mac).number((*mtu).into()).number((*slot).into());
@@ -49,7 +58,7 @@ impl Guest {
             fields.text("CPU flag").text(feature);
         }
         // The following fields are also hashed only when set.
-        for disk in disks.iter().filter(|disk| disk.key.is_some()) {
+        for disk in disks.iter().filter(|disk| disk.encrypted) {
             fields.text("encrypted").number(disk.slot.into());
         }
         for disk in disks.iter().filter(|disk| !disk.limits.is_unlimited()) {

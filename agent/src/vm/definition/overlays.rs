@@ -1,8 +1,7 @@
 //! The documents of a live migration: the disk-only snapshot that adds overlays, and a guest's definition on its target.
 
-use super::devices::File;
-use super::{DefinitionError, SLOTS, print, source, target_name};
-use crate::layout::overlay_file;
+use super::disks::{Source, find_disk, source};
+use super::{DefinitionError, SLOTS, print, target_name};
 use crate::vm::GuestDisk;
 use quick_xml::escape::escape;
 use serde::Serialize;
@@ -26,16 +25,14 @@ struct SnapshotDisk<'a> {
     #[serde(rename = "@snapshot")]
     snapshot: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    source: Option<File<'a>>,
+    source: Option<Source<'a>>,
 }
 
-/// Writes the snapshot that puts `disks` on their overlays. `slots` are those of all the guest's disks.
+/// Writes the snapshot that moves disks onto the files of `overlays`. `slots` are those of all the guest's disks.
 pub fn write_overlays(
-    disks: &[GuestDisk],
+    overlays: &[GuestDisk],
     slots: impl Iterator<Item = u32>,
 ) -> Result<String, DefinitionError> {
-    let overlays: Vec<GuestDisk> =
-        disks.iter().map(|disk| GuestDisk { path: overlay_file(&disk.path), ..disk.clone() }).collect();
     // The seed comes after the last slot.
     let disk = slots.chain([SLOTS]).map(|slot| {
         let source = overlays.iter().find(|disk| disk.slot == slot).map(source).transpose()?;
@@ -60,6 +57,19 @@ pub fn relocated(document: &str, moves: &[(PathBuf, PathBuf)]) -> String {
         moved.unwrap_or_else(|| value.to_owned())
     };
     document.split_inclusive(['\'', '>']).map(relocate).collect()
+}
+
+/// Returns libvirt's `document` with the source of a disk in Ceph replaced: each host has its own user.
+pub fn with_disk_source(document: &str, disk: &GuestDisk) -> Result<String, DefinitionError> {
+    const END: &str = "</source>";
+    let find = || {
+        let element = find_disk(document, disk.slot)?;
+        let text = &document[element.clone()];
+        Some(element.start + text.find("<source ")?..element.start + text.find(END)? + END.len())
+    };
+    let old =
+        find().ok_or_else(|| DefinitionError::Document(format!("volume {} has no source", disk.volume)))?;
+    Ok(format!("{}{}{}", &document[..old.start], print(&source(disk)?)?, &document[old.end..]))
 }
 
 /// Returns libvirt's `document` without the base image of the volume whose file has this name.

@@ -1,4 +1,6 @@
 use super::*;
+use crate::disk::source::{DiskSource, RbdAccess};
+use crate::vm::GuestDisk;
 use proptest::prelude::*;
 use quick_xml::events::Event;
 use uuid::Uuid;
@@ -80,6 +82,15 @@ impl Element {
     }
 }
 
+fn file_disk(path: &str, slot: u32) -> GuestDisk {
+    GuestDisk::new(Uuid::from_u128(slot.into()), DiskSource::File(path.into()), slot)
+}
+
+pub(super) fn rbd_source(user: &str) -> DiskSource {
+    let monitors = ["192.0.2.1:3300", "[2001:db8::1]:3300"].map(|address| address.parse().unwrap()).into();
+    DiskSource::Rbd(RbdAccess { pool_id: Uuid::max(), pool: "rbd".into(), user: user.into(), monitors })
+}
+
 pub(super) fn guest(firmware: Firmware) -> Guest {
     Guest {
         uuid: Uuid::parse_str("0198f0e4-7d3c-7a51-9c1b-2f6f1a6a0001").unwrap(),
@@ -91,17 +102,10 @@ pub(super) fn guest(firmware: Firmware) -> Guest {
         memory_mib: 512,
         disks: vec![
             GuestDisk {
-                path: "/var/lib/rempart/volumes/boot.qcow2".into(),
-                slot: 0,
                 serial: "0198f0e47d3c7a519c1b".into(),
-                ..GuestDisk::default()
+                ..file_disk("/var/lib/rempart/volumes/boot.qcow2", 0)
             },
-            GuestDisk {
-                path: "/var/lib/rempart/volumes/data.qcow2".into(),
-                slot: 9,
-                serial: "data".into(),
-                ..GuestDisk::default()
-            },
+            GuestDisk { serial: "data".into(), ..file_disk("/var/lib/rempart/volumes/data.qcow2", 9) },
         ],
         nics: vec![],
         seed: "/var/lib/rempart/seeds/a.img".into(),
@@ -166,9 +170,7 @@ fn unsafe_defaults_are_overridden() {
 #[test]
 fn no_two_devices_share_an_address() {
     let mut guest = guest(Firmware::Bios);
-    guest.disks = (0..SLOTS)
-        .map(|slot| GuestDisk { path: format!("/{slot}").into(), slot, ..GuestDisk::default() })
-        .collect();
+    guest.disks = (0..SLOTS).map(|slot| file_disk("/disk", slot)).collect();
     let tree = parse(&write(&guest, &facts()).unwrap());
     let devices = &tree.at("devices").children;
     let addresses: Vec<_> = devices
@@ -254,7 +256,7 @@ fn digest_covers_every_field() {
         |guest| guest.run_dir.push("x"),
         |guest| guest.disks.truncate(1),
         |guest| guest.disks.swap(0, 1),
-        |guest| guest.disks[0].path.push("x"),
+        |guest| guest.disks[0].source = rbd_source("host-1"),
         |guest| guest.disks[0].slot += 1,
         |guest| guest.disks[0].serial.clear(),
         |guest| guest.disks[0].limits.iops = 1,
@@ -304,7 +306,7 @@ fn check_hostile(text: &str) {
         })
         .collect();
     guest.disks[0].serial = serial.clone();
-    guest.disks[0].path = format!("/volumes/{text}").into();
+    guest.disks[0].source = DiskSource::File(format!("/volumes/{text}").into());
     guest.seed = format!("/seeds/{text}").into();
     let mut facts = facts();
     facts.uefi.as_mut().unwrap().code = format!("/code/{text}").into();

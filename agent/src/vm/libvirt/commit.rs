@@ -3,11 +3,10 @@
 
 use super::failure::CallFailure;
 use super::{listing, monitor};
-use crate::layout::overlay_file;
 use crate::vm::definition::target_name;
 use std::ffi::CString;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use uuid::Uuid;
 use virt::domain::Domain;
 use virt::error::Error;
 use virt::sys;
@@ -16,18 +15,18 @@ use virt::sys;
 const WAIT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 
-/// Continues the commit. Returns true once the guest writes to `disk` itself. The guest may be left paused, also after an error.
-pub(super) fn advance(domain: &Domain, disk: &Path) -> Result<bool, CallFailure> {
+/// Continues the commit. Returns true once the guest writes to the volume itself. The guest may be left paused, also after an error.
+pub(super) fn advance(domain: &Domain, volume: Uuid) -> Result<bool, CallFailure> {
     let attached = listing::attached(domain)?;
     // libvirtd may have died while it switched files, so only QEMU knows which one is in use.
-    let uses_overlay = monitor::open_file(domain, disk)? == overlay_file(disk);
-    if uses_overlay != attached.overlaid.contains(disk) {
+    let uses_overlay = monitor::uses_overlay(domain, volume)?;
+    if uses_overlay != attached.overlaid.contains(&volume) {
         // A commit would take the volume for the overlay, and write into its base image.
         return Err(CallFailure::refused(
             "libvirt has lost track of the disk's overlay; stop and start the instance",
         ));
     }
-    let Some(slot) = attached.disks.get(disk).filter(|_| uses_overlay) else { return Ok(true) };
+    let Some(slot) = attached.disks.get(&volume).filter(|_| uses_overlay) else { return Ok(true) };
     let name = CString::new(target_name(*slot)).unwrap_or_default();
     if is_ready(domain, &name)?.is_none() {
         let flags = sys::VIR_DOMAIN_BLOCK_COMMIT_ACTIVE | sys::VIR_DOMAIN_BLOCK_COMMIT_SHALLOW;
@@ -51,22 +50,11 @@ pub(super) fn advance(domain: &Domain, disk: &Path) -> Result<bool, CallFailure>
     let pivoted = check(unsafe {
         sys::virDomainBlockJobAbort(domain.as_ptr(), name.as_ptr(), sys::VIR_DOMAIN_BLOCK_JOB_ABORT_PIVOT)
     });
-    if monitor::open_file(domain, disk)? == disk {
+    if !monitor::uses_overlay(domain, volume)? {
         return Ok(true);
     }
     pivoted?;
     Err(CallFailure::refused("the commit failed at its end; is the disk full?"))
-}
-
-/// Returns the disks that QEMU writes to without an overlay.
-pub(super) fn direct_disks(domain: &Domain) -> Result<Vec<PathBuf>, CallFailure> {
-    let mut direct = Vec::new();
-    for disk in listing::attached(domain)?.disks.into_keys() {
-        if monitor::open_file(domain, &disk)? == disk {
-            direct.push(disk);
-        }
-    }
-    Ok(direct)
 }
 
 /// Returns whether a disk's job has caught up with the guest; `None` if it has no job.

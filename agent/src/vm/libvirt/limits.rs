@@ -3,16 +3,13 @@
 
 use crate::desired::VolumeLimits;
 use std::ffi::{CStr, CString, c_char, c_int};
-use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
 use virt::domain::Domain;
 use virt::error::Error;
 use virt::sys;
 
-/// Sets the limits of the disk backed by the file `disk`, until the guest is off.
-pub(super) fn set(domain: &Domain, disk: &Path, limits: VolumeLimits) -> Result<(), Error> {
-    // Our paths are made of UUIDs; one with a NUL is no disk of any guest.
-    let disk = CString::new(disk.as_os_str().as_bytes()).unwrap_or_default();
+/// Sets the limits of the disk with this target name ("vda"), until the guest is off.
+pub(super) fn set(domain: &Domain, disk: &str, limits: VolumeLimits) -> Result<(), Error> {
+    let disk = CString::new(disk).unwrap_or_default();
     let mut both = [
         parameter(sys::VIR_DOMAIN_BLOCK_IOTUNE_TOTAL_IOPS_SEC, limits.iops.into()),
         parameter(sys::VIR_DOMAIN_BLOCK_IOTUNE_TOTAL_BYTES_SEC, limits.bytes_per_second),

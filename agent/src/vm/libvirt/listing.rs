@@ -114,7 +114,13 @@ pub(super) fn attached(domain: &virt::domain::Domain) -> Result<AttachedDevices,
     read_attached(&domain.get_xml_desc(0)?)
 }
 
-fn read_attached(document: &str) -> Result<AttachedDevices, CallFailure> {
+/// Returns the slot of a volume in a domain.
+pub(super) fn slot_of(domain: &virt::domain::Domain, volume: Uuid) -> Result<u32, CallFailure> {
+    let slot = attached(domain)?.disks.remove(&volume);
+    slot.ok_or_else(|| CallFailure::refused(format!("volume {volume} was not found in the guest")))
+}
+
+pub(super) fn read_attached(document: &str) -> Result<AttachedDevices, CallFailure> {
     AttachedDevices::read(document).ok_or_else(|| CallFailure::refused("cannot parse libvirt's domain XML"))
 }
 

@@ -5,25 +5,25 @@
 
 use super::failure::CallFailure;
 use super::listing;
+use crate::layout::volume_of_file;
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
 use uuid::Uuid;
 use virt::domain::Domain;
 
-/// Snapshots all `disks` atomically: QEMU holds back their writes until all snapshots exist, or none.
-pub(super) fn take_snapshot(domain: &Domain, snapshot: Uuid, disks: &[PathBuf]) -> Result<(), CallFailure> {
+/// Snapshots all `volumes` atomically: QEMU holds back their writes until all snapshots exist, or none.
+pub(super) fn take_snapshot(domain: &Domain, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), CallFailure> {
     let name = snapshot.hyphenated().to_string();
-    let mut actions = Vec::with_capacity(disks.len());
-    for disk in disks {
-        let data = json!({ "device": node(domain, disk)?, "name": name });
+    let mut actions = Vec::with_capacity(volumes.len());
+    for volume in volumes {
+        let data = json!({ "device": node(domain, *volume)?, "name": name });
         actions.push(json!({ "type": "blockdev-snapshot-internal-sync", "data": data }));
     }
     execute(domain, "transaction", &json!({ "actions": actions })).map(drop)
 }
 
-pub(super) fn drop_snapshot(domain: &Domain, snapshot: Uuid, disk: &Path) -> Result<(), CallFailure> {
+pub(super) fn drop_snapshot(domain: &Domain, snapshot: Uuid, volume: Uuid) -> Result<(), CallFailure> {
     let name = snapshot.hyphenated().to_string();
-    let arguments = json!({ "device": node(domain, disk)?, "name": name });
+    let arguments = json!({ "device": node(domain, volume)?, "name": name });
     execute(domain, "blockdev-snapshot-delete-internal-sync", &arguments).map(drop)
 }
 
@@ -34,22 +34,26 @@ pub(super) fn wake_cancelled_migration(domain: &Domain) -> Result<(), CallFailur
 }
 
 /// Returns QEMU's node name for a disk.
-fn node(domain: &Domain, disk: &Path) -> Result<String, CallFailure> {
-    top_layer(domain, disk, "node-name")
+fn node(domain: &Domain, volume: Uuid) -> Result<String, CallFailure> {
+    top_layer(domain, volume, "node-name")
 }
 
-/// Returns the file that QEMU writes a disk's data to: the volume's own, or its overlay.
-pub(super) fn open_file(domain: &Domain, disk: &Path) -> Result<PathBuf, CallFailure> {
-    let name = top_layer(domain, disk, "file")?;
+/// Returns whether QEMU writes to the overlay of a volume's file, and not to that file.
+pub(super) fn uses_overlay(domain: &Domain, volume: Uuid) -> Result<bool, CallFailure> {
+    let name = top_layer(domain, volume, "file")?;
     // For a file with options, such as a key, QEMU gives those instead of its name.
     let options = name.strip_prefix("json:").and_then(|options| serde_json::from_str::<Value>(options).ok());
-    Ok(options.as_ref().and_then(|options| options["file"]["filename"].as_str()).unwrap_or(&name).into())
+    let file = options.as_ref().and_then(|options| options["file"]["filename"].as_str()).unwrap_or(&name);
+    match volume_of_file(file) {
+        Some((found, is_overlay)) if found == volume => Ok(is_overlay),
+        _ => Err(CallFailure::refused(format!("QEMU has opened {file} for volume {volume}"))),
+    }
 }
 
 /// Returns a field of the top layer of a disk, found by its slot.
-fn top_layer(domain: &Domain, disk: &Path, field: &str) -> Result<String, CallFailure> {
-    let missing = || CallFailure::refused(format!("the guest has no disk {}", disk.display()));
-    let slot = *listing::attached(domain)?.disks.get(disk).ok_or_else(missing)?;
+fn top_layer(domain: &Domain, volume: Uuid, field: &str) -> Result<String, CallFailure> {
+    let missing = || CallFailure::refused(format!("QEMU has no disk for volume {volume}"));
+    let slot = listing::slot_of(domain, volume)?;
     // libvirt numbers disks by their target names, which correspond to slots.
     let device = format!("/machine/peripheral/virtio-disk{slot}/");
     let blocks = execute(domain, "query-block", &json!({}))?;

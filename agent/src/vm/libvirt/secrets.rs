@@ -1,18 +1,15 @@
-//! Keys of volumes, as libvirt's secrets: in libvirtd's memory alone (ephemeral), and never given back (private).
+//! Keys of volumes and of Ceph users, as libvirt's secrets.
 
 use super::failure::CallFailure;
 use super::link::LibvirtLink;
-use crate::keys::VolumeKey;
-use crate::vm::definition;
 use std::mem::ManuallyDrop;
 use uuid::Uuid;
 use virt::error::ErrorNumber;
 use virt::secret::Secret;
 
-/// Sets the key of a volume, whatever it was before.
-pub(super) fn set(link: &LibvirtLink, volume: Uuid, key: &VolumeKey) -> Result<(), CallFailure> {
-    let secret = Secret::define_xml(link.connect(), &definition::write_secret(volume)?, 0)?;
-    with_secret(secret, |secret| secret.set_value(key.text().as_bytes(), 0))
+/// Sets the value of the secret that `document` defines, whatever it was before.
+pub(super) fn set(link: &LibvirtLink, document: &str, value: &[u8]) -> Result<(), CallFailure> {
+    with_secret(Secret::define_xml(link.connect(), document, 0)?, |secret| secret.set_value(value, 0))
 }
 
 /// Removes a volume's key, if it has one.

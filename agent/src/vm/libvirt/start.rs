@@ -44,7 +44,7 @@ pub(super) fn complete(domain: &Domain) -> Result<(), CallFailure> {
     for disk in encrypted {
         let parsed =
             AttachedDevices::read(&format!("<domain><devices>{disk}</devices></domain>")).unwrap_or_default();
-        if !parsed.disks.keys().all(|path| attached.contains_key(path)) {
+        if !parsed.disks.keys().all(|volume| attached.contains_key(volume)) {
             domain.attach_device_flags(&disk, sys::VIR_DOMAIN_AFFECT_LIVE)?;
         }
     }

@@ -5,14 +5,14 @@ use rempart_tests::{Agent, Daemon, Hypervisor, SeededRng, until};
 use crate::volumes::*;
 
 /// The host that the lab's own fields do not refer to at the moment.
-pub(super) struct OtherHost {
-    agent: Agent,
+pub(in crate::volumes) struct OtherHost {
+    pub(in crate::volumes) agent: Agent,
     daemon: Option<Daemon>,
     hypervisor: Hypervisor,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum MigrationKind {
+pub(in crate::volumes) enum MigrationKind {
     Live,
     Cold,
     Cancelled,
@@ -20,7 +20,7 @@ pub(super) enum MigrationKind {
 
 impl OtherHost {
     /// Adds the host `h2` in the lab's directory, so it must be dropped before the lab.
-    pub(super) fn start(lab: &Lab, environment: &[(&'static str, &str)]) -> OtherHost {
+    pub(in crate::volumes) fn start(lab: &Lab, environment: &[(&'static str, &str)]) -> OtherHost {
         let dir = lab.agent.data_dir.parent().expect("the lab's directory");
         let hypervisor = Hypervisor::start(&dir.join("hv2")).expect("a hypervisor");
         let mut agent = Agent::new(dir, "h2", &lab.cluster.layout, &hypervisor.uri()).expect("an agent");
@@ -35,7 +35,7 @@ impl OtherHost {
     }
 
     /// Makes the host of the instance `name` the lab's host.
-    pub(super) async fn follow(&mut self, lab: &mut Lab, name: &str) {
+    pub(in crate::volumes) async fn follow(&mut self, lab: &mut Lab, name: &str) {
         let host = lab.operator.explain(&instance(name)).await.expect("it exists").host;
         if host.expect("it is placed") != lab.agent.host {
             self.swap(lab);
@@ -44,7 +44,12 @@ impl OtherHost {
 
     /// Migrates `web` while a daemon of either host may restart, and again if that makes it fail. Follows the instance, and returns
     /// how often its guest has booted meanwhile.
-    pub(super) async fn migrate(&mut self, lab: &mut Lab, kind: MigrationKind, rng: &mut SeededRng) -> usize {
+    pub(in crate::volumes) async fn migrate(
+        &mut self,
+        lab: &mut Lab,
+        kind: MigrationKind,
+        rng: &mut SeededRng,
+    ) -> usize {
         let uid = booted(lab, "web", 1).await;
         let mut new_boots = 0;
         for is_first in [true, false] {

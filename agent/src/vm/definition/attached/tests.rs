@@ -1,33 +1,47 @@
 use super::*;
+use crate::disk::source::DiskSource;
+use crate::layout::DataDir;
 use crate::vm::Firmware;
-use crate::vm::definition::tests::{facts, guest};
-use crate::vm::definition::{with_link_up, write, write_nic};
+use crate::vm::definition::tests::{facts, guest, rbd_source};
+use crate::vm::definition::{with_disk_source, with_link_up, write, write_disk, write_nic};
 
 #[test]
 fn attached_devices_round_trip() {
     let mut guest = guest(Firmware::Bios);
+    guest.disks[0].source = DiskSource::File(DataDir::new("/data").volume_file(guest.disks[0].volume));
+    guest.disks[1].source = rbd_source("host-1");
     guest.disks[1].limits.iops = 500;
     let document = write(&guest, &facts()).unwrap();
     let attached = AttachedDevices::read(&document).unwrap();
     assert_eq!(attached, AttachedDevices::from_guest(&guest));
-    assert!(!attached.disks.contains_key(&guest.seed), "the seed is no volume");
+}
+
+#[test]
+fn disk_in_ceph_gets_the_user_of_another_host() {
+    let disk = |user| GuestDisk { encrypted: true, ..GuestDisk::new(Uuid::nil(), rbd_source(user), 1) };
+    let first = "<disk type='file'><source file='/a'></source><target dev='vda'/></disk>";
+    let document = |user| format!("{first}{}", write_disk(&disk(user)).unwrap()).replace('"', "'");
+    let moved = with_disk_source(&document("host-1"), &disk("host-2")).unwrap().replace('"', "'");
+    assert!(moved.split_whitespace().eq(document("host-2").split_whitespace()), "{moved}");
 }
 
 #[test]
 fn backing_chains_and_foreign_devices_are_ignored() {
     let document = r"<domain type='kvm' id='1'><name>x</name><devices>
         <emulator>/usr/bin/qemu</emulator>
-        <disk type='file' device='disk'><source file='/v/a.qcow2' index='2'/>
+        <disk type='file' device='disk'><source file='/d/volumes/00000000-0000-0000-0000-000000000000.qcow2.overlay' index='2'/>
           <backingStore type='file' index='3'><source file='/i/base.qcow2'/><backingStore/></backingStore>
           <target dev='vda' bus='virtio'/><address type='pci' domain='0x0000' bus='0x04' slot='0x00' function='0x0'/></disk>
         <disk type='block' device='cdrom'><target dev='sda' bus='sata'/><address type='drive' controller='0' bus='0'/></disk>
+        <disk type='file'><source file='/volumes/by-hand.qcow2'/><address type='pci' bus='0x06'/></disk>
         <controller type='usb' model='none'/><controller type='pci' index='0' model='pcie-root'/>
         <controller type='pci' index='11' model='pcie-root-port'/>
         <interface type='ethernet'><mac address='52:54:00:00:00:01'/><target dev='t1'/>
           <address type='pci' domain='0x0000' bus='0x05' slot='0x00' function='0x0'/></interface>
         <interface type='user'/></devices></domain>";
     let attached = AttachedDevices::read(document).unwrap();
-    assert_eq!(attached.disks, [("/v/a.qcow2".into(), 0)].into());
+    assert_eq!((attached.disks, attached.overlaid), ([(Uuid::nil(), 0)].into(), [Uuid::nil()].into()));
+    assert_eq!(attached.foreign_disks, [2].into());
     assert_eq!(attached.nic_slots, [1].into());
     assert_eq!((attached.taps, attached.slots), (["t1".to_owned()].into(), 8));
     assert_eq!(AttachedDevices::read("<domain/>"), None);

@@ -1,10 +1,8 @@
-//! NBD client that reads a snapshot through qemu-nbd from a volume file, which a running guest may have open.
+//! NBD client that reads or writes a disk through qemu-nbd.
 //!
 //! Uses structured replies, so unwritten ranges arrive as holes and take no time to transfer.
 
-use crate::disk::snapshots;
-use crate::disk::volume_path::VolumePath;
-use rempart_vault::SourceDisk;
+use super::tool_image::ToolImage;
 use std::io::{self, Read as _, Write as _};
 use std::ops::Range;
 use std::os::unix::net::UnixStream;
@@ -12,15 +10,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
-use uuid::Uuid;
 
-#[cfg(test)]
-mod tests;
 mod write;
+
+pub(crate) use write::NbdWriter;
 
 /// Timeouts for qemu-nbd to start listening, and to reply.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const IO_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Time for qemu-nbd to exit, before it is killed.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const GREETING: &[u8; 16] = b"NBDMAGICIHAVEOPT";
 const OPTION: &[u8; 8] = b"IHAVEOPT";
@@ -47,7 +47,7 @@ const STRETCH: u64 = 1 << 30;
 /// Chunk types at or above this value are errors.
 const ERROR: u16 = 1 << 15;
 
-/// An open snapshot. Closed on drop, or when this process exits.
+/// An open disk. Closed on drop, or when this process exits.
 pub(crate) struct NbdExport {
     process: Child,
     socket: PathBuf,
@@ -58,8 +58,9 @@ pub(crate) struct NbdExport {
 impl Drop for NbdExport {
     fn drop(&mut self) {
         if let Some(mut stream) = self.stream.take() {
-            // qemu-nbd exits on disconnect, and is killed otherwise.
+            // qemu-nbd exits on disconnect. If it were killed, Ceph would consider the image in use for another 30 s.
             let _ = stream.write_all(&request(DISCONNECT, 0, 0));
+            let _ = super::volume::wait(&mut self.process, CLOSE_TIMEOUT);
         }
         let _ = self.process.kill().and_then(|()| self.process.wait());
         let _ = std::fs::remove_file(&self.socket);
@@ -67,34 +68,20 @@ impl Drop for NbdExport {
 }
 
 impl NbdExport {
-    /// Opens a snapshot in a volume file. Only one export at a time may use `socket`.
-    pub(crate) fn open<'a>(
-        volume_path: impl Into<VolumePath<'a>>,
-        snapshot: Uuid,
-        socket: &Path,
-    ) -> io::Result<Self> {
-        let volume_path = volume_path.into();
-        let mut command = Command::new("qemu-nbd");
-        command.args(["--read-only", "--load-snapshot"]);
-        command.arg(format!("snapshot.name={}", snapshot.hyphenated()));
-        // Bypassing QEMU's image lock is safe: a snapshot's data is immutable.
-        let export = Self::start(command, volume_path, ",read-only=on,force-share=on", socket)?;
-        snapshots::readable_size_bytes(volume_path.path, snapshot, export.size_bytes)?;
-        Ok(export)
+    /// Opens a disk for reading. Only one export at a time may use `socket`.
+    pub(crate) fn open(image: &ToolImage, socket: &Path) -> io::Result<Self> {
+        Self::start(&["--read-only"], image, socket)
     }
 
-    fn start(
-        mut command: Command,
-        volume_path: VolumePath<'_>,
-        options: &str,
-        socket: &Path,
-    ) -> io::Result<Self> {
+    fn start(flags: &[&str], image: &ToolImage, socket: &Path) -> io::Result<Self> {
+        let mut command = Command::new("qemu-nbd");
+        command.args(flags);
         match std::fs::remove_file(socket) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
         command.arg("--socket").arg(socket);
-        let _key_guard = volume_path.open(&mut command, options).map_err(io::Error::other)?;
+        let _key_guard = image.add_to(&mut command).map_err(io::Error::other)?;
         let tool = command
             .current_dir("/")
             .env("LC_ALL", "C")
@@ -198,10 +185,9 @@ impl NbdExport {
         }
         io::Error::other(format!("qemu-nbd: {status}: {}", output.trim()))
     }
-}
 
-impl SourceDisk for NbdExport {
-    fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+    /// Fills `buffer` from `offset` of the disk.
+    pub(crate) fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let length = u32::try_from(buffer.len()).map_err(io::Error::other)?;
         stream.write_all(&request(0, offset, length))?;

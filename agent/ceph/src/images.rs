@@ -1,0 +1,119 @@
+//! Queries about the RBD images of a pool.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Deserializer};
+
+use crate::{CephError, CephPool};
+
+/// Deadline of a diff, which queries every object of an image.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// An RBD image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImageInfo {
+    /// The image's size.
+    pub size_bytes: u64,
+    /// Name of the image that it is a clone of.
+    pub parent: Option<String>,
+}
+
+/// A snapshot of an RBD image.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct ImageSnapshot {
+    /// The snapshot's name.
+    pub name: String,
+    /// The image's size in the snapshot.
+    #[serde(rename = "size")]
+    pub size_bytes: u64,
+    /// Time of the snapshot, to the second.
+    #[serde(rename = "timestamp", deserialize_with = "unix_ms")]
+    pub taken_unix_ms: i64,
+}
+
+/// The output of `rbd info`.
+#[derive(Deserialize)]
+struct InfoReply {
+    size: u64,
+    parent: Option<ParentReply>,
+}
+
+#[derive(Deserialize)]
+struct ParentReply {
+    image: String,
+}
+
+/// An entry of `rbd diff`.
+#[derive(Deserialize)]
+struct Extent {
+    offset: u64,
+    length: u64,
+}
+
+impl CephPool {
+    /// Describes an image; `None` if it does not exist.
+    pub fn image(&self, image: &str) -> Result<Option<ImageInfo>, CephError> {
+        match self.access().call("rbd", &["info", image]).json() {
+            Ok(InfoReply { size, parent }) => {
+                Ok(Some(ImageInfo { size_bytes: size, parent: parent.map(|parent| parent.image) }))
+            }
+            Err(error) if error.is_not_found() => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Lists an image's snapshots.
+    pub fn snapshots(&self, image: &str) -> Result<Vec<ImageSnapshot>, CephError> {
+        self.access().call("rbd", &["snap", "ls", image]).json()
+    }
+
+    /// Returns an image's metadata, by key.
+    pub fn metadata(&self, image: &str) -> Result<BTreeMap<String, String>, CephError> {
+        self.access().call("rbd", &["image-meta", "list", image]).json().map(Option::unwrap_or_default)
+    }
+
+    /// Returns whether any image is a clone of one of this image's snapshots.
+    pub fn has_clones(&self, image: &str) -> Result<bool, CephError> {
+        let clones: Vec<serde_json::Value> =
+            self.access().call("rbd", &["children", "--all", image]).json()?;
+        Ok(!clones.is_empty())
+    }
+
+    /// Returns the ranges of a snapshot that were written or discarded since the snapshot `since`, or ever. Reads no data.
+    pub fn changed_ranges(
+        &self,
+        image: &str,
+        snapshot: &str,
+        since: Option<&str>,
+    ) -> Result<Vec<Range<u64>>, CephError> {
+        let mut call = self.access().call("rbd", &["diff", image, "--snap", snapshot]).timeout(DIFF_TIMEOUT);
+        if let Some(since) = since {
+            call = call.arguments(&["--from-snap", since]);
+        }
+        let extents: Vec<Extent> = call.json()?;
+        Ok(extents.into_iter().map(|extent| extent.offset..extent.offset + extent.length).collect())
+    }
+}
+
+/// Parses a time such as `Sun Dec 27 19:03:32 2026`, in the tools' time zone.
+fn unix_ms<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    let time = DateTime::strptime("%a %b %e %H:%M:%S %Y", String::deserialize(deserializer)?);
+    let time = time.and_then(|time| TimeZone::UTC.to_timestamp(time));
+    time.map(jiff::Timestamp::as_millisecond).map_err(serde::de::Error::custom)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshot_times_have_padded_days() {
+        let listed =
+            r#"{"id":4,"name":"s","size":8,"protected":"false","timestamp":"Fri Jan  2 00:00:01 1970"}"#;
+        assert_eq!(serde_json::from_str::<ImageSnapshot>(listed).unwrap().taken_unix_ms, 86_401_000);
+    }
+}

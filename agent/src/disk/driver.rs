@@ -1,0 +1,151 @@
+//! Volume drivers: the operations on one volume, for each type of storage. One test suite covers them all.
+//!
+//! Invariants: an existing volume is never overwritten; an incomplete one never has a volume's name; UEFI variables are saved before
+//! the snapshot or volume that they belong to exists.
+
+use super::DiskError;
+use super::saved_variables::SavePoint;
+use super::source::DiskSource;
+use super::tool_image::ToolImage;
+use super::volume::VolumeFile;
+use crate::desired::Blob;
+use rempart_vault::Generation;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use uuid::Uuid;
+
+pub(crate) mod file;
+pub(super) mod rbd;
+#[cfg(test)]
+mod tests;
+
+/// One volume in one type of storage. Calls block. Those that change the volume's data require that no guest has it open.
+pub trait VolumeDriver: Send + Sync {
+    /// Returns the location at which a guest opens the volume.
+    fn source(&self) -> DiskSource;
+    /// Returns the cephx key that the hypervisor needs for that location, if any.
+    fn ceph_key(&self) -> Result<Option<Vec<u8>>, DiskError> {
+        Ok(None)
+    }
+
+    /// Returns the volume's metadata, or `None` if it does not exist. Fails with [`DiskError::NotLoaded`] instead of waiting for Ceph.
+    fn observe(&self) -> Result<Option<VolumeFile>, DiskError>;
+    /// Reads the metadata from the storage. Required after the hypervisor or another host has changed the volume.
+    fn reload(&self) -> Result<Option<VolumeFile>, DiskError> {
+        self.observe()
+    }
+
+    /// Creates the volume with `size_bytes`.
+    fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError>;
+    /// Grows the volume.
+    fn grow(&self, size_bytes: u64) -> Result<(), DiskError>;
+    /// Deletes the volume with its snapshots, its UEFI variables and the remains of interrupted steps.
+    fn delete(&self) -> Result<(), DiskError>;
+    /// Returns the volume's current content.
+    fn open(&self) -> Result<ToolImage, DiskError>;
+
+    /// Takes a snapshot.
+    fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError>;
+    /// Deletes a snapshot, which must exist.
+    fn drop_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError>;
+    /// Returns whether [`VolumeDriver::drop_snapshot`] also works while a guest has the volume open.
+    fn drops_snapshots_online(&self) -> bool {
+        false
+    }
+    /// Rolls the volume back to a snapshot, and to the size that it had then.
+    fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError>;
+    /// Returns a snapshot's content. A guest may have the volume open.
+    fn open_snapshot(&self, snapshot: Uuid) -> Result<SnapshotView, DiskError>;
+
+    /// Returns the encoded UEFI variables that were saved with the volume, if any.
+    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError>;
+    /// Saves encoded UEFI variables durably, or deletes the saved ones if `encoded` is `None`.
+    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError>;
+
+    /// Returns sorted ranges that include all of a snapshot's data; `None` if QEMU's tools know them.
+    fn written_ranges(&self, _snapshot: Uuid) -> Result<Option<Vec<Range<u64>>>, DiskError> {
+        Ok(None)
+    }
+    /// Returns sorted ranges that include all differences between a snapshot and the backup `base`; `None` if they are unknown.
+    fn changes_since(
+        &self,
+        _snapshot: Uuid,
+        _base: Generation,
+    ) -> Result<Option<Vec<Range<u64>>>, DiskError> {
+        Ok(None)
+    }
+    /// Records that a snapshot was stored as `backup`, for [`VolumeDriver::changes_since`].
+    fn record_backup(&self, _snapshot: Uuid, _backup: Generation) -> Result<(), DiskError> {
+        Ok(())
+    }
+
+    /// Returns whether a migration has left an [overlay](super::overlay) on the volume. Only files ever have one.
+    fn has_overlay(&self) -> bool {
+        false
+    }
+    /// Commits the overlay.
+    fn commit_overlay(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Records durably that the volume holds all of its overlay's data.
+    fn retire_overlay(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+    /// Deletes the overlay, if there is one.
+    fn delete_overlay(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+}
+
+/// The initial content of a volume.
+pub enum VolumeContent<'a> {
+    /// None.
+    Blank,
+    /// A base image, whose data the driver shares with other volumes if it can.
+    Image(&'a BaseImage),
+    /// A copy of another disk.
+    Copy {
+        /// The disk to copy.
+        source: &'a ToolImage,
+        /// The size with which tools show that disk. Data beyond the new volume's size is dropped.
+        visible_bytes: u64,
+        /// The base image of both volumes.
+        base: Option<&'a BaseImage>,
+    },
+    /// The data that this function writes.
+    Restore(&'a dyn Fn(RestoreDestination<'_>) -> Result<(), DiskError>),
+}
+
+/// A verified image in this host's cache.
+#[derive(Debug, Clone)]
+pub struct BaseImage {
+    /// The image's file.
+    pub file: PathBuf,
+    /// The image's declaration.
+    pub blob: Blob,
+}
+
+/// The destination of a restored backup.
+#[derive(Debug, Clone, Copy)]
+pub enum RestoreDestination<'a> {
+    /// A qcow2 file that the restore creates, no larger than the volume.
+    NewFile(&'a Path),
+    /// An empty disk of the volume's size.
+    Disk {
+        /// The disk.
+        image: &'a ToolImage,
+        /// Whether ranges that are not written read as zeroes.
+        reads_zeroes: bool,
+    },
+}
+
+/// The content of a snapshot.
+#[derive(Debug, Clone)]
+pub struct SnapshotView {
+    /// The snapshot, read-only.
+    pub image: ToolImage,
+    /// The size that the volume had in the snapshot.
+    pub size_bytes: u64,
+    /// The size with which tools show it; no smaller than `size_bytes`.
+    pub visible_bytes: u64,
+}

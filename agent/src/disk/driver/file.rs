@@ -1,0 +1,179 @@
+//! The driver for qcow2 files, on this host's own disk or in a directory pool.
+
+use super::{BaseImage, RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
+use crate::disk::saved_variables::{SavePoint, SavedVariables};
+use crate::disk::source::DiskSource;
+use crate::disk::tool_image::ToolImage;
+use crate::disk::volume::{self, ToolLimits, VolumeFile};
+use crate::disk::volume_path::VolumePath;
+use crate::disk::{DiskError, overlay, snapshots};
+use crate::durable;
+use crate::keys::VolumeKey;
+use std::fs;
+use std::path::{Path, PathBuf};
+use uuid::Uuid;
+
+/// A volume in a qcow2 file.
+pub(crate) struct FileVolume {
+    /// The volume's path in the data directory: the file, or a link to it. Overlays are next to this path.
+    own: PathBuf,
+    file: PathBuf,
+    key: Option<VolumeKey>,
+}
+
+impl FileVolume {
+    pub(crate) fn new(own: PathBuf, key: Option<VolumeKey>) -> Self {
+        Self { file: fs::read_link(&own).unwrap_or_else(|_| own.clone()), own, key }
+    }
+
+    fn at<'a>(&'a self, path: &'a Path) -> VolumePath<'a> {
+        VolumePath { path, key: self.key.as_ref() }
+    }
+
+    /// Returns whether the file is in a storage pool. It then has no backing file, because base images are local to each host.
+    fn is_pooled(&self) -> bool {
+        self.file != self.own
+    }
+
+    /// Returns the temporary path for a restore.
+    fn restored_file(&self) -> PathBuf {
+        self.file.with_extension(format!("restored{}", durable::UNFINISHED_SUFFIX))
+    }
+
+    fn copy(&self, source: &ToolImage, base: Option<&BaseImage>, size_bytes: u64) -> Result<(), DiskError> {
+        let unfinished = volume::begin(&self.file)?;
+        let copy = || {
+            let mut command = volume::qemu_img("convert");
+            command.args(["-O", "qcow2"]);
+            if let Some(BaseImage { file, blob }) = base.filter(|_| !self.is_pooled()) {
+                command.args(["-F", blob.format.name(), "-B"]).arg(file);
+            }
+            let _key_guards = (source.add_to(&mut command)?, self.at(&unfinished).encrypt(&mut command)?);
+            volume::run("convert", command.arg(&unfinished), ToolLimits::COPY)?;
+            // The copy has the source's size.
+            let mut command = volume::qemu_img("resize");
+            let _key_guard = self.at(&unfinished).open(command.arg("--shrink"), "")?;
+            volume::run("resize", command.arg(size_bytes.to_string()), ToolLimits::TABLES)?;
+            volume::finish(&unfinished, &self.file)
+        };
+        copy().inspect_err(|_| _ = fs::remove_file(&unfinished))
+    }
+
+    fn restore(
+        &self,
+        write: &dyn Fn(RestoreDestination<'_>) -> Result<(), DiskError>,
+        size_bytes: u64,
+    ) -> Result<(), DiskError> {
+        let restored = self.restored_file();
+        volume::delete(&restored)?;
+        let restore = || {
+            if self.key.is_some() {
+                // QEMU encrypts the data as it is written, so plaintext never reaches the disk, even temporarily.
+                volume::create(self.at(&restored), size_bytes, None)?;
+                write(RestoreDestination::Disk {
+                    image: &ToolImage::qcow2(self.at(&restored)),
+                    reads_zeroes: true,
+                })?;
+            } else {
+                write(RestoreDestination::NewFile(&restored))?;
+                volume::grow(&restored, size_bytes)?;
+            }
+            volume::finish(&restored, &self.file)
+        };
+        restore().inspect_err(|_| _ = fs::remove_file(&restored))
+    }
+}
+
+impl VolumeDriver for FileVolume {
+    fn source(&self) -> DiskSource {
+        DiskSource::File(self.own.clone())
+    }
+
+    fn observe(&self) -> Result<Option<VolumeFile>, DiskError> {
+        volume::read(&self.own)
+    }
+
+    fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError> {
+        match content {
+            VolumeContent::Blank => volume::create(self.at(&self.file), size_bytes, None),
+            VolumeContent::Image(BaseImage { file, blob }) if self.is_pooled() => {
+                self.copy(&ToolImage::base(file, blob.format), None, size_bytes)
+            }
+            VolumeContent::Image(BaseImage { file, blob }) => {
+                volume::create(self.at(&self.file), size_bytes, Some((file, blob.format)))
+            }
+            VolumeContent::Copy { source, base, .. } => self.copy(source, base, size_bytes),
+            VolumeContent::Restore(write) => self.restore(write, size_bytes),
+        }
+    }
+
+    fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
+        volume::grow(self.at(&self.file), size_bytes)
+    }
+
+    fn delete(&self) -> Result<(), DiskError> {
+        SavedVariables::of(&self.own).delete()?;
+        self.delete_overlay()?;
+        // Delete temporary files too: storage pools are never swept, because other hosts use them.
+        let restored = self.restored_file();
+        [&durable::unfinished(&self.file), &durable::unfinished(&restored), &restored, &self.file]
+            .into_iter()
+            .try_for_each(|path| volume::delete(path))
+    }
+
+    fn open(&self) -> Result<ToolImage, DiskError> {
+        Ok(ToolImage::qcow2(self.at(&self.file)))
+    }
+
+    fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        snapshots::take(self.at(&self.file), snapshot)
+    }
+
+    fn drop_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        snapshots::drop(self.at(&self.file), snapshot)
+    }
+
+    fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        snapshots::restore(self.at(&self.file), snapshot)
+    }
+
+    fn open_snapshot(&self, snapshot: Uuid) -> Result<SnapshotView, DiskError> {
+        let visible_bytes = self.observe()?.map_or(0, |file| file.virtual_size_bytes);
+        let size_bytes = snapshots::size_bytes(&self.file, snapshot).map_err(DiskError::at(&self.file))?;
+        let size_bytes =
+            size_bytes.ok_or(DiskError::SnapshotUnreadable(snapshot, "the volume does not have it"))?;
+        // From the restore of an older, smaller snapshot until the volume has grown back.
+        if visible_bytes < size_bytes {
+            return Err(DiskError::SnapshotUnreadable(snapshot, "the volume is temporarily smaller"));
+        }
+        Ok(SnapshotView {
+            image: ToolImage::qcow2_snapshot(self.at(&self.file), snapshot),
+            size_bytes,
+            visible_bytes,
+        })
+    }
+
+    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
+        SavedVariables::of(&self.own).read(point)
+    }
+
+    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+        SavedVariables::of(&self.own).write(point, encoded)
+    }
+
+    fn has_overlay(&self) -> bool {
+        overlay::exists(&self.own)
+    }
+
+    fn commit_overlay(&self) -> Result<(), DiskError> {
+        overlay::commit(self.at(&self.own))
+    }
+
+    fn retire_overlay(&self) -> Result<(), DiskError> {
+        overlay::retire(&self.own)
+    }
+
+    fn delete_overlay(&self) -> Result<(), DiskError> {
+        overlay::delete(&self.own)
+    }
+}

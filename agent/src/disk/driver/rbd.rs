@@ -1,0 +1,226 @@
+//! The driver for RBD images in Ceph (`docs/design/0034-ceph.md`).
+//!
+//! ```text
+//!   volume-UID              a raw image; if encrypted, with a LUKS header before the data
+//!   volume-UID@SNAPSHOT     its snapshots, named by uid
+//!   volume-UID.unfinished   the image while it is being created
+//!   rempart.UID             a RADOS object, whose attributes hold UEFI variables and the last backup
+//! ```
+//!
+//! Only the volume's host changes it, so its metadata is cached, and observing a volume never waits for Ceph.
+
+mod backup_base;
+mod base_image;
+mod image;
+mod luks;
+
+use super::{RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
+use crate::disk::DiskError;
+use crate::disk::ceph::MetadataCache;
+use crate::disk::saved_variables::SavePoint;
+use crate::disk::source::{DiskSource, rbd_image_name};
+use crate::disk::tool_image::ToolImage;
+use crate::disk::volume::VolumeFile;
+use crate::keys::VolumeKey;
+use image::RbdImage;
+use rempart_ceph::CephPool;
+use rempart_vault::Generation;
+use std::ops::Range;
+use uuid::Uuid;
+
+/// A volume in an RBD image.
+pub(in crate::disk) struct RbdVolume {
+    pub(in crate::disk) pool: CephPool,
+    pub(in crate::disk) uid: Uuid,
+    pub(in crate::disk) key: Option<VolumeKey>,
+    pub(in crate::disk) cache: MetadataCache,
+}
+
+impl RbdVolume {
+    fn image(&self) -> RbdImage<'_> {
+        self.temporary_image("")
+    }
+
+    fn temporary_image(&self, suffix: &str) -> RbdImage<'_> {
+        RbdImage { pool: &self.pool, name: rbd_image_name(self.uid) + suffix }
+    }
+
+    fn unfinished_image(&self) -> RbdImage<'_> {
+        self.temporary_image(".unfinished")
+    }
+
+    fn attributes_object(&self) -> String {
+        format!("rempart.{}", self.uid)
+    }
+
+    fn load(&self) -> Result<Option<VolumeFile>, DiskError> {
+        let image = self.image();
+        let Some(info) = image.info()? else { return Ok(None) };
+        let header_bytes = luks::header_bytes(&image)?;
+        let snapshots = image.snapshots()?.into_iter();
+        Ok(Some(VolumeFile {
+            virtual_size_bytes: info.size_bytes.saturating_sub(header_bytes),
+            base: None,
+            encrypted: header_bytes > 0,
+            snapshots: snapshots
+                .filter_map(|snapshot| Some((Uuid::try_parse(&snapshot.name).ok()?, snapshot.taken_unix_ms)))
+                .collect(),
+        }))
+    }
+
+    /// Reloads the metadata after a change, which may have had an effect even if it failed.
+    fn changed(&self, outcome: Result<(), DiskError>) -> Result<(), DiskError> {
+        outcome.and(self.reload().map(drop))
+    }
+
+    /// Returns an image's content and the size of its header. Unlike qcow2, a raw image would open without its key.
+    fn content(&self, image: &RbdImage<'_>) -> Result<(ToolImage, u64), DiskError> {
+        let header_bytes = luks::header_bytes(image)?;
+        if (header_bytes > 0) != self.key.is_some() {
+            let cause = "the volume's key is missing, or the volume is not encrypted".to_owned();
+            return Err(DiskError::Tool { verb: "open", cause });
+        }
+        Ok((ToolImage::rbd(&self.pool, &image.name, self.key.as_ref()), header_bytes))
+    }
+
+    /// Creates the unfinished image with its content.
+    fn fill(
+        &self,
+        image: &RbdImage<'_>,
+        size_bytes: u64,
+        content: VolumeContent<'_>,
+    ) -> Result<(), DiskError> {
+        let reads_zeroes = self.key.is_none();
+        let blank = |size_bytes| {
+            match &self.key {
+                Some(key) => luks::create(image, size_bytes, key)?,
+                None => image.create(size_bytes)?,
+            }
+            Ok::<_, DiskError>(ToolImage::rbd(&self.pool, &image.name, self.key.as_ref()))
+        };
+        match content {
+            VolumeContent::Blank => drop(blank(size_bytes)?),
+            VolumeContent::Image(base) if self.key.is_none() => self.clone_base_image(base, image)?,
+            VolumeContent::Image(base) => {
+                image::copy(
+                    &ToolImage::base(&base.file, base.blob.format),
+                    &blank(size_bytes)?,
+                    reads_zeroes,
+                )?;
+            }
+            VolumeContent::Copy { source, visible_bytes, .. } => {
+                image::copy(source, &blank(size_bytes.max(visible_bytes))?, reads_zeroes)?;
+            }
+            VolumeContent::Restore(write) => {
+                write(RestoreDestination::Disk { image: &blank(size_bytes)?, reads_zeroes })?;
+            }
+        }
+        image.resize(size_bytes + luks::header_bytes(image)?)
+    }
+
+    /// Returns the ranges of the guest's disk that have changed since the RBD snapshot `since`, or ever.
+    fn changed_ranges(&self, snapshot: Uuid, since: Option<&str>) -> Result<Vec<Range<u64>>, DiskError> {
+        let image = self.image();
+        let extents = self.pool.changed_ranges(&image.name, &snapshot.to_string(), since)?;
+        Ok(image::whole_objects(extents, luks::header_bytes(&image)?))
+    }
+}
+
+impl VolumeDriver for RbdVolume {
+    fn source(&self) -> DiskSource {
+        DiskSource::Rbd((&self.pool).into())
+    }
+
+    fn ceph_key(&self) -> Result<Option<Vec<u8>>, DiskError> {
+        self.pool.key().map(Some).map_err(DiskError::at(&self.pool.config_file()))
+    }
+
+    fn observe(&self) -> Result<Option<VolumeFile>, DiskError> {
+        self.cache.get(self.uid)
+    }
+
+    fn reload(&self) -> Result<Option<VolumeFile>, DiskError> {
+        self.cache.update(self.uid, self.load())
+    }
+
+    fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError> {
+        let (image, unfinished) = (self.image(), self.unfinished_image());
+        if image.info()?.is_some() {
+            return self.changed(Err(DiskError::VolumeExists(image.name)));
+        }
+        unfinished.remove()?;
+        let created =
+            self.fill(&unfinished, size_bytes, content).and_then(|()| Ok(unfinished.rename(&image)?));
+        self.changed(created.inspect_err(|_| _ = unfinished.remove()))
+    }
+
+    fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
+        let image = self.image();
+        self.changed(image.resize(size_bytes + luks::header_bytes(&image)?))
+    }
+
+    fn delete(&self) -> Result<(), DiskError> {
+        let delete = || {
+            for image in [self.unfinished_image(), self.image()] {
+                if let Some(info) = image.info()? {
+                    image.remove()?;
+                    info.parent.map(|parent| self.release_base_image(parent)).transpose()?;
+                }
+            }
+            self.remove_base_image_remains()?;
+            Ok(self.pool.remove_object(&self.attributes_object())?)
+        };
+        self.changed(delete())
+    }
+
+    fn open(&self) -> Result<ToolImage, DiskError> {
+        Ok(self.content(&self.image())?.0)
+    }
+
+    fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        self.changed(self.image().snapshot_command("create", &snapshot.to_string()).map_err(Into::into))
+    }
+
+    fn drop_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        self.changed(self.drop_or_keep_as_backup_base(snapshot))
+    }
+
+    fn drops_snapshots_online(&self) -> bool {
+        true
+    }
+
+    fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        self.forget_backup_base()?;
+        self.changed(self.image().snapshot_command("rollback", &snapshot.to_string()).map_err(Into::into))
+    }
+
+    fn open_snapshot(&self, snapshot: Uuid) -> Result<SnapshotView, DiskError> {
+        let image = self.image();
+        let found = image.snapshots()?.into_iter().find(|found| found.name == snapshot.to_string());
+        let found = found.ok_or(DiskError::SnapshotUnreadable(snapshot, "the volume does not have it"))?;
+        let (content, header_bytes) = self.content(&image)?;
+        let size_bytes = found.size_bytes.saturating_sub(header_bytes);
+        let image = content.with_options(&format!(",read-only=on,file.snapshot={snapshot}"));
+        Ok(SnapshotView { image, size_bytes, visible_bytes: size_bytes })
+    }
+
+    fn uefi_variables(&self, point: SavePoint) -> Result<Option<String>, DiskError> {
+        Ok(self.pool.attribute(&self.attributes_object(), &format!("nvram.{point}"))?)
+    }
+
+    fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+        Ok(self.pool.set_attribute(&self.attributes_object(), &format!("nvram.{point}"), encoded)?)
+    }
+
+    fn written_ranges(&self, snapshot: Uuid) -> Result<Option<Vec<Range<u64>>>, DiskError> {
+        self.changed_ranges(snapshot, None).map(Some)
+    }
+
+    fn changes_since(&self, snapshot: Uuid, base: Generation) -> Result<Option<Vec<Range<u64>>>, DiskError> {
+        self.backup_base(base, snapshot)?.map(|since| self.changed_ranges(snapshot, Some(&since))).transpose()
+    }
+
+    fn record_backup(&self, snapshot: Uuid, backup: Generation) -> Result<(), DiskError> {
+        self.mark_as_backup_base(snapshot, backup)
+    }
+}

@@ -1,0 +1,54 @@
+//! Keeps the snapshot of a volume's last backup, so that the next one reads only the objects that have changed.
+//!
+//! ```text
+//!   @SNAPSHOT ── stored: the attribute `backup` names it ── deleted: renamed instead ──> @backup-GENERATION
+//! ```
+//!
+//! The kept snapshot is only an optimisation: without it, a backup reads all written objects.
+
+use super::RbdVolume;
+use crate::disk::DiskError;
+use rempart_vault::Generation;
+use uuid::Uuid;
+
+const PREFIX: &str = "backup-";
+/// The attribute that holds `SNAPSHOT GENERATION` while the last backup's snapshot still has its own name.
+const ATTRIBUTE: &str = "backup";
+
+impl RbdVolume {
+    pub(super) fn mark_as_backup_base(&self, snapshot: Uuid, backup: Generation) -> Result<(), DiskError> {
+        Ok(self.pool.set_attribute(
+            &self.attributes_object(),
+            ATTRIBUTE,
+            Some(&format!("{snapshot} {backup}")),
+        )?)
+    }
+
+    /// Returns the name of the kept snapshot of backup `base`, if there is one and it is older than `snapshot`.
+    pub(super) fn backup_base(&self, base: Generation, snapshot: Uuid) -> Result<Option<String>, DiskError> {
+        let names = self.image().snapshots()?.into_iter().map(|found| found.name);
+        let (kept, snapshot) = (format!("{PREFIX}{base}"), snapshot.to_string());
+        Ok(names.take_while(|name| *name != snapshot).find(|name| *name == kept))
+    }
+
+    pub(super) fn drop_or_keep_as_backup_base(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        let (image, snapshot) = (self.image(), snapshot.to_string());
+        let marked = self.pool.attribute(&self.attributes_object(), ATTRIBUTE)?.unwrap_or_default();
+        let Some(backup) = marked.strip_prefix(&snapshot).and_then(|rest| Generation::parse(rest.trim()))
+        else {
+            return Ok(image.snapshot_command("rm", &snapshot)?);
+        };
+        // First, so that the mark can never apply to a later snapshot of this name.
+        self.forget_backup_base()?;
+        let [from, to] = [snapshot, format!("{PREFIX}{backup}")].map(|name| format!("{}@{name}", image.name));
+        Ok(image.rbd(&["snap", "rename", &from, &to])?)
+    }
+
+    /// Removes the mark and the kept snapshot. Also needed before a rollback, which RBD's diff does not report reliably.
+    pub(super) fn forget_backup_base(&self) -> Result<(), DiskError> {
+        let image = self.image();
+        self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, None)?;
+        let mut kept = image.snapshots()?.into_iter().filter(|found| found.name.starts_with(PREFIX));
+        Ok(kept.try_for_each(|found| image.snapshot_command("rm", &found.name))?)
+    }
+}

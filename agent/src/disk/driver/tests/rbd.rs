@@ -1,0 +1,141 @@
+//! The suite on Ceph, and the behaviour that only RBD volumes have.
+
+use super::*;
+use crate::disk::ceph::CephPools;
+use rempart_lab::Ceph;
+use rustix::process::Signal;
+
+struct Cluster {
+    ceph: Ceph,
+    dir: tempfile::TempDir,
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        Self { ceph: Ceph::start(&dir.path().join("ceph")).unwrap(), dir }
+    }
+
+    fn host(&self, name: &str) -> Storage {
+        let data = DataDir::new(self.dir.path().join(name));
+        drop(data.prepare().unwrap());
+        let id = self.ceph.connect(data.root(), name).unwrap().id;
+        let ceph = CephPools::new(data.pools_dir(), name.to_owned());
+        let volumes = Volumes { ceph, ..Volumes::new(data, VolumeKeys::default()) };
+        Storage { volumes, pool: Some(VolumePool { name: "ceph".into(), id, made: false }), encrypted: false }
+    }
+
+    fn images(&self) -> Vec<String> {
+        self.ceph.run("rbd", &["ls"]).unwrap().lines().map(str::to_owned).collect()
+    }
+
+    #[track_caller]
+    fn assert_empty(&self) {
+        let objects = self.ceph.run("rados", &["--pool", "rbd", "ls"]).unwrap();
+        let of_pool = ["rbd_directory", "rbd_info", "rbd_trash", "rbd_children"];
+        assert!(objects.lines().all(|object| of_pool.contains(&object)), "{objects}");
+    }
+}
+
+#[test]
+fn rbd_images_pass_the_suite() {
+    let cluster = Cluster::start();
+    let storage = cluster.host("h1");
+    storage.check_all();
+    hosts_share_a_base_image_until_its_last_clone_is_deleted(&cluster, &storage);
+    backups_know_the_changes_since_their_base(&storage);
+    snapshots_are_copied_between_files_and_ceph(&storage);
+    cluster.assert_empty();
+    observing_never_waits_for_ceph(&cluster, &storage);
+}
+
+#[test]
+fn encrypted_rbd_images_pass_the_suite_and_need_their_key() {
+    let cluster = Cluster::start();
+    let storage = Storage { encrypted: true, ..cluster.host("h1") };
+    storage.check_all();
+    backups_know_the_changes_since_their_base(&storage);
+    cluster.assert_empty();
+    let (uid, driver) = storage.create(8, VolumeContent::Blank);
+    driver.take_snapshot(SNAPSHOTS[0]).unwrap();
+    storage.volumes.keys.forget(uid);
+    assert!(storage.driver(uid).reload().unwrap().unwrap().encrypted);
+    assert!(
+        storage.driver(uid).open_snapshot(SNAPSHOTS[0]).is_err(),
+        "ciphertext would pass for the content"
+    );
+}
+
+fn hosts_share_a_base_image_until_its_last_clone_is_deleted(cluster: &Cluster, first: &Storage) {
+    let second = cluster.host("h2");
+    let [one, other] = std::thread::scope(|scope| {
+        let create = |host: &Storage| host.create(8, VolumeContent::Image(&host.base_image())).1;
+        [first, &second].map(|host| scope.spawn(move || create(host))).map(|thread| thread.join().unwrap())
+    });
+    assert_eq!(cluster.images().len(), 3, "{:?}", cluster.images());
+    io(&*one, "write -P 1 0 1M");
+    one.delete().unwrap();
+    io(&*other, "read -P 7 0 1M");
+    assert_eq!(cluster.images().len(), 2);
+    other.delete().unwrap();
+}
+
+fn backups_know_the_changes_since_their_base(storage: &Storage) {
+    let (uid, driver) = storage.create(32, VolumeContent::Image(&storage.base_image()));
+    let backup = |number: u8, base: Option<u8>| {
+        let generation = |number: u8| Generation {
+            started_unix_ms: 1,
+            backup: Uuid::from_u128(0xb0 + u128::from(number)),
+        };
+        let snapshot = generation(number).backup;
+        driver.take_snapshot(snapshot).unwrap();
+        let reader = storage.reader(uid, snapshot).for_backup(base.map(generation)).unwrap();
+        driver.record_backup(snapshot, generation(number)).unwrap();
+        let changed = [0, 12, 24].map(|mib| !reader.is_unchanged(mib * MIB..(mib + 1) * MIB));
+        drop(reader);
+        driver.drop_snapshot(snapshot).unwrap();
+        changed
+    };
+    io(&*driver, "write -P 1 12M 1M");
+    driver.take_snapshot(SNAPSHOTS[0]).unwrap();
+    assert_eq!(backup(1, None), [true; 3]);
+    io(&*driver, "write -P 2 24M 4k");
+    assert_eq!(backup(2, Some(1)), [false, false, true]);
+    io(&*driver, "write -z -u 0 16M");
+    assert_eq!(backup(3, Some(2)), [true, true, false], "discarded data, and that of the base image");
+    assert_eq!(backup(4, Some(2)), [true; 3], "only the last backup is kept");
+    assert!(driver.observe().unwrap().unwrap().snapshots.keys().eq(&SNAPSHOTS[..1]));
+    driver.restore_snapshot(SNAPSHOTS[0]).unwrap();
+    assert_eq!(backup(5, Some(4)), [true; 3]);
+    driver.delete().unwrap();
+}
+
+fn snapshots_are_copied_between_files_and_ceph(ceph: &Storage) {
+    let local = Storage { pool: None, ..ceph.clone() };
+    for (from, to) in [(ceph, &local), (&local, ceph)] {
+        let (_, source) = from.create(8, VolumeContent::Image(&from.base_image()));
+        io(&*source, "write -z 0 64k; write -P 1 4M 1M");
+        source.take_snapshot(SNAPSHOTS[0]).unwrap();
+        source.grow(32 * MIB).unwrap();
+        to.check_copy(
+            &source.open_snapshot(SNAPSHOTS[0]).unwrap(),
+            "read -P 0 0 64k; read -P 7 64k 64k; read -P 1 4M 1M",
+        );
+        source.delete().unwrap();
+    }
+}
+
+fn observing_never_waits_for_ceph(cluster: &Cluster, storage: &Storage) {
+    let (uid, driver) = storage.create(8, VolumeContent::Blank);
+    for daemon in ["osd", "mon"] {
+        cluster.ceph.signal(daemon, Signal::STOP).unwrap();
+    }
+    let pool = storage.pool.as_ref().unwrap();
+    assert!(driver.observe().unwrap().is_some() && storage.volumes.link(uid, pool).unwrap().exists);
+    let restarted = Volumes {
+        ceph: CephPools::new(storage.volumes.data.pools_dir(), "h1".into()),
+        ..storage.volumes.clone()
+    };
+    assert!(matches!(restarted.driver(uid).unwrap().observe(), Err(DiskError::NotLoaded)));
+    assert_eq!(restarted.pools(), None, "its first check is still running");
+}

@@ -1,0 +1,89 @@
+//! Reads a snapshot of any driver, for backups and downloads. A running guest may have the volume open.
+
+use super::driver::VolumeDriver;
+use super::nbd::NbdExport;
+use rempart_vault::{Generation, SourceDisk};
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+use uuid::Uuid;
+
+/// An open snapshot.
+pub(crate) struct SnapshotReader {
+    driver: Box<dyn VolumeDriver>,
+    snapshot: Uuid,
+    export: NbdExport,
+    /// The size that the volume had in the snapshot.
+    pub(crate) size_bytes: u64,
+    /// The ranges outside which the snapshot counts as zeroes, if known.
+    written: Option<Vec<Range<u64>>>,
+    /// The ranges that differ from the base of the backup, if known.
+    changed: Option<Vec<Range<u64>>>,
+    uefi_variables: Option<Vec<u8>>,
+}
+
+impl SnapshotReader {
+    /// Opens a snapshot. Only one reader at a time may use `socket`.
+    pub(crate) fn open(driver: Box<dyn VolumeDriver>, snapshot: Uuid, socket: &Path) -> io::Result<Self> {
+        let view = driver.open_snapshot(snapshot).map_err(io::Error::other)?;
+        let export = NbdExport::open(&view.image, socket)?;
+        if export.size_bytes() < view.size_bytes {
+            return Err(io::Error::other("the volume was rolled back while its snapshot was being opened"));
+        }
+        let size_bytes = view.size_bytes;
+        Ok(Self { driver, snapshot, export, size_bytes, written: None, changed: None, uefi_variables: None })
+    }
+
+    /// Prepares a backup on top of `base`: finds the ranges that need not be read, and the saved UEFI variables.
+    pub(crate) fn for_backup(self, base: Option<Generation>) -> Result<Self, super::DiskError> {
+        let Self { driver, snapshot, .. } = &self;
+        let changed = base.map(|base| driver.changes_since(*snapshot, base)).transpose()?.flatten();
+        let encoded = driver.uefi_variables(super::saved_variables::SavePoint::Snapshot(*snapshot))?;
+        // Damaged variables are left out, so that the disk is still backed up.
+        let uefi_variables =
+            encoded.as_deref().map(super::uefi_variables::decode).transpose().unwrap_or_else(|error| {
+                tracing::warn!(%snapshot, %error, "the snapshot's UEFI variables are damaged; omitting them");
+                None
+            });
+        Ok(Self { written: driver.written_ranges(*snapshot)?, changed, uefi_variables, ..self })
+    }
+
+    /// Returns the size with which the snapshot is shown, and the ranges of it that may hold data, without reading them.
+    pub(crate) fn layout(&mut self) -> io::Result<(u64, Vec<Range<u64>>)> {
+        let size_bytes = self.export.size_bytes();
+        let data = match self.driver.written_ranges(self.snapshot).map_err(io::Error::other)? {
+            Some(written) => {
+                written.into_iter().map(|range| range.start..range.end.min(size_bytes)).collect()
+            }
+            None => self.export.data()?,
+        };
+        Ok((size_bytes, data))
+    }
+}
+
+impl SourceDisk for SnapshotReader {
+    fn read(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        if excludes(self.written.as_deref(), &(offset..offset + buffer.len() as u64)) {
+            buffer.fill(0);
+            return Ok(());
+        }
+        self.export.read(offset, buffer)
+    }
+
+    fn uefi_variables(&self) -> Option<Vec<u8>> {
+        self.uefi_variables.clone()
+    }
+
+    fn is_unchanged(&self, range: Range<u64>) -> bool {
+        excludes(self.changed.as_deref(), &range)
+    }
+}
+
+/// Returns whether the sorted `ranges` are known, and none overlaps `range`.
+fn excludes(ranges: Option<&[Range<u64>]>, range: &Range<u64>) -> bool {
+    ranges.is_some_and(|ranges| {
+        ranges
+            .get(ranges.partition_point(|other| other.end <= range.start))
+            .is_none_or(|next| next.start >= range.end)
+    })
+}

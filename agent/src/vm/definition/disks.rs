@@ -1,0 +1,207 @@
+//! The `<disk>` elements of a domain: its volumes, from files or Ceph, and its seed.
+
+use super::domain::Empty;
+use super::pci::{PciAddress, RootPort};
+use super::{
+    DISK_SERIAL_MAX_BYTES, DefinitionError, SEED_SERIAL, SLOTS, print, target_name, writable, writable_path,
+};
+use crate::disk::source::{DiskSource, RbdAccess, rbd_image_name};
+use crate::vm::GuestDisk;
+use serde::Serialize;
+use std::net::IpAddr;
+use std::ops::Range;
+use std::path::Path;
+use uuid::Uuid;
+
+#[derive(Debug, Serialize)]
+#[serde(rename = "disk")]
+pub(super) struct Disk<'a> {
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    #[serde(rename = "@device")]
+    device: &'static str,
+    driver: DiskDriver,
+    source: Source<'a>,
+    target: DiskTarget,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    readonly: Option<Empty>,
+    serial: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    boot: Option<Boot>,
+    #[serde(rename = "iotune", skip_serializing_if = "Option::is_none")]
+    limits: Option<IoTune>,
+    address: PciAddress,
+}
+
+/// I/O limits of a disk; 0 means unlimited.
+#[derive(Debug, Serialize)]
+struct IoTune {
+    #[serde(rename = "total_bytes_sec")]
+    bytes: u64,
+    #[serde(rename = "total_iops_sec")]
+    operations: u32,
+}
+
+#[derive(Debug, Serialize)]
+struct DiskDriver {
+    #[serde(rename = "@name")]
+    name: &'static str,
+    #[serde(rename = "@type")]
+    format: &'static str,
+    #[serde(rename = "@cache")]
+    cache: &'static str,
+    #[serde(rename = "@discard", skip_serializing_if = "Option::is_none")]
+    discard: Option<&'static str>,
+}
+
+#[derive(Debug, Serialize)]
+struct DiskTarget {
+    #[serde(rename = "@dev")]
+    name: String,
+    #[serde(rename = "@bus")]
+    bus: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Boot {
+    #[serde(rename = "@order")]
+    pub(super) order: u32,
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename = "source")]
+pub(super) struct Source<'a> {
+    #[serde(rename = "@file", skip_serializing_if = "Option::is_none")]
+    file: Option<&'a str>,
+    #[serde(rename = "@protocol", skip_serializing_if = "Option::is_none")]
+    protocol: Option<&'static str>,
+    #[serde(rename = "@name", skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    host: Vec<Monitor>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    config: Option<CephConfig>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    auth: Option<Auth<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encryption: Option<Encryption>,
+}
+
+#[derive(Debug, Serialize)]
+struct Monitor {
+    #[serde(rename = "@name")]
+    address: IpAddr,
+    #[serde(rename = "@port")]
+    port: u16,
+}
+
+#[derive(Debug, Serialize)]
+struct CephConfig {
+    #[serde(rename = "@file")]
+    file: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+struct Auth<'a> {
+    #[serde(rename = "@username")]
+    user: &'a str,
+    secret: SecretReference,
+}
+
+#[derive(Debug, Serialize)]
+struct Encryption {
+    #[serde(rename = "@format")]
+    format: &'static str,
+    secret: SecretReference,
+}
+
+#[derive(Debug, Serialize)]
+struct SecretReference {
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    #[serde(rename = "@uuid")]
+    uuid: Uuid,
+}
+
+/// Writes the element of a disk that is attached to a running guest.
+pub fn write_disk(disk: &GuestDisk) -> Result<String, DefinitionError> {
+    print(&volume(disk, None)?)
+}
+
+/// Returns the element of the disk at `slot` in libvirt's `document`.
+pub fn disk_element(document: &str, slot: u32) -> Option<&str> {
+    Some(&document[find_disk(document, slot)?])
+}
+
+/// Returns the position of the disk at `slot` in libvirt's `document`, whose text nodes contain no "<".
+pub(super) fn find_disk(document: &str, slot: u32) -> Option<Range<usize>> {
+    const END: &str = "</disk>";
+    let target = document.find(&format!("<target dev='{}'", target_name(slot)))?;
+    Some(document[..target].rfind("<disk ")?..target + document[target..].find(END)? + END.len())
+}
+
+pub(super) fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, DefinitionError> {
+    if disk.serial.len() > DISK_SERIAL_MAX_BYTES {
+        return Err(DefinitionError::Serial(disk.serial.clone()));
+    }
+    let port = RootPort::of_slot(disk.slot).ok_or(DefinitionError::Slot(disk.slot))?;
+    let (kind, format) = match disk.source {
+        DiskSource::File(_) => ("file", "qcow2"),
+        DiskSource::Rbd(_) => ("network", "raw"),
+    };
+    Ok(Disk {
+        kind,
+        device: "disk",
+        driver: DiskDriver { name: "qemu", format, cache: "none", discard: Some("unmap") },
+        source: source(disk)?,
+        target: DiskTarget { name: target_name(disk.slot), bus: "virtio" },
+        readonly: None,
+        serial: writable("disk serial", &disk.serial)?,
+        boot,
+        limits: (!disk.limits.is_unlimited())
+            .then_some(IoTune { bytes: disk.limits.bytes_per_second, operations: disk.limits.iops }),
+        address: port.address_behind(),
+    })
+}
+
+pub(super) fn source(disk: &GuestDisk) -> Result<Source<'_>, DefinitionError> {
+    let secret = SecretReference { kind: "passphrase", uuid: disk.volume };
+    let encryption = disk.encrypted.then_some(Encryption { format: "luks", secret });
+    Ok(match &disk.source {
+        DiskSource::File(path) => {
+            Source { file: Some(writable_path("disk path", path)?), encryption, ..Source::default() }
+        }
+        DiskSource::Rbd(RbdAccess { pool_id, pool, user, monitors }) => Source {
+            file: None,
+            protocol: Some("rbd"),
+            name: Some(format!("{}/{}", writable("Ceph pool", pool)?, rbd_image_name(disk.volume))),
+            host: monitors
+                .iter()
+                .map(|monitor| Monitor { address: monitor.ip(), port: monitor.port() })
+                .collect(),
+            // The host's /etc/ceph/ceph.conf may belong to another cluster.
+            config: Some(CephConfig { file: "/dev/null" }),
+            auth: Some(Auth {
+                user: writable("Ceph user", user)?,
+                secret: SecretReference { kind: "ceph", uuid: *pool_id },
+            }),
+            encryption,
+        },
+    })
+}
+
+pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
+    Ok(Disk {
+        kind: "file",
+        device: "disk",
+        driver: DiskDriver { name: "qemu", format: "raw", cache: "none", discard: None },
+        source: Source { file: Some(writable_path("seed path", path)?), ..Source::default() },
+        // The name after the last slot's.
+        target: DiskTarget { name: target_name(SLOTS), bus: "virtio" },
+        readonly: Some(Empty {}),
+        serial: SEED_SERIAL,
+        boot: None,
+        limits: None,
+        address: RootPort::SEED.address_behind(),
+    })
+}

@@ -1,0 +1,77 @@
+//! A throw-away Ceph cluster with one OSD (`scripts/ceph`).
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context as _;
+use rempart_ceph::{CephError, CephPool, ConnectArguments};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::files::repository;
+use crate::hypervisor::checked;
+
+/// A running cluster with the pool `rbd`. Dropping it kills its daemons.
+pub struct Ceph {
+    dir: PathBuf,
+}
+
+impl Ceph {
+    /// Starts a cluster in `dir`, on a loopback address of its own.
+    ///
+    /// # Errors
+    /// If it does not start; the error includes the script's output.
+    pub fn start(dir: &Path) -> anyhow::Result<Ceph> {
+        let [.., high, middle, low] = uuid::Uuid::now_v7().into_bytes();
+        let (ceph, address) =
+            (Ceph { dir: dir.to_owned() }, format!("127.{}.{middle}.{}", high | 128, low % 254 + 1));
+        checked(ceph.script("up").arg(address).output()?, "scripts/ceph up")?;
+        Ok(ceph)
+    }
+
+    /// Returns the arguments with which the administrator connects the Ceph pool `pool` as the storage pool `name`.
+    pub fn connection(&self, name: &str, pool: &str) -> ConnectArguments {
+        let (name, pool, conf) = (name.to_owned(), Some(pool.to_owned()), self.dir.join("ceph.conf"));
+        ConnectArguments { name, pool, conf, admin_keyring: None, user_keyring: None }
+    }
+
+    /// Connects the pool `rbd` to a host, as the storage pool `ceph`.
+    ///
+    /// # Errors
+    /// If Ceph refuses that.
+    pub fn connect(&self, data_dir: &Path, host: &str) -> Result<CephPool, CephError> {
+        rempart_ceph::connect(&self.connection("ceph", "rbd"), data_dir, host)
+    }
+
+    /// Runs `ceph`, `rbd` or `rados` as the administrator, and returns its output.
+    ///
+    /// # Errors
+    /// If the command fails.
+    pub fn run(&self, program: &str, arguments: &[&str]) -> anyhow::Result<String> {
+        let output =
+            Command::new(program).arg("-c").arg(self.dir.join("ceph.conf")).args(arguments).output()?;
+        checked(output, &format!("{program} {}", arguments.join(" ")))
+    }
+
+    /// Sends a signal to the daemon `mon`, `mgr` or `osd`.
+    ///
+    /// # Errors
+    /// If it is not running.
+    pub fn signal(&self, daemon: &str, signal: Signal) -> anyhow::Result<()> {
+        let pid = std::fs::read_to_string(self.dir.join(format!("{daemon}.pid")))?.trim().parse()?;
+        Ok(kill_process(Pid::from_raw(pid).context("not a PID")?, signal)?)
+    }
+
+    fn script(&self, verb: &str) -> Command {
+        let mut command = Command::new(repository().join("scripts/ceph"));
+        command.arg(verb).arg(&self.dir);
+        command
+    }
+}
+
+impl Drop for Ceph {
+    fn drop(&mut self) {
+        if !self.script("down").status().is_ok_and(|status| status.success()) {
+            eprintln!("the Ceph cluster in {} was not stopped", self.dir.display());
+        }
+    }
+}
