@@ -106,13 +106,13 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
     action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why))
 }
 
-/// Returns whether a drain has left this resource on its host, which the operator may therefore reboot at any moment.
+/// Returns whether a resource is on a drained host, and not about to leave it. The operator may reboot that host at any moment.
 pub(crate) fn is_left_by_drain(state: &State, subject: &Object) -> bool {
     let drain = subject.placement().and_then(|at| state.host_detail(&at.host)?.drain.as_deref());
     drain.is_some_and(|drain| {
-        matches!(
+        !matches!(
             next_action(state, drain, subject),
-            DrainAction::None(DrainItemState::Blocked | DrainItemState::Stopped, _)
+            DrainAction::Migrate(..) | DrainAction::None(DrainItemState::Migrating, _)
         )
     })
 }

@@ -208,6 +208,7 @@ fn drained_host_starts_no_guest_until_it_is_uncordoned() {
     }
     refused(world.start(&vm()), RefusalClass::Conflict, "under maintenance");
     world.instance_action(&vm(), InstanceAction::Stop).unwrap();
+    refused(world.instance_action(&vm(), InstanceAction::Start), RefusalClass::Conflict, "under maintenance");
     world.settle();
     refused(world.start(&vm()), RefusalClass::Conflict, "under maintenance");
     world.host_action("h1", HostAction::Uncordon).unwrap();
