@@ -15,6 +15,8 @@ use crate::traffic::fixture::Fixture;
 const ROUNDS: usize = 5;
 /// Memory that the guest fills before it moves.
 const FILLED_MIB: u32 = 700;
+/// The bandwidth limits in MiB per second: none, where CPU time decides, and that of a 1 Gbit/s link.
+const BANDWIDTHS: [Option<u32>; 2] = [None, Some(110)];
 
 /// The seconds until the guest runs on the target, and those for which it was paused, according to the two libvirtds.
 fn time_switch(source: Qemu, target: Qemu) -> std::thread::JoinHandle<[f64; 2]> {
@@ -46,7 +48,7 @@ fn median<const N: usize>(rounds: &[[f64; N]]) -> [f64; N] {
 }
 
 /// Returns the medians of the time, the pause, and the longest wait for a reply on the open connection.
-async fn measure(scenario: &mut Scenario) -> [f64; 3] {
+async fn measure(scenario: &mut Scenario, bandwidth: Option<u32>) -> [f64; 3] {
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {
         let mut connection = Connection::open(&scenario.fixture, &scenario.guest, &scenario.address).await;
@@ -64,11 +66,30 @@ async fn measure(scenario: &mut Scenario) -> [f64; 3] {
         });
         let [source, target] = copies(scenario, scenario.guest.host);
         let switch = time_switch(source, target);
-        let migration = scenario.request(json!({})).await;
+        let migration = scenario.request(json!({ "bandwidthMiB": bandwidth })).await;
         let [time, pause] = tokio::task::block_in_place(|| switch.join()).expect("it moves");
         assert_eq!(scenario.finished(&migration).await["outcome"], "succeeded");
         drop(stop);
         rounds.push([time, pause, silence.join().expect("the connection stays open")]);
+    }
+    median(&rounds)
+}
+
+/// Returns the medians of the time and the pause with libvirt alone.
+fn measure_virsh(scenario: &mut Scenario, bandwidth: Option<u32>) -> [f64; 2] {
+    // In effect unlimited, because libvirt would keep an earlier limit.
+    let bandwidth = format!("--bandwidth={}", bandwidth.unwrap_or(1 << 20));
+    let mut rounds = Vec::new();
+    for _ in 0..ROUNDS {
+        let from = scenario.guest.host;
+        let ([source, target], hosts) = (copies(scenario, from), &scenario.fixture.hosts);
+        let (uri, address) = (hosts[1 - from].hypervisor.uri(), format!("tcp://192.168.70.{}", 2 - from));
+        let switch = time_switch(source, target);
+        let arguments =
+            ["migrate", "--live", "--p2p", "--unsafe", &bandwidth, &scenario.guest.uid, &uri, &address];
+        hosts[from].hypervisor.virsh(&arguments).expect("libvirt moves it");
+        rounds.push(switch.join().expect("it moves"));
+        scenario.guest.host = 1 - from;
     }
     median(&rounds)
 }
@@ -84,28 +105,22 @@ async fn live_migration_compared_with_virsh() {
     let mut scenario = Scenario::open(fixture.await, "le500", None).await;
     assert_eq!(scenario.connection().run("mkdir /fill; mount -t tmpfs -o size=90% none /fill; echo $?"), "0");
     scenario.connection().fill(FILLED_MIB, "cat >/fill/memory");
-    let [time, pause, silence] = measure(&mut scenario).await;
+    let [time, pause, silence] = measure(&mut scenario, None).await;
     println!("local volume: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s");
     scenario.migrate(json!({ "pool": "nas" })).await;
-    let [time, pause, silence] = measure(&mut scenario).await;
-    println!("shared pool: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s");
+    let mut shared = Vec::new();
+    for bandwidth in BANDWIDTHS {
+        shared.push(measure(&mut scenario, bandwidth).await);
+    }
 
     // Both hypervisors see the source's files, so libvirt alone can move the guest, in clear text.
     scenario.fixture.hosts.iter_mut().for_each(|host| host.daemon.take().expect("it runs").kill());
-    let rounds = (0..ROUNDS).map(|round| {
-        let from = (scenario.guest.host + round) % 2;
-        let ([source, target], hosts) = (copies(&scenario, from), &scenario.fixture.hosts);
-        let (uri, address) = (hosts[1 - from].hypervisor.uri(), format!("tcp://192.168.70.{}", 2 - from));
-        let switch = time_switch(source, target);
-        let arguments = ["migrate", "--live", "--p2p", "--unsafe", &scenario.guest.uid, &uri, &address];
-        hosts[from].hypervisor.virsh(&arguments).expect("libvirt moves it");
-        switch.join().expect("it moves")
-    });
-    let [bare_time, bare_pause] = median(&rounds.collect::<Vec<_>>());
-    println!("virsh migrate: {bare_time:.2} s, paused for {bare_pause:.3} s");
-    println!(
-        "shared pool: {:.2} times the time, {:.2} times the pause",
-        time / bare_time,
-        pause / bare_pause
-    );
+    for (bandwidth, [time, pause, silence]) in BANDWIDTHS.into_iter().zip(shared) {
+        let [bare_time, bare_pause] = measure_virsh(&mut scenario, bandwidth);
+        println!(
+            "shared pool, MiB/s {bandwidth:?}: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s"
+        );
+        println!("  virsh migrate: {bare_time:.2} s, paused for {bare_pause:.3} s");
+        println!("  {:.2} times the time, {:.2} times the pause", time / bare_time, pause / bare_pause);
+    }
 }
