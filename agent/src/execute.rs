@@ -15,11 +15,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use uuid::Uuid;
 
-mod keys;
 mod overlay;
 mod quiesce;
 mod snapshot;
 mod uefi_variables;
+mod volume_access;
 
 pub use quiesce::QuiesceError;
 
@@ -154,6 +154,7 @@ impl Executor {
             }
             Action::GrowVolume { volume, size_bytes } => self.disks.volume(*volume)?.grow(*size_bytes)?,
             Action::GrowRunning { instance, volume, size_bytes } => {
+                self.check_responding(*volume)?;
                 self.reload_after(&[*volume], self.hypervisor.grow_disk(*instance, *volume, *size_bytes))?;
             }
             Action::CopySnapshot { from, volume, size_bytes, base } => {
@@ -215,7 +216,7 @@ impl Executor {
                 return Err(ActionError::HostRefused);
             }
             Action::Start(uid) => {
-                self.give_ceph_keys_of(*uid)?;
+                self.volumes_of(*uid).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
                 self.hypervisor.start(*uid)?;
             }
             Action::HotPlugNic { instance, network, nic } => {
@@ -225,14 +226,20 @@ impl Executor {
             Action::AttachNic { network, nic } => self.networks()?.attach(*network, *nic)?,
             Action::EnableLink(uid, tap) => self.hypervisor.enable_link(*uid, tap)?,
             Action::AttachDisk(uid, disk) => {
-                self.give_ceph_key(disk.volume)?;
+                self.prepare_to_open(disk.volume)?;
                 self.hypervisor.attach_disk(*uid, disk)?;
             }
-            Action::DetachDisk { instance, volume } => self.hypervisor.detach_disk(*instance, *volume)?,
-            Action::LimitDisk(uid, disk) => self.hypervisor.limit_disk(*uid, disk)?,
+            Action::DetachDisk { instance, volume } => {
+                self.check_responding(*volume)?;
+                self.hypervisor.detach_disk(*instance, *volume)?;
+            }
+            Action::LimitDisk(uid, disk) => {
+                self.check_responding(disk.volume)?;
+                self.hypervisor.limit_disk(*uid, disk)?;
+            }
             Action::Resume(uid) => {
                 // Encrypted volumes are opened only now.
-                self.give_ceph_keys_of(*uid)?;
+                self.volumes_of(*uid).into_iter().try_for_each(|volume| self.give_ceph_key(volume))?;
                 self.hypervisor.resume(*uid)?;
             }
             Action::ResumeAfterFullDisk(uid) => self.hypervisor.resume_after_full_disk(*uid)?,

@@ -238,7 +238,7 @@ fn snapshots(
     failure: Option<wire::Failure>,
 ) -> Option<wire::Snapshots> {
     let desired = &record.volume;
-    let VolumeState::File(file) = world.volumes.get(&desired.uid)? else { return None };
+    let VolumeState::Exists(file) = world.volumes.get(&desired.uid)? else { return None };
     if desired.snapshots.is_empty() && desired.restore.is_none() {
         return None;
     }

@@ -87,7 +87,7 @@ pub struct SessionContext {
     pub networks: Option<Arc<Networks>>,
     /// The observations to report.
     pub observations: Observations,
-    /// The storage pools in Ceph, which are told of a drain.
+    /// The storage pools in Ceph, which follow drains and the epochs of volumes.
     pub ceph: crate::disk::ceph::CephPools,
     /// The console server.
     pub consoles: Consoles,
@@ -356,6 +356,7 @@ fn accept(context: &SessionContext, message: wire::Desired) -> Result<bool, Sess
     }
     let passed = desired.orders.iter().flatten().filter(|(_, order)| **order == door::OrphanOrder::LetGo);
     passed.for_each(|(volume, _)| _ = context.ledger.keys().forget(*volume));
+    desired.volumes.iter().for_each(|volume| context.ceph.note_epoch(volume));
     let (stamp, is_full) = (desired.stamp.clone(), desired.is_full);
     let outcome = {
         let mut ledger = context.ledger.lock();

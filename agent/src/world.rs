@@ -1,12 +1,12 @@
-//! The observed state of this host. Every observation starts afresh; nothing is cached.
+//! The observed state of this host. Every observation starts afresh, except for the cached metadata of volumes in Ceph.
 //!
 //! Only objects in the ledger, or a subset of them, are observed. A full observation also lists all domains, so that unexpected ones
 //! can be reported.
 
 use crate::desired::{Blob, Presence};
 use crate::disk::image::{ImageState, ImageStore};
-use crate::disk::source::RbdAccess;
-use crate::disk::volume::VolumeFile;
+use crate::disk::source::{DiskSource, RbdAccess};
+use crate::disk::volume::VolumeMetadata;
 use crate::disk::{DiskError, Disks};
 use crate::layout::DataDir;
 use crate::ledger::{LedgerSnapshot, VolumeRecord};
@@ -24,7 +24,7 @@ pub struct ObservedHost {
     pub domains: Option<BTreeMap<Uuid, Domain>>,
     /// Volumes that have a file.
     pub volumes: BTreeMap<Uuid, VolumeState>,
-    /// The volumes in usable Ceph pools, with this host's access to each.
+    /// The volumes in Ceph, with this host's access to each.
     pub in_ceph: BTreeMap<Uuid, RbdAccess>,
     /// Volumes on which a migration has left an overlay.
     pub overlays: BTreeSet<Uuid>,
@@ -50,11 +50,11 @@ pub struct ObservedHost {
     pub pools: Option<Vec<Pool>>,
 }
 
-/// A volume's file.
+/// The observed state of a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VolumeState {
-    /// A valid file.
-    File(VolumeFile),
+    /// A valid file or RBD image.
+    Exists(VolumeMetadata),
     /// The file exists but is unreadable; holds the error for operators.
     Unreadable(String),
     /// The volume's storage pool is unusable; holds the error for operators.
@@ -137,22 +137,25 @@ impl ObservedHost {
     /// Returns a volume's state, or `None` if it does not exist. Notes its overlay, and its pool if that is in Ceph.
     fn observe_volume(&mut self, record: &VolumeRecord, disks: &dyn Disks) -> Option<VolumeState> {
         let (uid, is_desired) = (record.volume.uid, record.volume.presence == Presence::Present);
+        let link = record.volume.pool.as_ref().filter(|_| record.listed).map(|pool| disks.link(uid, pool));
+        // After the link, which a step may be creating.
         let driver = disks.volume(uid);
-        self.overlays.extend(driver.as_ref().is_ok_and(|driver| driver.has_overlay()).then_some(uid));
-        if let Some(pool) = record.volume.pool.as_ref().filter(|_| record.listed) {
-            let link = match disks.link(uid, pool) {
-                Ok(link) => link,
-                Err(error) => return Some(VolumeState::Unreachable(error.to_string())),
-            };
-            self.in_ceph.extend(link.rbd.map(|access| (uid, access)));
-            match (link.exists, is_desired || link.may_have_data) {
-                (true, false) => return Some(VolumeState::LinkOnly),
-                (false, true) => return Some(VolumeState::Unlinked),
-                _ => {}
+        if let Ok(driver) = &driver {
+            self.overlays.extend(driver.has_overlay().then_some(uid));
+            if let DiskSource::Rbd(access) = driver.source() {
+                self.in_ceph.insert(uid, access);
             }
         }
+        match link {
+            Some(Err(error)) => return Some(VolumeState::Unreachable(error.to_string())),
+            Some(Ok(link)) if link.exists != (is_desired || link.may_have_data) => {
+                self.in_ceph.extend(link.rbd.map(|access| (uid, access)));
+                return Some(if link.exists { VolumeState::LinkOnly } else { VolumeState::Unlinked });
+            }
+            _ => {}
+        }
         match driver.and_then(|driver| driver.observe()) {
-            Ok(file) => file.map(VolumeState::File),
+            Ok(file) => file.map(VolumeState::Exists),
             Err(DiskError::NotLoaded) => Some(VolumeState::Unlinked),
             Err(error) => Some(VolumeState::Unreadable(error.to_string())),
         }

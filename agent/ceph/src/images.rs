@@ -1,6 +1,7 @@
 //! Queries about the RBD images of a pool.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -14,12 +15,11 @@ use crate::{CephError, CephPool};
 const DIFF_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// An RBD image.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct ImageInfo {
     /// The image's size.
+    #[serde(rename = "size")]
     pub size_bytes: u64,
-    /// Name of the image that it is a clone of.
-    pub parent: Option<String>,
 }
 
 /// A snapshot of an RBD image.
@@ -35,16 +35,15 @@ pub struct ImageSnapshot {
     pub taken_unix_ms: i64,
 }
 
-/// The output of `rbd info`.
+/// The output of `rbd status`.
 #[derive(Deserialize)]
-struct InfoReply {
-    size: u64,
-    parent: Option<ParentReply>,
+struct StatusReply {
+    watchers: Vec<Watcher>,
 }
 
 #[derive(Deserialize)]
-struct ParentReply {
-    image: String,
+struct Watcher {
+    address: String,
 }
 
 /// An entry of `rbd diff`.
@@ -58,9 +57,7 @@ impl CephPool {
     /// Describes an image; `None` if it does not exist.
     pub fn image(&self, image: &str) -> Result<Option<ImageInfo>, CephError> {
         match self.access().call("rbd", &["info", image]).json() {
-            Ok(InfoReply { size, parent }) => {
-                Ok(Some(ImageInfo { size_bytes: size, parent: parent.map(|parent| parent.image) }))
-            }
+            Ok(info) => Ok(Some(info)),
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error),
         }
@@ -81,6 +78,20 @@ impl CephPool {
         let clones: Vec<serde_json::Value> =
             self.access().call("rbd", &["children", "--all", image]).json()?;
         Ok(!clones.is_empty())
+    }
+
+    /// Returns the addresses of the clients that have an image open. Ceph keeps listing one that has crashed for 30 s.
+    pub fn watchers(&self, image: &str) -> Result<Vec<IpAddr>, CephError> {
+        let status: StatusReply = self.access().call("rbd", &["status", image]).json()?;
+        // An address has the form `IP:PORT/NONCE`.
+        let parse = |watcher: &Watcher| watcher.address.split('/').next()?.parse::<SocketAddr>().ok();
+        let address = |watcher: &Watcher| {
+            let cause = format!("{:?} is not a client's address", watcher.address);
+            parse(watcher)
+                .map(|address| address.ip())
+                .ok_or(CephError::Unreadable { command: "rbd status".to_owned(), cause })
+        };
+        status.watchers.iter().map(address).collect()
     }
 
     /// Returns the ranges of a snapshot that were written or discarded since the snapshot `since`, or ever. Reads no data.

@@ -1,10 +1,10 @@
 //! This host's connections to storage pools in Ceph, as `rempart-agent ceph` has written them.
 //!
-//! Invariant: no function here waits for Ceph. Each pool is checked by a thread of its own, and callers get the last result.
+//! Invariant: no caller waits for Ceph. Each pool is checked by a thread of its own, and callers get the last result.
 
-use super::volume::VolumeFile;
+use super::volume::VolumeMetadata;
 use super::{DiskError, usage};
-use crate::desired::VolumePool;
+use crate::desired::{Volume, VolumePool};
 use rempart_ceph::{CephPool, Health, PoolStatus};
 use rempart_proto::agent::v1 as wire;
 use std::collections::{BTreeMap, HashMap};
@@ -76,6 +76,17 @@ impl CephPools {
         self.statuses();
     }
 
+    /// Forgets the metadata of a volume whose epoch has changed: another host may have had it meanwhile.
+    pub fn note_epoch(&self, volume: &Volume) {
+        if volume.pool.as_ref().is_some_and(|pool| self.has(&pool.name)) {
+            let mut cached = lock(&self.metadata.0);
+            let entry = cached.entry(volume.uid).or_default();
+            if entry.epoch != volume.epoch {
+                *entry = CacheEntry { epoch: volume.epoch, loaded: None };
+            }
+        }
+    }
+
     /// Returns whether a pool of this name is connected.
     pub(super) fn has(&self, name: &str) -> bool {
         !self.directory.as_os_str().is_empty() && !name.starts_with('.') && self.path(name).is_dir()
@@ -141,30 +152,34 @@ fn report(id: Uuid, PoolStatus { used_bytes, free_bytes, health }: PoolStatus) -
     }
 }
 
-/// The last known metadata of volumes in Ceph; `None` for one that does not exist. Cheap to clone.
+/// The last known metadata of volumes in Ceph. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(super) struct MetadataCache(Arc<Mutex<HashMap<Uuid, Option<VolumeFile>>>>);
+pub(super) struct MetadataCache(Arc<Mutex<HashMap<Uuid, CacheEntry>>>);
+
+#[derive(Debug, Default)]
+struct CacheEntry {
+    epoch: u64,
+    /// The result of the last successful read, which is `None` for a volume that does not exist.
+    loaded: Option<Option<VolumeMetadata>>,
+}
 
 impl MetadataCache {
-    pub(super) fn get(&self, volume: Uuid) -> Result<Option<VolumeFile>, DiskError> {
-        lock(&self.0).get(&volume).cloned().ok_or(DiskError::NotLoaded)
+    pub(super) fn get(&self, volume: Uuid) -> Result<Option<VolumeMetadata>, DiskError> {
+        lock(&self.0).get(&volume).and_then(|entry| entry.loaded.clone()).ok_or(DiskError::NotLoaded)
     }
 
     /// Stores and returns the outcome of reading a volume's metadata. After a failure, it is unknown.
     pub(super) fn update(
         &self,
         volume: Uuid,
-        loaded: Result<Option<VolumeFile>, DiskError>,
-    ) -> Result<Option<VolumeFile>, DiskError> {
-        match &loaded {
-            Ok(metadata) => _ = lock(&self.0).insert(volume, metadata.clone()),
-            Err(_) => self.forget(volume),
-        }
+        loaded: Result<Option<VolumeMetadata>, DiskError>,
+    ) -> Result<Option<VolumeMetadata>, DiskError> {
+        lock(&self.0).entry(volume).or_default().loaded = loaded.as_ref().ok().cloned();
         loaded
     }
 
     pub(super) fn forget(&self, volume: Uuid) {
-        lock(&self.0).remove(&volume);
+        lock(&self.0).entry(volume).or_default().loaded = None;
     }
 }
 

@@ -7,7 +7,7 @@ use super::DiskError;
 use super::saved_variables::SavePoint;
 use super::source::DiskSource;
 use super::tool_image::ToolImage;
-use super::volume::VolumeFile;
+use super::volume::VolumeMetadata;
 use crate::desired::Blob;
 use rempart_vault::Generation;
 use std::ops::Range;
@@ -27,11 +27,15 @@ pub trait VolumeDriver: Send + Sync {
     fn ceph_key(&self) -> Result<Option<Vec<u8>>, DiskError> {
         Ok(None)
     }
+    /// Fails if another host has the volume open. A file needs no check, because QEMU locks it.
+    fn check_unshared(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
 
     /// Returns the volume's metadata, or `None` if it does not exist. Fails with [`DiskError::NotLoaded`] instead of waiting for Ceph.
-    fn observe(&self) -> Result<Option<VolumeFile>, DiskError>;
+    fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError>;
     /// Reads the metadata from the storage. Required after the hypervisor or another host has changed the volume.
-    fn reload(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn reload(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         self.observe()
     }
 
@@ -62,7 +66,7 @@ pub trait VolumeDriver: Send + Sync {
     /// Saves encoded UEFI variables durably, or deletes the saved ones if `encoded` is `None`.
     fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError>;
 
-    /// Returns sorted ranges that include all of a snapshot's data; `None` if QEMU's tools know them.
+    /// Returns sorted ranges that include all of a snapshot's data; `None` if NBD's block status reports them.
     fn written_ranges(&self, _snapshot: Uuid) -> Result<Option<Vec<Range<u64>>>, DiskError> {
         Ok(None)
     }
@@ -99,7 +103,7 @@ pub trait VolumeDriver: Send + Sync {
 
 /// The initial content of a volume.
 pub enum VolumeContent<'a> {
-    /// None.
+    /// An empty disk.
     Blank,
     /// A base image, whose data the driver shares with other volumes if it can.
     Image(&'a BaseImage),

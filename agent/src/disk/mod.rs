@@ -64,7 +64,7 @@ pub trait VolumeStore {
 /// The origin of a new volume's data.
 #[derive(Debug, Clone, Copy)]
 pub enum VolumeOrigin<'a> {
-    /// None.
+    /// An empty disk.
     Blank,
     /// A verified base image.
     Image(&'a Blob),
@@ -187,6 +187,9 @@ pub enum DiskError {
     /// The metadata of a volume in Ceph is not in memory.
     #[error("the volume's metadata has not been read from Ceph yet")]
     NotLoaded,
+    /// A Ceph client on another host has the volume open.
+    #[error("the Ceph client at {0} has the volume open; stop that guest, or power its host off")]
+    OpenElsewhere(std::net::IpAddr),
     /// The snapshot does not exist, or cannot be read at the moment.
     #[error("snapshot {0} cannot be read: {1}")]
     SnapshotUnreadable(Uuid, &'static str),

@@ -6,7 +6,7 @@
 use super::driver::{BaseImage, VolumeContent, VolumeDriver};
 use super::image::{ImageState, ImageStore};
 use super::seed;
-use super::volume::VolumeFile;
+use super::volume::VolumeMetadata;
 use super::{DiskError, GuestFiles, ImageCache, VolumeOrigin, VolumeStore};
 use crate::desired::{Blob, Seed};
 use crate::layout::DataDir;
@@ -32,7 +32,7 @@ pub struct SimulatedDisks {
 
 #[derive(Debug, Default)]
 struct State {
-    volumes: HashMap<Uuid, VolumeFile>,
+    volumes: HashMap<Uuid, VolumeMetadata>,
     captures: BTreeMap<Uuid, BTreeSet<Uuid>>,
     images: BTreeSet<Blob>,
     seeds: HashMap<Uuid, String>,

@@ -56,7 +56,7 @@ impl ToolLimits {
 
 /// The metadata of a volume's file or RBD image.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VolumeFile {
+pub struct VolumeMetadata {
     /// Size of the disk a guest sees.
     pub virtual_size_bytes: u64,
     /// The backing file and its format.
@@ -68,7 +68,7 @@ pub struct VolumeFile {
 }
 
 /// Reads a volume file's metadata. Returns `None` if the file does not exist.
-pub fn read(path: &Path) -> Result<Option<VolumeFile>, DiskError> {
+pub fn read(path: &Path) -> Result<Option<VolumeMetadata>, DiskError> {
     let at = DiskError::at(path);
     let file = match File::open(path) {
         Ok(file) => file,
@@ -80,7 +80,7 @@ pub fn read(path: &Path) -> Result<Option<VolumeFile>, DiskError> {
     let header = Header::parse(&window[..filled]).map_err(|error| at(io::Error::other(error)))?;
     let format = header.backing_format.unwrap_or_default();
     let snapshots = if header.snapshots > 0 { snapshots::read(&file).map_err(&at)? } else { BTreeMap::new() };
-    Ok(Some(VolumeFile {
+    Ok(Some(VolumeMetadata {
         virtual_size_bytes: header.virtual_size_bytes,
         encrypted: header.encrypted,
         base: header.backing_file.map(|file| (PathBuf::from(file), format)),

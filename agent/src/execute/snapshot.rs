@@ -27,10 +27,9 @@ impl Executor {
             let take = || self.hypervisor.take_snapshot(guest, snapshot, &own);
             let taken = if quiesce { self.while_frozen(guest, take) } else { take().map_err(Into::into) };
             // The guest may have been thawed before the snapshot was complete.
-            if quiesce && taken.is_err() {
-                self.drop_snapshot(snapshot, volumes)?;
-            }
-            self.reload_after(&own, taken)?;
+            let dropped =
+                if quiesce && taken.is_err() { self.drop_snapshot(snapshot, volumes) } else { Ok(()) };
+            self.reload_after(&own, dropped.and(taken))?;
         }
         Ok(())
     }
@@ -43,8 +42,9 @@ impl Executor {
     ) -> Result<(), ActionError> {
         for (volume, guest) in volumes {
             let driver = self.disks.volume(*volume)?;
+            let exists = driver.reload()?.is_some_and(|file| file.snapshots.contains_key(&snapshot));
             driver.save_uefi_variables(SavePoint::Snapshot(snapshot), None)?;
-            if !driver.reload()?.is_some_and(|file| file.snapshots.contains_key(&snapshot)) {
+            if !exists {
                 continue;
             }
             match guest.filter(|_| !driver.drops_snapshots_online()) {

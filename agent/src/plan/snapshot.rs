@@ -6,14 +6,14 @@
 use super::volume::{VolumeUsers, users};
 use super::{Action, Claim, ObjectPlan, PlanInput, Progress};
 use crate::desired::{Presence, Snapshot, Volume};
-use crate::disk::volume::VolumeFile;
+use crate::disk::volume::VolumeMetadata;
 use crate::world::VolumeState;
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
 /// Returns the next snapshot step, or `None` if there is none or the state is unknown. Snapshots do not affect the volume's
 /// progress.
-pub(super) fn plan(input: PlanInput<'_>, volume: &Volume, file: &VolumeFile) -> Option<ObjectPlan> {
+pub(super) fn plan(input: PlanInput<'_>, volume: &Volume, file: &VolumeMetadata) -> Option<ObjectPlan> {
     let is_deleted = |snapshot: &&Snapshot| {
         snapshot.presence == Presence::Absent && file.snapshots.contains_key(&snapshot.uid)
     };
@@ -48,20 +48,20 @@ fn is_pending(input: PlanInput<'_>, volume: Uuid, snapshot: &Snapshot) -> bool {
     if !is_open || snapshot.volumes.iter().min() != Some(&volume) {
         return false;
     }
-    let files: Option<Vec<&VolumeFile>> =
+    let files: Option<Vec<&VolumeMetadata>> =
         snapshot.volumes.iter().map(|uid| file_of(input, *uid, snapshot)).collect();
     files.is_some_and(|files| !files.iter().all(|file| file.snapshots.contains_key(&snapshot.uid)))
 }
 
 /// Returns the file of a volume that belongs to `snapshot` and is ready for it.
-fn file_of<'a>(input: PlanInput<'a>, volume: Uuid, snapshot: &Snapshot) -> Option<&'a VolumeFile> {
+fn file_of<'a>(input: PlanInput<'a>, volume: Uuid, snapshot: &Snapshot) -> Option<&'a VolumeMetadata> {
     let record = input.ledger.volumes.get(&volume).filter(|record| record.listed)?;
     let is_in = record.volume.snapshots.iter().any(|other| other.uid == snapshot.uid);
     if input.world.overlays.contains(&volume) {
         return None;
     }
     match input.world.volumes.get(&volume) {
-        Some(VolumeState::File(file)) if is_in && record.volume.presence == Presence::Present => Some(file),
+        Some(VolumeState::Exists(file)) if is_in && record.volume.presence == Presence::Present => Some(file),
         _ => None,
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::desired::{Disk, Hardware, ImageFormat, Instance, Power, Presence, Stamp, Volume};
 use crate::disk::image::{ImageState, ImageStore};
 use crate::disk::seed;
-use crate::disk::volume::VolumeFile;
+use crate::disk::volume::VolumeMetadata;
 use crate::ledger::VolumeRecord;
 use crate::ledger::power::PowerStep;
 use crate::vm::{AttachedDevices, Domain, OffCause};
@@ -222,9 +222,9 @@ impl Fixture {
         plan(PlanInput { ledger, world, host, pressed })
     }
 
-    pub(super) fn file(&mut self, volume: Uuid) -> &mut VolumeFile {
+    pub(super) fn file(&mut self, volume: Uuid) -> &mut VolumeMetadata {
         match self.world.volumes.get_mut(&volume) {
-            Some(VolumeState::File(file)) => file,
+            Some(VolumeState::Exists(file)) => file,
             other => panic!("{volume}: {other:?}"),
         }
     }
@@ -290,35 +290,35 @@ impl Fixture {
                     assert_eq!(self.world.images[blob], ImageState::Verified, "made from unverified bytes");
                     (self.host.images.file(blob), blob.format.name().to_owned())
                 });
-                let file = VolumeFile {
+                let file = VolumeMetadata {
                     virtual_size_bytes: *size_bytes,
                     base,
                     encrypted: self.ledger.volumes[volume].volume.encrypted,
                     snapshots: Default::default(),
                 };
-                let former = self.world.volumes.insert(*volume, VolumeState::File(file));
+                let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
                 assert_eq!(former, None, "overwritten");
             }
             Action::RestoreBackup { volume, size_bytes } | Action::CopyUpload { volume, size_bytes, .. } => {
-                let file = VolumeFile {
+                let file = VolumeMetadata {
                     virtual_size_bytes: *size_bytes,
                     base: None,
                     encrypted: self.ledger.volumes[volume].volume.encrypted,
                     snapshots: Default::default(),
                 };
-                let former = self.world.volumes.insert(*volume, VolumeState::File(file));
+                let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
                 assert_eq!(former, None, "overwritten");
             }
             Action::CopySnapshot { from, volume, size_bytes, .. } => {
                 let source = self.file(from.volume).clone();
                 assert!(source.snapshots.contains_key(&from.snapshot), "copied before it was taken");
-                let file = VolumeFile {
+                let file = VolumeMetadata {
                     virtual_size_bytes: *size_bytes,
                     base: source.base,
                     encrypted: false,
                     snapshots: Default::default(),
                 };
-                let former = self.world.volumes.insert(*volume, VolumeState::File(file));
+                let former = self.world.volumes.insert(*volume, VolumeState::Exists(file));
                 assert_eq!(former, None, "overwritten");
             }
             Action::LinkVolume(uid, _) => _ = self.world.volumes.remove(uid),
@@ -344,12 +344,12 @@ impl Fixture {
             }
             Action::GrowVolume { volume, size_bytes } => {
                 assert!(!self.is_running(), "resized under a guest");
-                let Some(VolumeState::File(file)) = self.world.volumes.get_mut(volume) else { panic!() };
+                let Some(VolumeState::Exists(file)) = self.world.volumes.get_mut(volume) else { panic!() };
                 file.virtual_size_bytes = *size_bytes;
             }
             Action::GrowRunning { instance, volume, size_bytes } => {
                 assert!(self.is_running() && *instance == INSTANCE, "no running guest");
-                let Some(VolumeState::File(file)) = self.world.volumes.get_mut(volume) else { panic!() };
+                let Some(VolumeState::Exists(file)) = self.world.volumes.get_mut(volume) else { panic!() };
                 file.virtual_size_bytes = *size_bytes;
             }
             Action::DeleteVolume(volume) => {

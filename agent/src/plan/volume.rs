@@ -3,7 +3,7 @@
 use super::{Action, Claim, ObjectPlan, Obstacle, PlanInput, Progress, snapshot};
 use crate::desired::{Object, Presence, Restore, Volume};
 use crate::disk::image::ImageState;
-use crate::disk::volume::VolumeFile;
+use crate::disk::volume::VolumeMetadata;
 use crate::vm::Domain;
 use crate::world::VolumeState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,7 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
         (Presence::Present, Some(VolumeState::Unreadable(why))) => {
             ObjectPlan::blocked(Obstacle::VolumeUnreadable(why.clone()))
         }
-        (Presence::Present, Some(VolumeState::File(file))) => match mismatch(input, volume, file) {
+        (Presence::Present, Some(VolumeState::Exists(file))) => match mismatch(input, volume, file) {
             None => snapshot::plan(input, volume, file).unwrap_or_else(|| capture(input, volume)),
             Some(FileMismatch::ToRestore(desired)) => restore(input, volume.uid, file, desired),
             Some(FileMismatch::HasOverlay) => merge(input, volume.uid),
@@ -86,7 +86,7 @@ fn check_file(input: PlanInput<'_>, volume: Uuid, accept: impl FnOnce(Option<Fil
     record.volume.presence == Presence::Present
         && !input.ledger.is_held(Object::Volume(volume))
         && match input.world.volumes.get(&volume) {
-            Some(VolumeState::File(file)) => accept(mismatch(input, &record.volume, file)),
+            Some(VolumeState::Exists(file)) => accept(mismatch(input, &record.volume, file)),
             _ => false,
         }
 }
@@ -98,7 +98,7 @@ enum FileMismatch {
     Obstacle(Obstacle),
 }
 
-fn mismatch(input: PlanInput<'_>, volume: &Volume, file: &VolumeFile) -> Option<FileMismatch> {
+fn mismatch(input: PlanInput<'_>, volume: &Volume, file: &VolumeMetadata) -> Option<FileMismatch> {
     let base =
         volume.source.as_ref().map(|blob| (input.host.images.file(blob), blob.format.name().to_owned()));
     if file.base != base.filter(|_| volume.pool.is_none() && volume.encrypted_source.is_none())
@@ -176,7 +176,7 @@ fn create(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
 }
 
 /// Plans a rollback. Controllers request one only while no guest is on; a guest that is running anyway is not disturbed.
-fn restore(input: PlanInput<'_>, volume: Uuid, file: &VolumeFile, desired: Restore) -> ObjectPlan {
+fn restore(input: PlanInput<'_>, volume: Uuid, file: &VolumeMetadata, desired: Restore) -> ObjectPlan {
     let Some(domains) = &input.world.domains else { return ObjectPlan::idle(Progress::Unknown) };
     if !file.snapshots.contains_key(&desired.snapshot) {
         return ObjectPlan::blocked(Obstacle::SnapshotLost);

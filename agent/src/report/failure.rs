@@ -37,12 +37,12 @@ pub fn of_obstacle(obstacle: &Obstacle) -> Failure {
         Obstacle::SnapshotLost => failure(
             "SnapshotLost",
             "The snapshot to restore from is missing from the volume. An operator must investigate.",
-            "the volume's file lacks the snapshot (qemu-img snapshot -l -U)",
+            "the volume lacks the snapshot (qemu-img snapshot -l -U, or rbd snap ls)",
         ),
         Obstacle::VolumeLost => failure(
             "VolumeLost",
             "The volume's data is missing. An operator must investigate.",
-            "a domain was defined with this volume, but its file no longer exists; it is not recreated",
+            "a domain was defined with this volume, but its file or RBD image no longer exists; it is not recreated",
         ),
         Obstacle::VolumeMismatch => failure(
             "VolumeMismatch",
@@ -164,6 +164,11 @@ fn of_disk_error(error: &DiskError) -> Failure {
         DiskError::SnapshotTooLarge { .. } => failure(
             "SnapshotTooLarge",
             "The source volume grew before the snapshot was taken. Delete this copy, and create it again with the source's current size.",
+            error,
+        ),
+        DiskError::OpenElsewhere(_) => failure(
+            "VolumeMayBeInUse",
+            "The volume may still be in use. An operator must investigate.",
             error,
         ),
         DiskError::Pool { .. } => of_obstacle(&Obstacle::PoolUnavailable(error.to_string())),

@@ -176,7 +176,7 @@ async fn volumes_in_ceph_are_backed_up_exported_and_rolled_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_ceph_stalls_only_its_own_volumes() {
-    let mut lab = Lab::open(1).await;
+    let mut lab = Lab::open_with(1, &[("REMPART_AGENT_VCPUS", "16")]).await;
     let (ceph, home) = (CephStorage::start(&lab).await, tempfile::tempdir().expect("a home"));
     create_sku(&lab.operator, "zz-local", &[]).await;
     let uid = start_guest(&lab, "web").await;

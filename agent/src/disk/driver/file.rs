@@ -4,7 +4,7 @@ use super::{BaseImage, RestoreDestination, SnapshotView, VolumeContent, VolumeDr
 use crate::disk::saved_variables::{SavePoint, SavedVariables};
 use crate::disk::source::DiskSource;
 use crate::disk::tool_image::ToolImage;
-use crate::disk::volume::{self, ToolLimits, VolumeFile};
+use crate::disk::volume::{self, ToolLimits, VolumeMetadata};
 use crate::disk::volume_path::VolumePath;
 use crate::disk::{DiskError, overlay, snapshots};
 use crate::durable;
@@ -89,7 +89,7 @@ impl VolumeDriver for FileVolume {
         DiskSource::File(self.own.clone())
     }
 
-    fn observe(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         volume::read(&self.own)
     }
 

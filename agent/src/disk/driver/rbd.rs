@@ -4,15 +4,16 @@
 //!   volume-UID              a raw image; if encrypted, with a LUKS header before the data
 //!   volume-UID@SNAPSHOT     its snapshots, named by uid
 //!   volume-UID.unfinished   the image while it is being created
-//!   rempart.UID             a RADOS object, whose attributes hold UEFI variables and the last backup
+//!   rempart.UID             a RADOS object, whose attributes hold UEFI variables, the base image and the last backup
 //! ```
 //!
 //! Only the volume's host changes it, so its metadata is cached, and observing a volume never waits for Ceph.
 
 mod backup_base;
 mod base_image;
-mod image;
+pub(super) mod image;
 mod luks;
+pub(super) mod watchers;
 
 use super::{RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
 use crate::disk::DiskError;
@@ -20,9 +21,9 @@ use crate::disk::ceph::MetadataCache;
 use crate::disk::saved_variables::SavePoint;
 use crate::disk::source::{DiskSource, rbd_image_name};
 use crate::disk::tool_image::ToolImage;
-use crate::disk::volume::VolumeFile;
+use crate::disk::volume::VolumeMetadata;
 use crate::keys::VolumeKey;
-use image::RbdImage;
+use image::{RbdImage, Shrinking};
 use rempart_ceph::CephPool;
 use rempart_vault::Generation;
 use std::ops::Range;
@@ -53,12 +54,12 @@ impl RbdVolume {
         format!("rempart.{}", self.uid)
     }
 
-    fn load(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn load(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         let image = self.image();
         let Some(info) = image.info()? else { return Ok(None) };
         let header_bytes = luks::header_bytes(&image)?;
         let snapshots = image.snapshots()?.into_iter();
-        Ok(Some(VolumeFile {
+        Ok(Some(VolumeMetadata {
             virtual_size_bytes: info.size_bytes.saturating_sub(header_bytes),
             base: None,
             encrypted: header_bytes > 0,
@@ -115,7 +116,7 @@ impl RbdVolume {
                 write(RestoreDestination::Disk { image: &blank(size_bytes)?, reads_zeroes })?;
             }
         }
-        image.resize(size_bytes + luks::header_bytes(image)?)
+        image.resize(size_bytes + luks::header_bytes(image)?, Shrinking::Allowed)
     }
 
     /// Returns the ranges of the guest's disk that have changed since the RBD snapshot `since`, or ever.
@@ -135,11 +136,15 @@ impl VolumeDriver for RbdVolume {
         self.pool.key().map(Some).map_err(DiskError::at(&self.pool.config_file()))
     }
 
-    fn observe(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn check_unshared(&self) -> Result<(), DiskError> {
+        watchers::wait_for_other_hosts(&self.image())
+    }
+
+    fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         self.cache.get(self.uid)
     }
 
-    fn reload(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn reload(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         self.cache.update(self.uid, self.load())
     }
 
@@ -156,18 +161,18 @@ impl VolumeDriver for RbdVolume {
 
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
         let image = self.image();
-        self.changed(image.resize(size_bytes + luks::header_bytes(&image)?))
+        self.changed(image.resize(size_bytes + luks::header_bytes(&image)?, Shrinking::Refused))
     }
 
     fn delete(&self) -> Result<(), DiskError> {
         let delete = || {
-            for image in [self.unfinished_image(), self.image()] {
-                if let Some(info) = image.info()? {
-                    image.remove()?;
-                    info.parent.map(|parent| self.release_base_image(parent)).transpose()?;
-                }
+            if self.image().info()?.is_some() {
+                self.check_unshared()?;
             }
-            self.remove_base_image_remains()?;
+            // Also without an image of that name: an interrupted removal has moved it to the trash, and continues from there.
+            self.unfinished_image().remove()?;
+            self.image().remove()?;
+            self.release_base_image()?;
             Ok(self.pool.remove_object(&self.attributes_object())?)
         };
         self.changed(delete())
@@ -190,7 +195,8 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
-        self.forget_backup_base()?;
+        self.check_unshared()?;
+        self.forget_backups_before_rollback()?;
         self.changed(self.image().snapshot_command("rollback", &snapshot.to_string()).map_err(Into::into))
     }
 

@@ -90,6 +90,7 @@ impl Storage {
         driver.save_uefi_variables(SavePoint::Snapshot(small), Some(&"x".repeat(300_000))).unwrap();
         driver.take_snapshot(small).unwrap();
         driver.grow(24 * MIB).unwrap();
+        driver.grow(16 * MIB).unwrap_err();
         io(&*driver, "write -P 2 0 1M; write -P 5 20M 1M");
         driver.take_snapshot(large).unwrap();
         io(&*driver, "write -P 3 0 24M");

@@ -30,8 +30,12 @@ fn blob() -> Blob {
 fn contract(disks: &dyn Disks) {
     assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), None);
     disks.create_volume(VOLUME, MIB, VolumeOrigin::Blank).unwrap();
-    let file =
-        VolumeFile { virtual_size_bytes: MIB, base: None, encrypted: false, snapshots: Default::default() };
+    let file = VolumeMetadata {
+        virtual_size_bytes: MIB,
+        base: None,
+        encrypted: false,
+        snapshots: Default::default(),
+    };
     assert_eq!(disks.volume(VOLUME).unwrap().observe().unwrap(), Some(file.clone()));
     let again = disks.create_volume(VOLUME, 2 * MIB, VolumeOrigin::Blank).unwrap_err();
     assert!(matches!(again, DiskError::VolumeExists(_)), "{again:?}");

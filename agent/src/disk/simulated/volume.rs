@@ -6,7 +6,7 @@ use crate::disk::driver::{SnapshotView, VolumeContent, VolumeDriver};
 use crate::disk::saved_variables::SavePoint;
 use crate::disk::source::DiskSource;
 use crate::disk::tool_image::ToolImage;
-use crate::disk::volume::VolumeFile;
+use crate::disk::volume::VolumeMetadata;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -16,7 +16,7 @@ pub(super) struct SimulatedVolume<'a> {
 }
 
 impl SimulatedVolume<'_> {
-    fn change(&self, change: impl FnOnce(&mut VolumeFile)) -> Result<(), DiskError> {
+    fn change(&self, change: impl FnOnce(&mut VolumeMetadata)) -> Result<(), DiskError> {
         self.disks.lock().volumes.get_mut(&self.uid).map(change).ok_or_else(|| self.disks.missing(self.uid))
     }
 }
@@ -26,7 +26,7 @@ impl VolumeDriver for SimulatedVolume<'_> {
         DiskSource::File(self.disks.data.volume_file(self.uid))
     }
 
-    fn observe(&self) -> Result<Option<VolumeFile>, DiskError> {
+    fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         Ok(self.disks.lock().volumes.get(&self.uid).cloned())
     }
 
@@ -39,8 +39,12 @@ impl VolumeDriver for SimulatedVolume<'_> {
             VolumeContent::Image(base) => Some((base.file.clone(), base.blob.format.name().to_owned())),
             _ => None,
         };
-        let file =
-            VolumeFile { virtual_size_bytes: size_bytes, base, encrypted: false, snapshots: BTreeMap::new() };
+        let file = VolumeMetadata {
+            virtual_size_bytes: size_bytes,
+            base,
+            encrypted: false,
+            snapshots: BTreeMap::new(),
+        };
         volumes.insert(self.uid, file);
         Ok(())
     }

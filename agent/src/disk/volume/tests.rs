@@ -10,7 +10,7 @@ fn blank_volume_is_created_once_and_grows() {
     create(&path, 8 * MIB, None).unwrap();
     assert_eq!(
         read(&path).unwrap(),
-        Some(VolumeFile {
+        Some(VolumeMetadata {
             virtual_size_bytes: 8 * MIB,
             base: None,
             encrypted: false,
@@ -35,7 +35,7 @@ fn volume_records_its_backing_file_and_format() {
     let file = read(&path).unwrap().unwrap();
     assert_eq!(
         file,
-        VolumeFile {
+        VolumeMetadata {
             virtual_size_bytes: 8 * MIB,
             base: Some((base, "raw".into())),
             encrypted: false,
@@ -132,7 +132,7 @@ fn guest_data_is_never_parsed_as_a_header() {
         let after = read(&path).unwrap().unwrap();
         assert_eq!(
             after,
-            VolumeFile {
+            VolumeMetadata {
                 virtual_size_bytes: 16 * MIB,
                 base: before.base,
                 encrypted: false,

@@ -44,7 +44,7 @@ fn create_survives_crashes() {
     let domains = fixture.world.domains.as_ref().unwrap();
     assert_eq!(domains.len(), 1);
     assert!(domains[&INSTANCE].running);
-    let VolumeState::File(file) = &fixture.world.volumes[&VOLUME] else { panic!() };
+    let VolumeState::Exists(file) = &fixture.world.volumes[&VOLUME] else { panic!() };
     assert_eq!(file.base, Some((fixture.host.images.file(&blob()), "qcow2".into())));
 }
 

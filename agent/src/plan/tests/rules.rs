@@ -85,9 +85,13 @@ fn corrupt_image_is_fetched_again() {
 #[test]
 fn existing_volume_file_is_never_recreated() {
     let mut fixture = Fixture::desired();
-    let file =
-        VolumeFile { virtual_size_bytes: GIB, base: None, encrypted: false, snapshots: Default::default() };
-    fixture.world.volumes.insert(VOLUME, VolumeState::File(file));
+    let file = VolumeMetadata {
+        virtual_size_bytes: GIB,
+        base: None,
+        encrypted: false,
+        snapshots: Default::default(),
+    };
+    fixture.world.volumes.insert(VOLUME, VolumeState::Exists(file));
     assert_eq!(obstacle(&fixture, Object::Volume(VOLUME)), Some(Obstacle::VolumeMismatch));
     fixture.world.volumes.insert(VOLUME, VolumeState::Unreadable("garbage".into()));
     check(&fixture, &[]);

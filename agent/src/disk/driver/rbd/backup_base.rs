@@ -14,6 +14,8 @@ use uuid::Uuid;
 const PREFIX: &str = "backup-";
 /// The attribute that holds `SNAPSHOT GENERATION` while the last backup's snapshot still has its own name.
 const ATTRIBUTE: &str = "backup";
+/// The attribute that lists the snapshots that existed at the last rollback. A backup of one of them may still be running.
+const OUTDATED_ATTRIBUTE: &str = "before-rollback";
 
 impl RbdVolume {
     pub(super) fn mark_as_backup_base(&self, snapshot: Uuid, backup: Generation) -> Result<(), DiskError> {
@@ -38,14 +40,28 @@ impl RbdVolume {
         else {
             return Ok(image.snapshot_command("rm", &snapshot)?);
         };
+        if self
+            .pool
+            .attribute(&self.attributes_object(), OUTDATED_ATTRIBUTE)?
+            .is_some_and(|names| names.contains(&snapshot))
+        {
+            return Ok(image.snapshot_command("rm", &snapshot)?);
+        }
         // First, so that the mark can never apply to a later snapshot of this name.
         self.forget_backup_base()?;
         let [from, to] = [snapshot, format!("{PREFIX}{backup}")].map(|name| format!("{}@{name}", image.name));
         Ok(image.rbd(&["snap", "rename", &from, &to])?)
     }
 
-    /// Removes the mark and the kept snapshot. Also needed before a rollback, which RBD's diff does not report reliably.
-    pub(super) fn forget_backup_base(&self) -> Result<(), DiskError> {
+    /// Ensures that no diff spans a rollback, which replaces objects in a way that RBD's diff is not documented to report.
+    pub(super) fn forget_backups_before_rollback(&self) -> Result<(), DiskError> {
+        let names: Vec<_> = self.image().snapshots()?.into_iter().map(|found| found.name).collect();
+        self.pool.set_attribute(&self.attributes_object(), OUTDATED_ATTRIBUTE, Some(&names.join(" ")))?;
+        self.forget_backup_base()
+    }
+
+    /// Removes the mark and the kept snapshot.
+    fn forget_backup_base(&self) -> Result<(), DiskError> {
         let image = self.image();
         self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, None)?;
         let mut kept = image.snapshots()?.into_iter().filter(|found| found.name.starts_with(PREFIX));

@@ -9,8 +9,9 @@ use crate::disk::DiskError;
 use crate::disk::driver::BaseImage;
 use crate::disk::tool_image::ToolImage;
 
-const PREFIX: &str = "base-";
 const SNAPSHOT: &str = "base";
+/// The attribute that names a volume's base image. It outlives the clone, so that an interrupted deletion still finds that image.
+const ATTRIBUTE: &str = "base";
 
 impl RbdVolume {
     /// Returns the name that a base image has while this volume's host uploads or removes it.
@@ -20,7 +21,8 @@ impl RbdVolume {
 
     /// Creates `clone` from a base image, which is uploaded unless the pool has it.
     pub(super) fn clone_base_image(&self, base: &BaseImage, clone: &RbdImage<'_>) -> Result<(), DiskError> {
-        let name = format!("{PREFIX}{}.{}", base.blob.sha256, base.blob.format.name());
+        let name = format!("base-{}.{}", base.blob.sha256, base.blob.format.name());
+        self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, Some(&name))?;
         let shared = RbdImage { pool: &self.pool, name };
         if shared.info()?.is_none() {
             self.remove_base_image_remains()?;
@@ -44,22 +46,26 @@ impl RbdVolume {
         }
     }
 
-    /// Claims the parent of a removed clone for removal, if it has no other clone.
-    pub(super) fn release_base_image(&self, name: String) -> Result<(), DiskError> {
+    /// Removes the base image of a deleted volume, if it has no other clone.
+    pub(super) fn release_base_image(&self) -> Result<(), DiskError> {
+        let Some(name) = self.pool.attribute(&self.attributes_object(), ATTRIBUTE)? else { return Ok(()) };
         let shared = RbdImage { pool: &self.pool, name };
         self.remove_base_image_remains()?;
-        let claim = || match shared.name.starts_with(PREFIX) && !self.pool.has_clones(&shared.name)? {
-            true => shared.rename(&self.claimed_base_image()),
-            false => Ok(()),
+        let claim = || {
+            if self.pool.has_clones(&shared.name)? {
+                Ok(())
+            } else {
+                shared.rename(&self.claimed_base_image())
+            }
         };
         match claim() {
-            // Another host has claimed it.
-            Err(error) if error.is_not_found() => Ok(()),
-            outcome => Ok(outcome?),
+            // A missing image has been claimed by another host.
+            Err(error) if !error.is_not_found() => Err(error.into()),
+            _ => self.remove_base_image_remains(),
         }
     }
 
-    pub(super) fn remove_base_image_remains(&self) -> Result<(), DiskError> {
+    fn remove_base_image_remains(&self) -> Result<(), DiskError> {
         Ok(self.claimed_base_image().remove()?)
     }
 }

@@ -15,9 +15,16 @@ const OBJECT_BYTES: u64 = 4 << 20;
 const TIMEOUT: Duration = ToolLimits::COPY.time;
 
 /// An RBD image, which need not exist.
-pub(super) struct RbdImage<'a> {
-    pub(super) pool: &'a CephPool,
-    pub(super) name: String,
+pub(in crate::disk::driver) struct RbdImage<'a> {
+    pub(in crate::disk::driver) pool: &'a CephPool,
+    pub(in crate::disk::driver) name: String,
+}
+
+/// Whether a resize may cut data off.
+#[derive(PartialEq, Eq)]
+pub(super) enum Shrinking {
+    Allowed,
+    Refused,
 }
 
 impl RbdImage<'_> {
@@ -38,10 +45,13 @@ impl RbdImage<'_> {
         self.rbd(&["create", FEATURES, &format!("--size={size_bytes}B"), &self.name])
     }
 
-    pub(super) fn resize(&self, size_bytes: u64) -> Result<(), DiskError> {
+    pub(super) fn resize(&self, size_bytes: u64, shrinking: Shrinking) -> Result<(), DiskError> {
         // `rbd` refuses the present size.
         if self.info()?.is_none_or(|info| info.size_bytes != size_bytes) {
-            self.rbd(&["resize", "--allow-shrink", &format!("--size={size_bytes}B"), &self.name])?;
+            let size = format!("--size={size_bytes}B");
+            let mut arguments = vec!["resize", &size, &self.name];
+            arguments.extend((shrinking == Shrinking::Allowed).then_some("--allow-shrink"));
+            self.rbd(&arguments)?;
         }
         Ok(())
     }

@@ -1,9 +1,14 @@
 //! The suite on Ceph, and the behaviour that only RBD volumes have.
 
 use super::*;
+use crate::desired::Volume;
 use crate::disk::ceph::CephPools;
-use rempart_lab::Ceph;
+use crate::disk::driver::rbd::image::RbdImage;
+use crate::disk::driver::rbd::watchers;
+use crate::disk::source::rbd_image_name;
+use rempart_lab::{Ceph, WAIT_TIMEOUT, until_some};
 use rustix::process::Signal;
+use std::time::Duration;
 
 struct Cluster {
     ceph: Ceph,
@@ -29,11 +34,17 @@ impl Cluster {
         self.ceph.run("rbd", &["ls"]).unwrap().lines().map(str::to_owned).collect()
     }
 
-    #[track_caller]
-    fn assert_empty(&self) {
-        let objects = self.ceph.run("rados", &["--pool", "rbd", "ls"]).unwrap();
+    /// Waits until the pool has only its own objects. Ceph deletes the data of snapshots in the background.
+    fn wait_until_empty(&self) {
         let of_pool = ["rbd_directory", "rbd_info", "rbd_trash", "rbd_children"];
-        assert!(objects.lines().all(|object| of_pool.contains(&object)), "{objects}");
+        tokio::runtime::Runtime::new().unwrap().block_on(until_some(
+            "an empty pool",
+            WAIT_TIMEOUT,
+            || async {
+                let objects = self.ceph.run("rados", &["--pool", "rbd", "ls"]).unwrap();
+                if objects.lines().all(|object| of_pool.contains(&object)) { Ok(()) } else { Err(objects) }
+            },
+        ));
     }
 }
 
@@ -45,7 +56,9 @@ fn rbd_images_pass_the_suite() {
     hosts_share_a_base_image_until_its_last_clone_is_deleted(&cluster, &storage);
     backups_know_the_changes_since_their_base(&storage);
     snapshots_are_copied_between_files_and_ceph(&storage);
-    cluster.assert_empty();
+    client_of_another_host_is_noticed(&storage);
+    metadata_is_forgotten_with_its_epoch(&storage);
+    cluster.wait_until_empty();
     observing_never_waits_for_ceph(&cluster, &storage);
 }
 
@@ -55,7 +68,7 @@ fn encrypted_rbd_images_pass_the_suite_and_need_their_key() {
     let storage = Storage { encrypted: true, ..cluster.host("h1") };
     storage.check_all();
     backups_know_the_changes_since_their_base(&storage);
-    cluster.assert_empty();
+    cluster.wait_until_empty();
     let (uid, driver) = storage.create(8, VolumeContent::Blank);
     driver.take_snapshot(SNAPSHOTS[0]).unwrap();
     storage.volumes.keys.forget(uid);
@@ -107,6 +120,13 @@ fn backups_know_the_changes_since_their_base(storage: &Storage) {
     assert!(driver.observe().unwrap().unwrap().snapshots.keys().eq(&SNAPSHOTS[..1]));
     driver.restore_snapshot(SNAPSHOTS[0]).unwrap();
     assert_eq!(backup(5, Some(4)), [true; 3]);
+
+    let late = Generation { started_unix_ms: 1, backup: Uuid::from_u128(0xb6) };
+    driver.take_snapshot(late.backup).unwrap();
+    driver.restore_snapshot(SNAPSHOTS[0]).unwrap();
+    driver.record_backup(late.backup, late).unwrap();
+    driver.drop_snapshot(late.backup).unwrap();
+    assert_eq!(backup(7, Some(6)), [true; 3], "the rollback came during the base's backup");
     driver.delete().unwrap();
 }
 
@@ -123,6 +143,62 @@ fn snapshots_are_copied_between_files_and_ceph(ceph: &Storage) {
         );
         source.delete().unwrap();
     }
+}
+
+fn client_of_another_host_is_noticed(storage: &Storage) {
+    let (uid, driver) = storage.create(8, VolumeContent::Blank);
+    let pool = &storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
+    let image = RbdImage { pool, name: rbd_image_name(uid) };
+    let as_another_host = || watchers::wait_until(&image, |_| false, Duration::ZERO);
+    let client = NbdWriter::open(&driver.open().unwrap(), true, &storage.socket()).unwrap();
+    driver.check_unshared().unwrap();
+    assert!(matches!(as_another_host(), Err(DiskError::OpenElsewhere(address)) if address.is_loopback()));
+    drop(client);
+    as_another_host().unwrap();
+    driver.delete().unwrap();
+}
+
+fn metadata_is_forgotten_with_its_epoch(storage: &Storage) {
+    let (uid, driver) = storage.create(8, VolumeContent::Blank);
+    let is_loaded_after = |epoch| {
+        driver.reload().unwrap();
+        storage.volumes.ceph.note_epoch(&Volume {
+            uid,
+            epoch,
+            pool: storage.pool.clone(),
+            ..crate::plan::tests::volume()
+        });
+        driver.observe().is_ok()
+    };
+    assert_eq!([1, 1, 3].map(is_loaded_after), [false, true, false]);
+    driver.delete().unwrap();
+}
+
+/// `rbd rm` first moves an image to the trash, where it stays if that program is killed.
+#[test]
+fn interrupted_deletion_is_completed() {
+    let cluster = Cluster::start();
+    let storage = cluster.host("h1");
+    let (uid, driver) = storage.create(8, VolumeContent::Image(&storage.base_image()));
+    io(&*driver, "write -P 1 0 8M");
+    let name = rbd_image_name(uid);
+    cluster.ceph.run("rbd", &["resize", "--size=64G", &name]).unwrap();
+    let pool = storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
+    let mut removal = Command::new("rbd");
+    let mut removal = removal
+        .arg("-c")
+        .arg(pool.config_file())
+        .args(["--id", &pool.user, "rm", "--no-progress", &name])
+        .spawn()
+        .unwrap();
+    while pool.image(&name).unwrap().is_some() {}
+    removal.kill().and_then(|()| removal.wait()).unwrap();
+    assert!(cluster.ceph.run("rbd", &["trash", "ls", "--all"]).unwrap().contains(&name));
+    // Ceph lists the killed program as a client for a while.
+    tokio::runtime::Runtime::new().unwrap().block_on(until_some("the deletion", WAIT_TIMEOUT, || async {
+        driver.delete().map_err(|error| error.to_string())
+    }));
+    cluster.wait_until_empty();
 }
 
 fn observing_never_waits_for_ceph(cluster: &Cluster, storage: &Storage) {

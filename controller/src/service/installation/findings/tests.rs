@@ -1,5 +1,5 @@
 use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, ReplicaStatus, StateDigest};
-use rempart_api::fleet::{HostReport, HostResources, HostStatus};
+use rempart_api::fleet::{CephHealth, CephState, HostPool, HostReport, HostResources, HostStatus};
 use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
 
 use super::*;
@@ -63,6 +63,7 @@ fn host(name: &str, state: HostState) -> Host {
 struct Fixture {
     list: ReplicaList,
     hosts: Vec<Host>,
+    pools: Vec<PoolStatus>,
     overdue: Vec<OverdueResource>,
     waiting: usize,
     without_backup: usize,
@@ -73,7 +74,7 @@ impl Fixture {
         let items = [1, 2, 3].map(controller).into();
         let list = ReplicaList { items, cluster_version: 3, warning: None, restored: None };
         let hosts = vec![host("h1", HostState::Ready)];
-        Fixture { list, hosts, overdue: Vec::new(), waiting: 0, without_backup: 0 }
+        Fixture { list, hosts, pools: Vec::new(), overdue: Vec::new(), waiting: 0, without_backup: 0 }
     }
 
     fn findings(&self) -> Vec<Finding> {
@@ -85,7 +86,7 @@ impl Fixture {
             allocated: HostResources { vcpus: 1, memory_mib: 100, disk_mib: None },
         };
         collect(&FindingInputs {
-            pools: &[],
+            pools: &self.pools,
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
@@ -246,4 +247,31 @@ fn overdue_migration_is_reported_once_as_stuck() {
     });
     assert_eq!(fixture.symptoms(), ["migration-stuck"]);
     assert_eq!(fixture.findings()[0].message, "Migrations past their deadline: web-1.");
+}
+
+#[test]
+fn unhealthy_ceph_is_reported_with_its_checks() {
+    let mut fixture = Fixture::healthy();
+    for (state, urgency) in [
+        (CephState::Ok, None),
+        (CephState::Unknown, Some(Urgency::Soon)),
+        (CephState::Warning, Some(Urgency::Soon)),
+        (CephState::Error, Some(Urgency::Now)),
+    ] {
+        let ceph = Some(CephHealth { state, checks: vec!["OSD_DOWN".to_owned()] });
+        let pool = HostPool {
+            name: "fast".to_owned(),
+            id: Some(uuid::Uuid::max()),
+            trouble: String::new(),
+            disk: Default::default(),
+            ceph,
+        };
+        fixture.pools = vec![PoolStatus { pool, hosts: vec!["h1".to_owned()], allocated_mib: 0 }];
+        assert_eq!(fixture.findings().first().map(|finding| finding.urgency), urgency, "{state:?}");
+    }
+    assert_eq!(fixture.symptoms(), [Finding::CEPH]);
+    assert_eq!(
+        fixture.findings()[0].message,
+        "Ceph reports HEALTH_ERR (OSD_DOWN) for storage pool fast on h1."
+    );
 }
