@@ -65,6 +65,8 @@ pub enum PlacementRule {
     DiskNearlyFull,
     /// The host has no access to the storage pool of one of the instance's volumes.
     Pool,
+    /// A storage pool of the instance's volumes is fully allocated, or nearly full.
+    PoolSpace,
     /// A volume of the instance is being migrated, so its host is not known yet.
     VolumeMigrating,
 }
@@ -90,6 +92,7 @@ impl PlacementRule {
             PlacementRule::Memory => "with insufficient memory",
             PlacementRule::Pool => "without the storage that the instance's volumes require",
             PlacementRule::VolumeMigrating => "waiting for a volume that is being moved",
+            PlacementRule::PoolSpace => "with insufficient space in the storage pool",
             PlacementRule::Disk => "with insufficient disk space",
             PlacementRule::DiskNearlyFull => "with a nearly full disk",
         }

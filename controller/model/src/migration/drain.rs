@@ -7,7 +7,7 @@ use rempart_api::compute::PowerState;
 use rempart_api::migration::{
     DrainFallback, DrainItem, DrainItemState, DrainStatus, MigrationCause, MigrationOutcome, MigrationSpec,
 };
-use rempart_api::{Kind, Phase};
+use rempart_api::{Kind, Phase, Timestamp};
 
 use super::{MigrationPlan, awaited_change};
 use crate::explain::is_on;
@@ -16,6 +16,9 @@ use crate::state::State;
 
 /// Failed attempts after which a drain gives up on live migration, and likewise on cold migration.
 const MAX_ATTEMPTS: usize = 3;
+
+/// How long a host's outage defers the shutdown fallback: a restarting agent or libvirt is no reason to stop guests.
+pub(super) const OUTAGE_GRACE_MINUTES: i64 = 5;
 
 /// The next action of a drain for one resource.
 #[derive(Debug)]
@@ -106,6 +109,21 @@ pub(super) fn next_action(state: &State, drain: &DrainDetail, subject: &Object) 
     action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why))
 }
 
+/// Returns the host that most recently lost its agent or libvirt and is still without it, and since when.
+pub(super) fn latest_outage(state: &State) -> Option<(Timestamp, &str)> {
+    let outages = state.of_kind(Kind::Host).filter_map(|host| {
+        let since = match &host.detail {
+            Detail::Host(detail) if !detail.reachable => detail.since,
+            Detail::Host(detail) if !detail.report.hypervisor.available => {
+                detail.reported_at.max(detail.since)
+            }
+            _ => None,
+        };
+        Some((since?, host.urn.name()))
+    });
+    outages.max()
+}
+
 /// Returns whether a resource is on a drained host, and not about to leave it. The operator may reboot that host at any moment.
 pub(crate) fn is_left_by_drain(state: &State, subject: &Object) -> bool {
     let drain = subject.placement().and_then(|at| state.host_detail(&at.host)?.drain.as_deref());
@@ -120,10 +138,16 @@ pub(crate) fn is_left_by_drain(state: &State, subject: &Object) -> bool {
 /// Returns the progress of a host's drain; `None` unless it is being drained.
 pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     let drain = state.host_detail(host)?.drain.as_deref()?;
+    let shutdown = match latest_outage(state) {
+        Some((_, host)) => {
+            format!("will be shut down once {host} has been unavailable for {OUTAGE_GRACE_MINUTES} minutes")
+        }
+        None => "will be shut down".to_owned(),
+    };
     let item = |subject: &Object| {
         let (state, message) = match next_action(state, drain, subject) {
             DrainAction::Migrate(_, target) => (DrainItemState::Waiting, format!("can move to {target}")),
-            DrainAction::ShutDown => (DrainItemState::Waiting, "will be shut down".to_owned()),
+            DrainAction::ShutDown => (DrainItemState::Waiting, shutdown.clone()),
             DrainAction::None(state, message) => (state, message),
         };
         DrainItem { resource: subject.urn.to_string(), state, message }

@@ -87,6 +87,10 @@ fn next_of_drain(state: &State, host: &Object, now: Timestamp) -> Option<DueMigr
     if detail.report.migration.is_some_and(|support| undecided >= support.max_parallel as usize) {
         return None;
     }
+    let may_shut_down = || {
+        drain::latest_outage(state)
+            .is_none_or(|(since, _)| now.unix_ms() >= since.unix_ms() + drain::OUTAGE_GRACE_MINUTES * 60_000)
+    };
     drain::subjects(state, name).find_map(|subject| match drain::next_action(state, drain, subject) {
         DrainAction::Migrate(spec, host) if may_retry(state, subject, now) => Some(DueMigration::Create {
             name: subject.urn.name().to_owned(),
@@ -94,7 +98,7 @@ fn next_of_drain(state: &State, host: &Object, now: Timestamp) -> Option<DueMigr
             host,
             cause: MigrationCause::Drain,
         }),
-        DrainAction::ShutDown => Some(DueMigration::ShutDown(subject.uid)),
+        DrainAction::ShutDown if may_shut_down() => Some(DueMigration::ShutDown(subject.uid)),
         _ => None,
     })
 }

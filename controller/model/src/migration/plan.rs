@@ -232,6 +232,7 @@ fn check_member(member: &Object) -> Result<(), String> {
     let condition = match (&member.detail, work.observed().obstacle()) {
         _ if member.is_deleting() => "is being deleted".to_owned(),
         _ if work.incoming().is_some() => "is already being migrated".to_owned(),
+        (_, Some(failure)) if failure.awaits_key() => "is locked; have its tenant supply the key".to_owned(),
         (_, Some(failure)) => format!("has a problem on its host ({})", failure.reason),
         _ if member.status.state == Phase::Error => "is in state error".to_owned(),
         _ if !work.is_provisioned() => "is being created".to_owned(),

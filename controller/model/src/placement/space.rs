@@ -75,7 +75,8 @@ impl SpaceRequest {
                 .saturating_sub(pool.disk.reserve_mib)
                 .saturating_mul(offer.disk_percent.into())
                 / 100;
-            check_disk(*more_mib, state.pooled_mib(pool.id), Some(limit_mib), pool.disk.is_nearly_full())?;
+            check_disk(*more_mib, state.pooled_mib(pool.id), Some(limit_mib), pool.disk.is_nearly_full())
+                .map_err(|_| PlacementRule::PoolSpace)?;
         }
         check_disk(self.local_mib, allocated.disk_mib, offer.disk_mib, offer.disk_nearly_full)
     }

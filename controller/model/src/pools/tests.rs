@@ -44,7 +44,7 @@ fn shared_pool_capacity_is_counted_once() {
     world.host_action("h0", HostAction::Cordon).unwrap();
     world.created(&volume("large"), volume_spec(7));
     world.created(&instance("other"), instance_spec("large"));
-    refused(world.place(&instance("other"), "h2"), RefusalClass::Conflict, "Disk");
+    refused(world.place(&instance("other"), "h2"), RefusalClass::Conflict, "PoolSpace");
     let listed: Vec<_> =
         world.state.pools().into_iter().map(|pool| (pool.hosts.join(","), pool.allocated_mib)).collect();
     assert_eq!(listed, [("h1,h2".to_owned(), 4 << 10), ("h0".to_owned(), 0)]);

@@ -191,6 +191,35 @@ fn shutdown_fallback_spares_a_guest_that_only_has_to_wait() {
 }
 
 #[test]
+fn shutdown_fallback_waits_out_a_short_outage() {
+    let outages: [fn(&mut World, bool); 3] = [
+        |world, is_up| if is_up { world.change_host("h2", |_| {}) } else { world.disconnect("h2") },
+        |world, is_up| world.change_host("h2", |host| host.hypervisor.available = is_up),
+        |world, is_up| world.change_host("h1", |host| host.hypervisor.available = is_up),
+    ];
+    for (set_up, returns) in outages.into_iter().flat_map(|outage| [(outage, true), (outage, false)]) {
+        let mut world = World::for_migrations();
+        set_up(&mut world, false);
+        world.drain(DrainFallback::Shutdown);
+        world.clock += 240_000;
+        assert_eq!(world.lead(), 0);
+        let status = drain_status(&world.state, "h1").unwrap();
+        assert!(
+            !status.settled && status.remaining[0].message.ends_with("unavailable for 5 minutes"),
+            "{status:?}"
+        );
+        if returns {
+            set_up(&mut world, true);
+            world.settle();
+            assert_eq!(world.events(&vm()), ["LiveMigrated"]);
+        } else {
+            world.clock += 60_000;
+            assert_eq!(world.lead(), 1);
+        }
+    }
+}
+
+#[test]
 fn outdated_shutdown_is_refused() {
     let mut world = World::for_migrations();
     let shut_down = crate::DueMigration::ShutDown(world.get(&vm()).uid).command(uuid::Uuid::nil());

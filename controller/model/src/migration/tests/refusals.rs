@@ -68,7 +68,7 @@ fn target_needs_the_storage_pool() {
     let mut world = World::for_migrations();
     assert_cannot_move(&mut world, json!({"pool": "ceph"}), "lacks the storage pool");
     world.change_host("h2", |host| host.pools[0].disk.size_mib = 512);
-    assert_cannot_move(&mut world, json!({"pool": "nfs"}), "insufficient disk space");
+    assert_cannot_move(&mut world, json!({"pool": "nfs"}), "insufficient space in the storage pool");
 }
 
 #[test]
