@@ -77,11 +77,14 @@ fn exit_code(outcome: anyhow::Result<()>) -> ExitCode {
 fn ceph(arguments: CephArguments) -> anyhow::Result<()> {
     let config = arguments.config.map(|file| format!("--config={file}"));
     let line = std::iter::once("rempart-agent".to_owned()).chain(config).map(std::ffi::OsString::from);
+    let advice = "run rempart-agent join first, or name their file with --config";
     let agent = match settings::load::<Arguments>(Arguments::command(), PROGRAM, line) {
         Ok(Invocation::Run(agent, _)) => agent,
-        Ok(_) | Err(SettingsError::CommandLine(_)) => bail!(
-            "the agent's settings are missing or incomplete; run rempart-agent join first, or name their file with --config"
-        ),
+        Ok(_) => bail!("the agent's settings are missing; {advice}"),
+        Err(SettingsError::CommandLine(error)) => {
+            let settings = error.get(clap::error::ContextKind::InvalidArg).map(|names| format!(" ({names})"));
+            bail!("the agent's settings are missing or incomplete{}; {advice}", settings.unwrap_or_default())
+        }
         Err(error) => bail!("{error}"),
     };
     print_line(&rempart_ceph::run(arguments.command, &agent.data_dir, &agent.host)?)

@@ -5,9 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::time::Duration;
 
-use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
 use serde::{Deserialize, Deserializer};
+use time::PrimitiveDateTime;
+use time::macros::format_description;
 
 use crate::{CephError, CephPool};
 
@@ -112,9 +112,11 @@ impl CephPool {
 
 /// Parses a time such as `Sun Dec 27 19:03:32 2026`, in the tools' time zone.
 fn unix_ms<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
-    let time = DateTime::strptime("%a %b %e %H:%M:%S %Y", String::deserialize(deserializer)?);
-    let time = time.and_then(|time| TimeZone::UTC.to_timestamp(time));
-    time.map(jiff::Timestamp::as_millisecond).map_err(serde::de::Error::custom)
+    let format = format_description!(
+        "[weekday repr:short] [month repr:short] [day padding:space] [hour]:[minute]:[second] [year]"
+    );
+    let time = PrimitiveDateTime::parse(&String::deserialize(deserializer)?, format);
+    time.map(|time| time.assume_utc().unix_timestamp() * 1000).map_err(serde::de::Error::custom)
 }
 
 #[cfg(test)]

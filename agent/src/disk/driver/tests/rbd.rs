@@ -182,7 +182,9 @@ fn interrupted_deletion_is_completed() {
     let (uid, driver) = storage.create(8, VolumeContent::Image(&storage.base_image()));
     io(&*driver, "write -P 1 0 8M");
     let name = rbd_image_name(uid);
-    cluster.ceph.run("rbd", &["resize", "--size=64G", &name]).unwrap();
+    // Without an object map, the removal tries each of the image's possible objects, which takes long enough to interrupt.
+    cluster.ceph.run("rbd", &["feature", "disable", &name, "fast-diff", "object-map"]).unwrap();
+    cluster.ceph.run("rbd", &["resize", "--size=32G", &name]).unwrap();
     let pool = storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
     let mut removal = Command::new("rbd");
     let mut removal = removal
@@ -193,7 +195,10 @@ fn interrupted_deletion_is_completed() {
         .unwrap();
     while pool.image(&name).unwrap().is_some() {}
     removal.kill().and_then(|()| removal.wait()).unwrap();
-    assert!(cluster.ceph.run("rbd", &["trash", "ls", "--all"]).unwrap().contains(&name));
+    // `rbd trash ls` hides the images that are being removed.
+    assert!(
+        cluster.ceph.run("rados", &["--pool", "rbd", "listomapkeys", "rbd_trash"]).unwrap().contains("id_")
+    );
     // Ceph lists the killed program as a client for a while.
     tokio::runtime::Runtime::new().unwrap().block_on(until_some("the deletion", WAIT_TIMEOUT, || async {
         driver.delete().map_err(|error| error.to_string())
