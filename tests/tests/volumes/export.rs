@@ -217,8 +217,13 @@ async fn check_boot_on_plain_libvirt(lab: &Lab, domain: &Path, data: &str) {
     let text = text.replace("type=\"kvm\"", "type=\"qemu\"").replace("<cpu mode=\"host-model\"/>", "");
     let emulated = dir.path().join("web.xml");
     std::fs::write(&emulated, text.replace("<serial type=\"pty\"/>", &serial)).expect("written");
-    plain.virsh(&["define", domain.to_str().expect("a path")]).expect("it is taken as it is");
-    plain.virsh(&["define", emulated.to_str().expect("a path")]).expect("it is taken");
+    // libvirt refuses a KVM domain on a host without KVM.
+    if plain.virsh(&["domcapabilities", "--virttype", "kvm"]).is_ok() {
+        plain.virsh(&["define", domain.to_str().expect("a path")]).expect("the unchanged domain is valid");
+    }
+    plain
+        .virsh(&["define", "--validate", emulated.to_str().expect("a path")])
+        .expect("the emulated domain is valid");
     plain.virsh(&["start", "web"]).expect("it starts");
     lab.wait_for_console("plain", "tiny: boot 2 of this disk").await;
     lab.wait_for_console("plain", "tiny: ready").await;
