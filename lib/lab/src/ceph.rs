@@ -8,11 +8,14 @@ use rempart_ceph::{CephError, CephPool, ConnectArguments};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::files::repository;
+use crate::forwarder::in_namespace;
 use crate::hypervisor::checked;
 
 /// A running cluster with the pool `rbd`. Dropping it kills its daemons.
 pub struct Ceph {
     dir: PathBuf,
+    /// The network namespace of its daemons and its administrator, if not the caller's.
+    namespace: Option<PathBuf>,
 }
 
 impl Ceph {
@@ -22,9 +25,12 @@ impl Ceph {
     /// If it does not start; the error includes the script's output.
     pub fn start(dir: &Path) -> anyhow::Result<Ceph> {
         let [.., high, middle, low] = uuid::Uuid::now_v7().into_bytes();
-        let (ceph, address) =
-            (Ceph { dir: dir.to_owned() }, format!("127.{}.{middle}.{}", high | 128, low % 254 + 1));
-        checked(ceph.script("up").arg(address).output()?, "scripts/ceph up")?;
+        Ceph::start_at(dir, None, &format!("127.{}.{middle}.{}", high | 128, low % 254 + 1))
+    }
+
+    pub(crate) fn start_at(dir: &Path, namespace: Option<PathBuf>, address: &str) -> anyhow::Result<Ceph> {
+        let ceph = Ceph { dir: dir.to_owned(), namespace };
+        checked(ceph.on_network(|| ceph.script("up").arg(address).output())?, "scripts/ceph up")?;
         Ok(ceph)
     }
 
@@ -39,7 +45,7 @@ impl Ceph {
     /// # Errors
     /// If Ceph refuses that.
     pub fn connect(&self, data_dir: &Path, host: &str) -> Result<CephPool, CephError> {
-        rempart_ceph::connect(&self.connection("ceph", "rbd"), data_dir, host)
+        self.on_network(|| rempart_ceph::connect(&self.connection("ceph", "rbd"), data_dir, host))
     }
 
     /// Runs `ceph`, `rbd` or `rados` as the administrator, and returns its output.
@@ -47,8 +53,9 @@ impl Ceph {
     /// # Errors
     /// If the command fails.
     pub fn run(&self, program: &str, arguments: &[&str]) -> anyhow::Result<String> {
-        let output =
-            Command::new(program).arg("-c").arg(self.dir.join("ceph.conf")).args(arguments).output()?;
+        let output = self.on_network(|| {
+            Command::new(program).arg("-c").arg(self.dir.join("ceph.conf")).args(arguments).output()
+        })?;
         checked(output, &format!("{program} {}", arguments.join(" ")))
     }
 
@@ -59,6 +66,15 @@ impl Ceph {
     pub fn signal(&self, daemon: &str, signal: Signal) -> anyhow::Result<()> {
         let pid = std::fs::read_to_string(self.dir.join(format!("{daemon}.pid")))?.trim().parse()?;
         Ok(kill_process(Pid::from_raw(pid).context("not a PID")?, signal)?)
+    }
+
+    fn on_network<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        match &self.namespace {
+            Some(namespace) => {
+                in_namespace(namespace, work).expect("the storage network outlives its cluster")
+            }
+            None => work(),
+        }
     }
 
     fn script(&self, verb: &str) -> Command {

@@ -6,14 +6,13 @@
 //!                  external bridge: 203.0.113.1, 2001:db8::1, both router and external peer
 //! ```
 
-use std::fs::File;
-use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::os::fd::AsFd as _;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::bail;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+use crate::forwarder::{Forwarder, in_namespace};
 
 /// The public address blocks available to guests.
 pub const POOL: [&str; 2] = ["203.0.113.64/26", "2001:db8::1:0/112"];
@@ -32,14 +31,7 @@ impl ExternalNetwork {
     /// If the kernel refuses an operation.
     pub fn connect(dir: &Path, hosts: [PathBuf; 2]) -> anyhow::Result<ExternalNetwork> {
         let outside = ExternalNetwork { namespace: dir.join("outside") };
-        let world = outside.namespace.display();
-        std::fs::write(&outside.namespace, "")?;
-        run(&format!("unshare --net={world} ip link set lo up"))?;
-        ip(&world, "link add lan type bridge")?;
-        ip(&world, "link set lan up")?;
-        for address in [format!("{ROUTER}/24"), "2001:db8::1/64".to_owned()] {
-            ip(&world, &format!("addr add {address} dev lan"))?;
-        }
+        create_bridged_namespace(&outside.namespace, &[format!("{ROUTER}/24"), "2001:db8::1/64".to_owned()])?;
         let [one, two] = hosts.each_ref().map(|host| host.display());
         ip(&one, &format!("link add under type veth peer name under netns {two}"))?;
         for (number, host) in (1..).zip(&hosts) {
@@ -61,6 +53,16 @@ impl ExternalNetwork {
         ip(host, &format!("link add prov type veth peer name host{number} netns {world}"))?;
         ip(&world, &format!("link set host{number} master lan up"))?;
         Ok(())
+    }
+
+    /// Connects or disconnects a host's underlay and provider links.
+    ///
+    /// # Errors
+    /// If the host lacks one of them.
+    pub fn set_links(&self, number: u8, host: &Path, is_up: bool) -> anyhow::Result<()> {
+        let state = if is_up { "up" } else { "down" };
+        ip(&host.display(), &format!("link set under {state}"))?;
+        ip(&self.namespace.display(), &format!("link set host{number} {state}")).map(drop)
     }
 
     /// Returns the environment variables for the agent of host 1 or 2.
@@ -92,12 +94,9 @@ impl ExternalNetwork {
     /// # Errors
     /// If it is refused, or not accepted within two seconds.
     pub fn connect_to(&self, address: std::net::SocketAddr) -> std::io::Result<TcpStream> {
-        let namespace = File::open(&self.namespace)?;
-        let connect = move || {
-            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
+        in_namespace(&self.namespace, || {
             TcpStream::connect_timeout(&address, std::time::Duration::from_secs(2))
-        };
-        std::thread::spawn(connect).join().expect("it does not panic")
+        })?
     }
 
     /// Forwards a loopback port in the external namespace to the same loopback port of this machine.
@@ -105,27 +104,7 @@ impl ExternalNetwork {
     /// # Errors
     /// If the port cannot be bound in the namespace.
     pub fn forward_port(&self, port: u16) -> anyhow::Result<()> {
-        let namespace = File::open(&self.namespace)?;
-        let listen = move || {
-            // Only this thread changes its namespace, not the process.
-            move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
-            TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        };
-        let listener = std::thread::spawn(listen).join().expect("it does not panic")?;
-        std::thread::spawn(move || {
-            for from in listener.incoming().flatten() {
-                let Ok(to) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { continue };
-                let (Ok(back), Ok(forth)) = (to.try_clone(), from.try_clone()) else { continue };
-                for (mut from, mut to) in [(from, to), (back, forth)] {
-                    std::thread::spawn(move || {
-                        // Either side may hang up.
-                        let _ = std::io::copy(&mut from, &mut to);
-                        let _ = to.shutdown(Shutdown::Write);
-                    });
-                }
-            }
-        });
-        Ok(())
+        Ok(Forwarder::default().forward(&self.namespace, port)?)
     }
 
     /// Removes the external network in `dir`, if there is one.
@@ -133,12 +112,7 @@ impl ExternalNetwork {
     /// # Errors
     /// If removal fails.
     pub fn remove(dir: &Path) -> anyhow::Result<()> {
-        let namespace = dir.join("outside");
-        if !namespace.exists() {
-            return Ok(());
-        }
-        while run(&format!("umount {}", namespace.display())).is_ok() {}
-        Ok(std::fs::remove_file(namespace)?)
+        remove_namespace(&dir.join("outside"))
     }
 }
 
@@ -152,11 +126,29 @@ impl Drop for ExternalNetwork {
     }
 }
 
+/// Creates a network namespace with the bridge `lan`, which has these addresses.
+pub(crate) fn create_bridged_namespace(namespace: &Path, addresses: &[String]) -> anyhow::Result<()> {
+    std::fs::write(namespace, "")?;
+    let namespace = namespace.display();
+    run(&format!("unshare --net={namespace} ip link set lo up"))?;
+    ip(&namespace, "link add lan type bridge")?;
+    ip(&namespace, "link set lan up")?;
+    addresses.iter().try_for_each(|address| ip(&namespace, &format!("addr add {address} dev lan")).map(drop))
+}
+
+pub(crate) fn remove_namespace(namespace: &Path) -> anyhow::Result<()> {
+    if !namespace.exists() {
+        return Ok(());
+    }
+    while run(&format!("umount {}", namespace.display())).is_ok() {}
+    Ok(std::fs::remove_file(namespace)?)
+}
+
 fn tunnel_address(host: u8) -> String {
     format!("192.168.70.{host}")
 }
 
-fn ip(namespace: &impl std::fmt::Display, arguments: &str) -> anyhow::Result<String> {
+pub(crate) fn ip(namespace: &impl std::fmt::Display, arguments: &str) -> anyhow::Result<String> {
     run(&format!("nsenter --net={namespace} ip {arguments}"))
 }
 

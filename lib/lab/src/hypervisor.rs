@@ -106,6 +106,18 @@ impl Hypervisor {
         }
     }
 
+    /// Sends a signal to libvirtd and all guests.
+    ///
+    /// # Errors
+    /// If the processes cannot be listed.
+    pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        for pid in self.processes()? {
+            // The process may have exited since it was listed.
+            let _ = kill_process(pid, signal);
+        }
+        Ok(())
+    }
+
     /// Returns the hypervisor's processes. Like `scripts/hypervisor`, identifies them by having its run directory mounted at
     /// `/run/libvirt`.
     fn processes(&self) -> anyhow::Result<Vec<Pid>> {
@@ -260,6 +272,8 @@ pub struct Agent {
     pub confined: bool,
     /// The agent binary, if not the one built from this workspace.
     pub program: Option<PathBuf>,
+    /// The network namespace of the whole process, if not the caller's. It needs a [`crate::Forwarder`] to the controllers.
+    pub namespace: Option<PathBuf>,
 }
 
 impl Agent {
@@ -281,6 +295,7 @@ impl Agent {
             environment: Vec::new(),
             confined: false,
             program: None,
+            namespace: None,
         })
     }
 
@@ -317,6 +332,13 @@ impl Agent {
     pub fn command(&self) -> anyhow::Result<Command> {
         let program = self.program.clone().map_or_else(|| binary("rempart-agent"), Ok)?;
         let mut command = if self.confined { confined(&program)? } else { Command::new(program) };
+        if let Some(namespace) = &self.namespace {
+            let inner = std::mem::replace(&mut command, Command::new("nsenter"));
+            command
+                .arg(format!("--net={}", namespace.display()))
+                .arg(inner.get_program())
+                .args(inner.get_args());
+        }
         command.args(["--host", &self.host, "--zone", "a", "--controllers", &self.controllers]);
         command.args(["--memory-mib", "16384", "--libvirt-uri", &self.libvirt_uri]);
         command.arg("--join-token-file").arg(&self.join_token_file);

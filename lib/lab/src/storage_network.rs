@@ -1,0 +1,75 @@
+//! A storage network, on which each host reaches Ceph from an address of its own, so that it can be fenced.
+//!
+//! ```text
+//!   host 1: 192.168.71.1 ── storage ──┐         ┌── storage ── host 2: 192.168.71.2
+//!                                     bridge: 192.168.71.100, with Ceph's daemons
+//! ```
+
+use std::path::{Path, PathBuf};
+
+use crate::ceph::Ceph;
+use crate::external_network::{create_bridged_namespace, ip, remove_namespace};
+
+/// The storage network, as a network namespace. Removed on drop.
+pub struct StorageNetwork {
+    namespace: PathBuf,
+}
+
+impl StorageNetwork {
+    /// The address of Ceph's daemons.
+    pub const CEPH_ADDRESS: &str = "192.168.71.100";
+
+    /// Creates the network in `dir`.
+    ///
+    /// # Errors
+    /// If the kernel refuses an operation.
+    pub fn create(dir: &Path) -> anyhow::Result<StorageNetwork> {
+        let network = StorageNetwork { namespace: dir.join("storage") };
+        create_bridged_namespace(&network.namespace, &[format!("{}/24", Self::CEPH_ADDRESS)])?;
+        // A bridge without an address of its own takes that of a port.
+        ip(&network.namespace.display(), "link set lan address 02:00:00:00:71:64")?;
+        Ok(network)
+    }
+
+    /// Starts a Ceph cluster on this network.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn start_ceph(&self, dir: &Path) -> anyhow::Result<Ceph> {
+        Ceph::start_at(dir, Some(self.namespace.clone()), Self::CEPH_ADDRESS)
+    }
+
+    /// Returns the address of host `number`.
+    pub fn host_address(number: u8) -> String {
+        format!("192.168.71.{number}")
+    }
+
+    /// Connects a host, given by its network namespace.
+    ///
+    /// # Errors
+    /// If the host is already connected.
+    pub fn plug_in(&self, number: u8, host: &Path) -> anyhow::Result<()> {
+        let (own, host) = (self.namespace.display(), host.display());
+        ip(&host, &format!("link add storage type veth peer name host{number} netns {own}"))?;
+        ip(&host, &format!("addr add {}/24 dev storage", Self::host_address(number)))?;
+        ip(&host, "link set storage up")?;
+        ip(&own, &format!("link set host{number} master lan up")).map(drop)
+    }
+
+    /// Enables or disables the bridge's port for a host.
+    ///
+    /// # Errors
+    /// If the host is not connected.
+    pub fn set_link(&self, number: u8, is_up: bool) -> anyhow::Result<()> {
+        let state = if is_up { "up" } else { "down" };
+        ip(&self.namespace.display(), &format!("link set host{number} {state}")).map(drop)
+    }
+}
+
+impl Drop for StorageNetwork {
+    fn drop(&mut self) {
+        if let Err(error) = remove_namespace(&self.namespace) {
+            eprintln!("removing {}: {error:#}", self.namespace.display());
+        }
+    }
+}
