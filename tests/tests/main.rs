@@ -22,6 +22,7 @@ mod flow;
 mod full_disk;
 mod go_client;
 mod guest;
+mod high_availability;
 mod host;
 mod hostile;
 mod hosts;

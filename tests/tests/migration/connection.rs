@@ -1,7 +1,7 @@
 //! A guest's shell at the other end of one TCP connection from the external network, and a workload that writes through it.
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use rustix::net::sockopt;
 
 use crate::traffic::fixture::{Fixture, Guest};
 
-pub(super) const PORT: u16 = 2323;
+pub(crate) const PORT: u16 = 2323;
 /// The first sector of the records, beyond the partitions of a boot volume.
 const FIRST_SECTOR: usize = 500_000;
 
 /// The idle time before a keepalive probe, and between probes.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-pub(super) struct Connection(BufReader<TcpStream>);
+pub(crate) struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     /// Starts a shell server in the guest, and connects to it at the guest's public address.
-    pub(super) async fn open(fixture: &Fixture, guest: &Guest, address: &str) -> Connection {
+    pub(crate) async fn open(fixture: &Fixture, guest: &Guest, address: &str) -> Connection {
         guest
             .command(&format!("(setsid nc -ll -p {PORT} -e /bin/sh >/dev/null 2>&1 </dev/null &)"), "")
             .await;
@@ -43,12 +43,12 @@ impl Connection {
     }
 
     /// Runs a command line that prints one line, and returns that.
-    pub(super) fn try_run(&mut self, line: &str) -> io::Result<String> {
+    pub(crate) fn try_run(&mut self, line: &str) -> io::Result<String> {
         self.0.get_mut().write_all(format!("{line}\n").as_bytes())?;
         self.read_line()
     }
 
-    pub(super) fn read_line(&mut self) -> io::Result<String> {
+    pub(crate) fn read_line(&mut self) -> io::Result<String> {
         let mut answer = String::new();
         match self.0.read_line(&mut answer)? {
             0 => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -57,20 +57,20 @@ impl Connection {
     }
 
     #[track_caller]
-    pub(super) fn run(&mut self, line: &str) -> String {
+    pub(crate) fn run(&mut self, line: &str) -> String {
         self.try_run(line).unwrap_or_else(|error| panic!("the connection is lost: {line}: {error}"))
     }
 
     /// Asserts that each of the guest's disks has the first `count` records, bypassing its page cache.
     #[track_caller]
-    pub(super) fn check_records(&mut self, count: usize) {
+    pub(crate) fn check_records(&mut self, count: usize) {
         let sums = self.run(&checksum_command(count));
         assert_eq!(sums, format!("{} -", checksum_of_records(count)), "after {count} records");
     }
 
     /// Writes `mib` MiB that are not zero to the standard input of `sink`.
     #[track_caller]
-    pub(super) fn fill(&mut self, mib: u32, sink: &str) {
+    pub(crate) fn fill(&mut self, mib: u32, sink: &str) {
         let line = format!(
             "head -c 1048576 /dev/urandom >/run/m; i=0; while [ $((i+=1)) -le {mib} ]; do echo /run/m; done | xargs cat | {sink}; echo $?"
         );
@@ -78,7 +78,7 @@ impl Connection {
     }
 
     /// Writes and syncs the record `number` on each disk.
-    pub(super) fn write_record(&mut self, number: usize) -> io::Result<()> {
+    pub(crate) fn write_record(&mut self, number: usize) -> io::Result<()> {
         let sector = FIRST_SECTOR + number;
         let answer = self.try_run(&format!(
             "printf %512d {number} >/run/r; e=; {EACH_DISK} dd if=/run/r of=$d seek={sector} conv=fsync 2>/dev/null || e=$d; done; \
@@ -90,14 +90,14 @@ impl Connection {
 }
 
 /// Returns a command line that prints the distinct checksums of the first `count` records of the guest's disks.
-pub(super) fn checksum_command(count: usize) -> String {
+pub(crate) fn checksum_command(count: usize) -> String {
     format!(
         "echo 3 >/proc/sys/vm/drop_caches; echo $({EACH_DISK} dd if=$d skip={FIRST_SECTOR} count={count} 2>/dev/null \
          | sha256sum; done | sort -u)"
     )
 }
 
-pub(super) fn checksum_of_records(count: usize) -> String {
+pub(crate) fn checksum_of_records(count: usize) -> String {
     sha256_of(&(0..count).flat_map(|number| format!("{number:512}").into_bytes()).collect::<Vec<_>>())
 }
 
@@ -105,15 +105,17 @@ pub(super) fn checksum_of_records(count: usize) -> String {
 const EACH_DISK: &str = "for b in /sys/block/vd*; do read r <$b/ro; [ $r = 1 ] && continue; d=/dev/${b##*/};";
 
 /// A thread that writes numbered records through a connection.
-pub(super) struct Writer {
+pub(crate) struct Writer {
     stop: mpsc::Sender<()>,
+    stream: TcpStream,
     thread: JoinHandle<(io::Result<Connection>, usize)>,
 }
 
 impl Writer {
     /// Writes the records from `count` on.
-    pub(super) fn start(mut connection: Connection, mut count: usize) -> Writer {
+    pub(crate) fn start(mut connection: Connection, mut count: usize) -> Writer {
         let (stop, stopped) = mpsc::channel();
+        let stream = connection.0.get_ref().try_clone().expect("the same socket");
         let thread = std::thread::spawn(move || {
             let mut write = || {
                 // Packets are in flight at every handover.
@@ -133,11 +135,18 @@ impl Writer {
             };
             (write().map(|()| connection), count)
         });
-        Writer { stop, thread }
+        Writer { stop, stream, thread }
+    }
+
+    /// Closes the connection without waiting for an answer, and returns the number of records that the guest has synced.
+    pub(crate) fn abandon(self) -> usize {
+        // The guest's successor may have reset the connection already.
+        let _ = self.stream.shutdown(Shutdown::Both);
+        self.finish().1
     }
 
     /// Writes one more record. Returns the connection, unless it was lost, and the number of records that the guest has synced.
-    pub(super) fn finish(self) -> (io::Result<Connection>, usize) {
+    pub(crate) fn finish(self) -> (io::Result<Connection>, usize) {
         drop(self.stop);
         self.thread.join().expect("every write succeeds")
     }

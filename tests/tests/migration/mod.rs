@@ -1,13 +1,13 @@
 //! Tests migrations of real guests between two hosts. Each guest writes to its disks through a connection that must stay open.
 
-mod connection;
+pub(crate) mod connection;
 mod faults;
 mod figures;
 mod hosts;
 mod network;
 mod overlaps;
 mod recovery;
-mod scenario;
+pub(crate) mod scenario;
 mod storage;
 
 use rempart_tests::{ROUTER, instance};

@@ -14,33 +14,33 @@ use serde_json::{Value, json};
 use super::connection::{Connection, PORT, Writer};
 use crate::traffic::fixture::{Fixture, Guest};
 
-pub(super) const NAME: &str = "web";
+pub(crate) const NAME: &str = "web";
 
-pub(super) struct Scenario {
-    pub(super) guest: Guest,
-    pub(super) address: String,
+pub(crate) struct Scenario {
+    pub(crate) guest: Guest,
+    pub(crate) address: String,
     /// Absent while a writer has it, and while the guest is off.
     connection: Option<Connection>,
     writer: Option<Writer>,
     /// The number of records that the guest has synced.
-    pub(super) records: usize,
+    pub(crate) records: usize,
     boots: usize,
     watchdog: (mpsc::Sender<()>, JoinHandle<()>),
-    pub(super) fixture: Fixture,
+    pub(crate) fixture: Fixture,
 }
 
 /// Gives an agent the storage pool `nas`.
-pub(super) fn with_pool(agent: &mut Agent, dir: &Path) {
+pub(crate) fn with_pool(agent: &mut Agent, dir: &Path) {
     std::fs::create_dir_all(dir.join("nas/volumes")).expect("a directory");
     agent.environment.push(("REMPART_AGENT_POOLS", format!("nas={}", dir.join("nas").display())));
 }
 
-pub(super) fn host(position: usize) -> Urn {
+pub(crate) fn host(position: usize) -> Urn {
     Urn::global(Kind::Host, &format!("h{}", position + 1))
 }
 
 /// Creates the network, and the storage SKUs `shared`, `safe` and `own`.
-pub(super) async fn prepare(fixture: &Fixture) {
+pub(crate) async fn prepare(fixture: &Fixture) {
     fixture.create_network("default").await;
     let rules = json!([
         { "direction": "ingress", "protocol": "icmp" },
@@ -56,18 +56,18 @@ pub(super) async fn prepare(fixture: &Fixture) {
 }
 
 /// Runs `rempart` as the tenant, and asserts that it succeeds.
-pub(super) fn rempart(fixture: &Fixture, line: &str) -> String {
+pub(crate) fn rempart(fixture: &Fixture, line: &str) -> String {
     stdout_of(tenant_command(&fixture.cluster, fixture.dir.path(), line).env("REMPART_WORKSPACE", "w"))
 }
 
 impl Scenario {
     /// Starts a guest from the image `tiny`, with volumes of these SKUs.
-    pub(super) async fn open(fixture: Fixture, boot_sku: &str, data_sku: Option<&str>) -> Scenario {
+    pub(crate) async fn open(fixture: Fixture, boot_sku: &str, data_sku: Option<&str>) -> Scenario {
         prepare(&fixture).await;
         Scenario::start(fixture, "tenants/public/images/tiny", boot_sku, data_sku).await
     }
 
-    pub(super) async fn start(
+    pub(crate) async fn start(
         fixture: Fixture,
         image: &str,
         boot_sku: &str,
@@ -102,12 +102,12 @@ impl Scenario {
         scenario
     }
 
-    pub(super) fn connection(&mut self) -> &mut Connection {
+    pub(crate) fn connection(&mut self) -> &mut Connection {
         self.connection.as_mut().expect("no writer has the connection")
     }
 
     /// Waits for the guest's next boot, opens a new connection, and checks the records.
-    pub(super) async fn reconnect(&mut self) {
+    pub(crate) async fn reconnect(&mut self) {
         self.boots += 1;
         until("the guest to boot", WAIT_TIMEOUT, || self.guest.boots() >= self.boots).await;
         self.wait_until_settled("on").await;
@@ -117,13 +117,13 @@ impl Scenario {
         self.connection = Some(connection);
     }
 
-    pub(super) async fn wait_until_settled(&self, power: &str) -> Value {
+    pub(crate) async fn wait_until_settled(&self, power: &str) -> Value {
         let is_settled = |status: &Value| status["powerState"] == power && status["state"] == "active";
         self.fixture.wait_for_status(&instance(NAME), &format!("to be {power}"), is_settled).await
     }
 
     /// Waits until the guest sees `count` volumes.
-    pub(super) async fn wait_for_disks(&mut self, count: usize) {
+    pub(crate) async fn wait_for_disks(&mut self, count: usize) {
         self.wait_until_settled("on").await;
         let line = "cat /sys/block/vd*/ro | grep -c 0";
         until("the guest to see its volumes", WAIT_TIMEOUT, || {
@@ -132,12 +132,12 @@ impl Scenario {
         .await;
     }
 
-    pub(super) fn start_writing(&mut self) {
+    pub(crate) fn start_writing(&mut self) {
         self.writer = Some(Writer::start(self.connection.take().expect("a connection"), self.records));
     }
 
     /// Stops the writer, and returns whether its connection has survived. If so, checks the records through it.
-    pub(super) fn stop_writing(&mut self) -> bool {
+    pub(crate) fn stop_writing(&mut self) -> bool {
         let (connection, records) = self.writer.take().expect("a writer").finish();
         self.connection = connection.inspect_err(|error| eprintln!("the connection was lost: {error}")).ok();
         self.records = records;
@@ -146,8 +146,20 @@ impl Scenario {
         self.connection.is_some()
     }
 
+    /// Gives up the connection to a guest whose host has failed, and notes the records that it had synced.
+    pub(crate) fn abandon_connection(&mut self) {
+        self.connection = None;
+        self.records = self.writer.take().map_or(self.records, Writer::abandon);
+    }
+
+    /// Notes that the guest restarts on the other host, with a new serial log.
+    pub(crate) fn follow_restart(&mut self) {
+        self.follow();
+        self.boots = 0;
+    }
+
     /// Requests a migration of the instance, or of the `resource` in `spec`.
-    pub(super) async fn request(&self, mut spec: Value) -> Urn {
+    pub(crate) async fn request(&self, mut spec: Value) -> Urn {
         if spec["resource"].is_null() {
             spec["resource"] = json!(self.guest.uid);
         }
@@ -161,7 +173,7 @@ impl Scenario {
     }
 
     /// Waits for the end of a migration, follows the guest, and returns the migration's status.
-    pub(super) async fn finished(&mut self, migration: &Urn) -> Value {
+    pub(crate) async fn finished(&mut self, migration: &Urn) -> Value {
         let status = self.wait_for_operator(migration, |status| status["phase"] == "finished").await;
         if status["outcome"] == "succeeded"
             && status["subject"].as_str().is_some_and(|name| name.contains("instances/"))
@@ -172,11 +184,11 @@ impl Scenario {
     }
 
     /// Notes that the guest is on the other host now.
-    pub(super) fn follow(&mut self) {
+    pub(crate) fn follow(&mut self) {
         self.guest = self.fixture.moved(&self.guest, 1 - self.guest.host);
     }
 
-    pub(super) async fn wait_for_operator(&self, urn: &Urn, condition: impl Fn(&Value) -> bool) -> Value {
+    pub(crate) async fn wait_for_operator(&self, urn: &Urn, condition: impl Fn(&Value) -> bool) -> Value {
         until_some(&urn.to_string(), 2 * WAIT_TIMEOUT, || async {
             let view = self.fixture.operator.get(urn).await.map_err(|error| error.to_string())?;
             let status = view.status.unwrap_or_default();
@@ -186,7 +198,7 @@ impl Scenario {
     }
 
     /// Migrates the guest live while it writes, and asserts that it notices nothing.
-    pub(super) async fn migrate(&mut self, spec: Value) {
+    pub(crate) async fn migrate(&mut self, spec: Value) {
         self.start_writing();
         let migration = self.request(spec).await;
         let status = self.finished(&migration).await;
@@ -195,14 +207,14 @@ impl Scenario {
     }
 
     /// Stops the writer, and asserts that the guest kept its connection and data, and is on one host.
-    pub(super) async fn assert_undisturbed(&mut self) {
+    pub(crate) async fn assert_undisturbed(&mut self) {
         assert!(self.stop_writing(), "the connection was lost: {}", self.guest.console());
         assert_eq!(self.guest.boots(), self.boots, "the serial log follows the guest");
         self.assert_on_one_host().await;
     }
 
     /// Waits until the other host has nothing of the guest, and its own host no overlay.
-    pub(super) async fn assert_on_one_host(&self) {
+    pub(crate) async fn assert_on_one_host(&self) {
         let (own, other) = (&self.fixture.hosts[self.guest.host], &self.fixture.hosts[1 - self.guest.host]);
         until_some("the migration to leave nothing behind", WAIT_TIMEOUT, || async {
             let mut left = other.hypervisor.domains().map_err(|error| error.to_string())?;
@@ -222,13 +234,13 @@ impl Scenario {
     }
 
     /// Returns the reasons in the instance's history, as its tenant sees them.
-    pub(super) async fn history(&self) -> String {
+    pub(crate) async fn history(&self) -> String {
         let view = self.fixture.alice.get(&instance(NAME)).await.expect("it exists");
         view.status.unwrap_or_default()["conditions"].to_string()
     }
 }
 
-pub(super) fn files(directory: &Path) -> Vec<String> {
+pub(crate) fn files(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries.map(|entry| entry.path().display().to_string()).collect()
 }

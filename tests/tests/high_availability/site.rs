@@ -1,0 +1,181 @@
+//! Two hosts that reach Ceph from addresses of their own, a guest that writes to its disks, and the faults of a host.
+//!
+//! Each agent runs inside its host's network namespace, and reaches the controllers through a forwarder.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use rempart_tests::{Ceph, Forwarder, StorageNetwork, WAIT_TIMEOUT, create_sku, until_some};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::migration::scenario::{Scenario, host};
+use crate::traffic::fixture::Fixture;
+
+/// The storage SKU of volumes in Ceph.
+pub(super) const CEPH_SKU: &str = "rbd";
+
+/// The test environment. Fields are dropped in order, so guests stop before Ceph.
+pub(super) struct Site {
+    pub(super) scenario: Scenario,
+    /// Each host's path to the controllers.
+    pub(super) forwarders: Vec<Forwarder>,
+    ceph: Ceph,
+    storage: StorageNetwork,
+    _dir: tempfile::TempDir,
+}
+
+fn number(position: usize) -> u8 {
+    u8::try_from(position + 1).expect("two hosts")
+}
+
+impl Site {
+    /// Starts `replicas` controllers, and a guest with volumes of these SKUs.
+    pub(super) async fn open(replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
+        let dir = tempfile::tempdir().expect("a directory");
+        let storage = StorageNetwork::create(dir.path()).expect("a network");
+        let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
+        let forwarders = RefCell::new(Vec::new());
+        let fixture = Fixture::open_with(replicas, |agent, dir| {
+            let (namespace, forwarder) = (dir.join(format!("{}v/netns", agent.host)), Forwarder::default());
+            storage.plug_in(number(forwarders.borrow().len()), &namespace).expect("a wire");
+            for address in agent.controllers.split(',') {
+                let address: std::net::SocketAddr = address.parse().expect("an address");
+                forwarder.forward(&namespace, address.port()).expect("a listener");
+            }
+            forwarders.borrow_mut().push(forwarder);
+            ceph.connect(&agent.data_dir, &agent.host).expect("connected");
+            agent.namespace = Some(namespace);
+        })
+        .await;
+        for position in 0..2 {
+            wait_for_pool(&fixture, position).await;
+        }
+        create_sku(&fixture.operator, CEPH_SKU, &[("pool", "ceph")]).await;
+        let scenario = Scenario::open(fixture, boot_sku, data_sku).await;
+        scenario.fixture.log_progress("the guest runs");
+        Site { scenario, forwarders: forwarders.into_inner(), ceph, storage, _dir: dir }
+    }
+
+    /// Runs `ceph` or `rbd` as the administrator.
+    pub(super) fn run(&self, program: &str, line: &str) -> String {
+        self.ceph.run(program, &line.split(' ').collect::<Vec<_>>()).expect("it succeeds")
+    }
+
+    /// Returns the blocklist's entries for whole addresses. librbd adds others when it breaks a dead client's lock.
+    pub(super) fn blocklist(&self) -> Vec<String> {
+        let listed = self.run("ceph", "osd blocklist ls");
+        listed.lines().filter_map(|line| Some(line.split_once(":0/0 ")?.0.to_owned())).collect()
+    }
+
+    /// Connects a host to Ceph, or disconnects it.
+    pub(super) fn set_storage_link(&self, position: usize, is_up: bool) {
+        self.storage.set_link(number(position), is_up).expect("a link");
+    }
+
+    /// Connects a host to Ceph, its peer and the external network, or disconnects it.
+    pub(super) fn set_links(&self, position: usize, is_up: bool) {
+        let fixture = &self.scenario.fixture;
+        let namespace = fixture.hosts[position].hypervisor.network();
+        fixture.external.set_links(number(position), &namespace, is_up).expect("links");
+        self.set_storage_link(position, is_up);
+    }
+
+    /// Sends a signal to a host's agent, libvirtd and guests.
+    pub(super) fn signal(&self, position: usize, signal: Signal) {
+        let host = &self.scenario.fixture.hosts[position];
+        host.daemon.as_ref().expect("it runs").signal(signal);
+        host.hypervisor.signal(signal).expect("its processes");
+    }
+
+    /// Stops the guest's host and silences it on every network. Returns the time at which it stopped.
+    pub(super) fn freeze(&mut self) -> Instant {
+        let (position, began) = (self.scenario.guest.host, Instant::now());
+        self.forwarders[position].set_frozen(true);
+        self.signal(position, Signal::STOP);
+        self.set_links(position, false);
+        self.scenario.abandon_connection();
+        began
+    }
+
+    /// Cuts the power of the guest's host, so that none of its connections is closed. Returns the time of the cut.
+    pub(super) fn cut_power(&mut self) -> Instant {
+        let began = self.freeze();
+        self.signal(self.scenario.guest.host, Signal::KILL);
+        began
+    }
+
+    /// Boots a host after a power cut. It reaches everything but the controllers.
+    pub(super) fn boot(&mut self, position: usize) {
+        self.set_links(position, true);
+        self.scenario.fixture.reboot(position);
+    }
+
+    /// Waits until the guest runs on the other host with all its records and its address. Returns the time until its QEMU ran.
+    pub(super) async fn wait_for_restart(&mut self, failed_at: Instant) -> Duration {
+        let scenario = &mut self.scenario;
+        let failed = host(scenario.guest.host);
+        scenario.follow_restart();
+        let qemu = scenario.fixture.hosts[scenario.guest.host].hypervisor.qemu(&scenario.guest.uid);
+        until_some("the guest to run on the other host", WAIT_TIMEOUT, || async {
+            if qemu.is_running() {
+                return Ok(());
+            }
+            let view = scenario.fixture.operator.get(&failed).await.map_err(|error| error.to_string())?;
+            Err(view.status.unwrap_or_default().to_string())
+        })
+        .await;
+        let outage = failed_at.elapsed();
+        scenario.fixture.log_progress(&format!("its QEMU runs on the other host after {outage:.1?}"));
+        scenario.reconnect().await;
+        scenario.fixture.log_progress(&format!("it answers with its {} records", scenario.records));
+        outage
+    }
+
+    /// Writes and syncs `count` more records.
+    pub(super) fn write_records(&mut self, count: usize) {
+        for _ in 0..count {
+            let next = self.scenario.records;
+            self.scenario.connection().write_record(next).expect("it is written");
+            self.scenario.records += 1;
+        }
+    }
+
+    /// Waits until a host's status satisfies `condition`.
+    pub(super) async fn wait_for_host(&self, position: usize, condition: impl Fn(&Value) -> bool) -> Value {
+        self.scenario.wait_for_operator(&host(position), condition).await
+    }
+
+    /// Asserts that a host is fenced, by its own address only.
+    pub(super) async fn assert_fenced(&self, position: usize) {
+        let address = StorageNetwork::host_address(number(position));
+        let status = self.wait_for_host(position, |status| status["failover"]["state"] == "fenced").await;
+        assert_eq!(status["failover"]["blocklisted"], json!([address]), "{status}");
+        assert_eq!(self.blocklist(), [address]);
+    }
+
+    /// Lets a fenced host reach the controllers, and waits until it has removed its stale guest and can use Ceph again.
+    pub(super) async fn readmit(&self, position: usize) {
+        self.forwarders[position].set_frozen(false);
+        self.wait_for_host(position, |status| status["reachable"] == true && status["failover"].is_null())
+            .await;
+        let stale = self.scenario.fixture.hosts[position].hypervisor.qemu(&self.scenario.guest.uid);
+        assert_eq!(stale.pid(), None, "the fence was lifted under a stale guest");
+        assert_eq!(self.blocklist(), Vec::<String>::new());
+        self.scenario.assert_on_one_host().await;
+        wait_for_pool(&self.scenario.fixture, position).await;
+        self.scenario.fixture.log_progress("the failed host is back, and no longer fenced");
+    }
+}
+
+/// Waits until a host reports a healthy storage pool, and its own address in Ceph.
+async fn wait_for_pool(fixture: &Fixture, position: usize) {
+    let addresses = json!([StorageNetwork::host_address(number(position))]);
+    until_some("the host to report the storage pool", WAIT_TIMEOUT, || async {
+        let view = fixture.operator.get(&host(position)).await.map_err(|error| error.to_string())?;
+        let pool = &view.status.unwrap_or_default()["host"]["pools"][0];
+        let is_ready = pool["clientAddresses"] == addresses && pool["ceph"]["state"] == "ok";
+        if is_ready { Ok(()) } else { Err(pool.to_string()) }
+    })
+    .await;
+}
