@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
+use crate::failover::FailoverStatus;
 use crate::migration::{DrainStatus, MigrationSupport};
 
 mod last_desired;
@@ -139,6 +140,9 @@ pub struct HostStatus {
     /// Progress of the host's drain; absent unless it is being drained.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub drain: Option<DrainStatus>,
+    /// The host's failover; absent unless it is unreachable or fenced.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failover: Option<FailoverStatus>,
 }
 
 /// A host's report about itself.

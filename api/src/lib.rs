@@ -21,6 +21,7 @@ pub mod difference;
 pub mod dry_run;
 pub mod effective_rules;
 pub mod events;
+pub mod failover;
 pub mod fields;
 pub mod fleet;
 pub mod identity;

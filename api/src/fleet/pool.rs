@@ -24,6 +24,10 @@ pub struct HostPool {
     /// Health of the Ceph cluster; absent for a directory.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub ceph: Option<CephHealth>,
+    /// The addresses from which the host connects to Ceph, by which it is fenced.
+    #[schemars(with = "Vec<String>")]
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub client_addresses: Vec<std::net::IpAddr>,
 }
 
 /// The health of a Ceph cluster.

@@ -15,6 +15,7 @@ use crate::transition::Step;
 mod addresses;
 pub(crate) mod backups;
 mod batch;
+mod failover;
 mod migration;
 mod orphans;
 mod replicas;
@@ -22,6 +23,7 @@ mod reports;
 
 pub use addresses::HostAddressesCommand;
 pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
+pub use failover::{FailoverCommand, FailoverStep};
 pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
 pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
 pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
@@ -97,6 +99,8 @@ pub enum Command {
     Batch(Box<BatchCommand>),
     /// Create, advance or cancel a migration.
     Migration(Box<MigrationCommand>),
+    /// Fence a failed host, or move one of its resources.
+    Failover(Box<FailoverCommand>),
 }
 
 /// See [`Command::Found`].
@@ -455,6 +459,10 @@ pub enum HostAction {
     Revoke,
     /// Cordon the host, and move its resources to other hosts until it is uncordoned.
     Drain(DrainFallback),
+    /// Confirm that an unreachable host is off.
+    Fence,
+    /// Move all resources off a host that is confirmed off, restoring its local volumes from backups.
+    Recover,
 }
 
 /// See [`Command::Capture`].

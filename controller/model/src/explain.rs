@@ -128,7 +128,7 @@ fn explain_instance(
     }
     if let Some(failure) = instance.work.observed().obstacle() {
         // This failure's own message already gives the next step.
-        let suffix = if failure.reason == PAUSED_FOR_SPACE { "" } else { RETRY_SUFFIX };
+        let suffix = if PAUSED.contains(&failure.reason.as_str()) { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
     }
     if let Some(migrating) = migration::explain_member(state, object) {
@@ -268,8 +268,8 @@ fn explain_image(state: &State, uid: Uuid, image: &ImageDetail) -> Option<Explan
     Some(Explanation::new("Copying", message.clone(), format!("{message} On host {host}.")))
 }
 
-/// The agent's failure reason for a guest that is paused because its host's disk is full.
-const PAUSED_FOR_SPACE: &str = "PausedForDiskSpace";
+/// The agent's failure reasons for a guest that is paused by its storage.
+const PAUSED: [&str; 2] = ["PausedForDiskSpace", "PausedByStorage"];
 
 /// Next-step suffix for a host failure.
 const RETRY_SUFFIX: &str = " The operation is retried automatically.";

@@ -19,6 +19,7 @@ mod desired;
 mod encryption;
 mod envelope;
 mod explain;
+mod failover;
 #[cfg(test)]
 mod fixture;
 mod guest_hardware;
@@ -62,6 +63,7 @@ pub use command::{
     ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, ResumeCommand, RevertCommand,
     SnapshotsReport, TakenSnapshot, TokenUse, UnlockCommand, UpgradeCommand, VolumeReport, WindDownCommand,
 };
+pub use command::{FailoverCommand, FailoverStep};
 pub use command::{MigrationCommand, MigrationEvent, MigrationReport, MovedVolume};
 pub use composite::reconcile;
 pub use desired::{
@@ -70,6 +72,7 @@ pub use desired::{
 };
 pub use envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use explain::{Explanation, explain};
+pub use failover::{evacuation_order, failover_capacity};
 pub use kinds::{
     Link, LinkStrength, Mutability, SEALED_PREFIX, Spec, SpecError, SpecErrorKind, check_references,
     check_ssh_keys, read_shape,
@@ -92,6 +95,7 @@ pub use object::{
     BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange, PendingSize,
     SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
 };
+pub use object::{BlocklistEntry, Fence};
 pub use occupancy::Allocation;
 pub use orphans::orphans;
 pub use permissions::{VerbSet, Visibility, system_roles};

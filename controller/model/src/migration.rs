@@ -7,7 +7,8 @@
 //!                                                                    └── discarded ──> Finished
 //! ```
 //!
-//! Invariants: once a transfer has begun, only the source decides between handover and abort, and the log follows its decision;
+//! Invariants: once a transfer has begun, only the source decides between handover and abort, and the log follows its decision,
+//! unless the source is fenced;
 //! the placement changes only on a handover; a host is told to discard its copy only after the other host's has been proven, by an
 //! arrival or an abort. See `docs/design/0033-migration.md`.
 
@@ -26,13 +27,14 @@ use uuid::Uuid;
 
 pub use desired::{DesiredMigration, MigrationOrder};
 pub use drain::drain_status;
-pub(crate) use drain::is_left_by_drain;
+pub(crate) use drain::{is_left_by_drain, subjects};
 pub use due::{DueMigration, due_migrations};
 pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
 
 use crate::apply::is_settled;
 use crate::explain::is_on;
+use crate::failover::Evacuation;
 use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize};
 use crate::placement::has_capacity;
 use crate::refusal::Refusal;
@@ -47,8 +49,12 @@ pub(crate) enum MigrationStep {
     Fail(String),
     /// Nothing is left to prove, because every member is being deleted.
     CleanUp,
-    /// The host that should confirm or delete its copy was revoked.
+    /// The host that should confirm or delete its copy was revoked or has failed.
     Finish,
+    /// The source is fenced, and its resources are due to leave it.
+    LetTargetDecide,
+    /// The target is fenced too.
+    Abandon,
 }
 
 impl Object {
@@ -157,6 +163,8 @@ impl State {
         let detail = migration.migration()?;
         let (source, target) = (&detail.progress.source, &detail.progress.target);
         let is_revoked = |host: &str| self.host_detail(host).is_none_or(HostDetail::is_revoked);
+        let is_lost = |host: &str| is_revoked(host) || self.has_failed(host);
+        let evacuation = || Evacuation::due(self, self.by_uid(detail.subject())?);
         let is_abandoned = || self.members_of(detail).all(|member| member.is_deleting());
         match detail.progress.phase {
             MigrationPhase::Preparing | MigrationPhase::Queued | MigrationPhase::Stopping => {
@@ -175,13 +183,17 @@ impl State {
                     && is_on(subject);
                 Some(if must_stop { MigrationStep::StopGuest } else { MigrationStep::Transfer })
             }
+            MigrationPhase::Transferring if detail.source_fenced => evacuation()
+                .filter(|due| self.is_fenced_for(target, &due.volumes))
+                .map(|_| MigrationStep::Abandon),
+            MigrationPhase::Transferring if evacuation().is_some() => Some(MigrationStep::LetTargetDecide),
             // A revoked source never reports its decision, which stops mattering once an operator has released the members.
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
                 .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
             // The source's copy may be the only one left, so it stays, as an orphan.
-            MigrationPhase::Confirming if is_revoked(target) => Some(MigrationStep::Finish),
+            MigrationPhase::Confirming if is_lost(target) => Some(MigrationStep::Finish),
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
-            MigrationPhase::CleaningUp => is_revoked(detail.loser()?).then_some(MigrationStep::Finish),
+            MigrationPhase::CleaningUp => is_lost(detail.loser()?).then_some(MigrationStep::Finish),
             MigrationPhase::Finished => None,
         }
     }

@@ -17,6 +17,7 @@ use crate::transition::Overdue;
 
 mod backup;
 mod cpu;
+mod fence;
 mod hardware;
 mod instance;
 mod layout;
@@ -28,6 +29,7 @@ mod work;
 
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, TargetDetail};
 pub use cpu::{CpuFeatures, CpuModel};
+pub use fence::{BlocklistEntry, Fence};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
@@ -379,6 +381,9 @@ pub struct HostDetail {
     /// Set from a drain request until the host is uncordoned.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub drain: Option<Box<DrainDetail>>,
+    /// Set from the start of a failover until the host is back and has no stale guests.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub fence: Option<Box<Fence>>,
 }
 
 /// A host's addresses on the provider network, as last reported.

@@ -145,7 +145,7 @@ impl HostOffer<'_> {
             revoked: detail.is_revoked(),
             reachable: detail.reachable,
             hypervisor: report.hypervisor.available,
-            cordoned: spec.cordoned,
+            cordoned: spec.cordoned || detail.fence.is_some(),
             uefi: report.virtualization.uefi,
             vcpus: part(report.vcpus.into(), vcpu_percent),
             memory_mib: part(report.memory_mib, memory_percent),
@@ -159,7 +159,7 @@ impl HostOffer<'_> {
     }
 
     /// Returns the free memory in MiB given the allocation `taken`; `None` if nothing at all can be placed on the host.
-    fn free_mib(&self, allocated: Allocation) -> Option<u64> {
+    pub(crate) fn free_mib(&self, allocated: Allocation) -> Option<u64> {
         let open = self.seen && !self.revoked && self.reachable && self.hypervisor && !self.cordoned;
         let free_mib = self.memory_mib.saturating_sub(allocated.memory_mib);
         let any = free_mib > 0 && self.vcpus > allocated.vcpus;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use rempart_api::Kind;
-use rempart_api::fleet::{PoolStatus, VolumePool};
+use rempart_api::fleet::{HostPool, PoolStatus, VolumePool};
 use rempart_api::storage::POOL;
 use uuid::Uuid;
 
@@ -107,7 +107,7 @@ impl State {
             let Detail::Host(detail) = &host.detail else { continue };
             for pool in detail.report.pools.iter().filter(|_| detail.reachable) {
                 let new = || PoolStatus {
-                    pool: pool.clone(),
+                    pool: HostPool { client_addresses: Vec::new(), ..pool.clone() },
                     hosts: Vec::new(),
                     allocated_mib: self.pooled_mib(pool.id),
                 };

@@ -193,7 +193,7 @@ fn raise_epochs(object: &mut Object, incarnation: u64) {
     }
 }
 
-/// Ends the migrations and drains in the backup. The hosts' inventories show where their resources are now.
+/// Ends the migrations, drains and fences in the backup. The hosts' inventories show where their resources are now.
 fn end_migration(object: &mut Object, now: Timestamp) {
     if let Some(work) = object.work_mut() {
         work.set_incoming(None);
@@ -202,7 +202,7 @@ fn end_migration(object: &mut Object, now: Timestamp) {
         Detail::Instance(instance) if instance.is_stopped_for_migration() => {
             instance.pending.iter_mut().for_each(|change| change.migration = false);
         }
-        Detail::Host(host) => host.drain = None,
+        Detail::Host(host) => (host.drain, host.fence) = (None, None),
         Detail::Migration(detail) if detail.progress.phase != MigrationPhase::Finished => {
             let progress = &mut detail.progress;
             (progress.phase, progress.since) = (MigrationPhase::Finished, now);

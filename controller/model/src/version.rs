@@ -120,6 +120,9 @@ impl ClusterVersion {
     /// The first with migrations and drains.
     pub const WITH_MIGRATIONS: ClusterVersion = ClusterVersion(4);
 
+    /// The first with fences, and the failover priority of instances.
+    pub const WITH_FAILOVER: ClusterVersion = ClusterVersion(4);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -179,6 +182,10 @@ impl Command {
             }
             Self::Migration(_) | Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => {
                 ClusterVersion::WITH_MIGRATIONS
+            }
+            Self::Failover(_)
+            | Self::Host(HostCommand { action: HostAction::Fence | HostAction::Recover, .. }) => {
+                ClusterVersion::WITH_FAILOVER
             }
             Self::HostSeen(seen) if seen.report.migration.is_some() => ClusterVersion::WITH_MIGRATIONS,
             Self::Compare(compare) if compare.things.iter().any(|item| item.moved.is_some()) => {

@@ -326,6 +326,7 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
         drain: crate::drain_status(state, object.urn.name()),
+        failover: crate::failover::failover_status(state, object.urn.name()),
     })
 }
 

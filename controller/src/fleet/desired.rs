@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
-use super::{Fleet, migrations, wire};
+use super::{Fleet, fencing, migrations, wire};
 
 /// Returns the host's orders for orphans: those given by operators, and those for objects that moved to another host.
 pub(super) fn orders(state: &State, host: &str) -> OrphanOrders {
@@ -60,7 +60,9 @@ pub(super) fn full_state(
     let networks = carried.changes(state, host, |_| true, sent);
     let migrations = changed_migrations(fleet, state, host, sent)?;
     let (orders, drained) = (Some(orders.clone()), changed_drain(state, host, sent));
-    let message = Desired { whole: true, orders, networks, migrations, drained, ..empty_message(state) };
+    let instances = fencing::evicted(state, host).collect();
+    let message =
+        Desired { whole: true, instances, orders, networks, migrations, drained, ..empty_message(state) };
     compile(fleet, state, state.on_host(host), message, sent)
 }
 
@@ -89,7 +91,15 @@ pub(super) fn delta(
     // In the same message as the objects and networks that depend on them.
     let migrations = changed_migrations(fleet, state, host, sent)?;
     let drained = changed_drain(state, host, sent);
-    compile(fleet, state, local.into_iter(), Desired { migrations, drained, ..empty_message(state) }, sent)
+    let is_host_changed = changed.iter().any(|urn| urn.kind() == Kind::Host);
+    let instances = fencing::evicted(state, host).filter(|_| is_host_changed).collect();
+    compile(
+        fleet,
+        state,
+        local.into_iter(),
+        Desired { instances, migrations, drained, ..empty_message(state) },
+        sent,
+    )
 }
 
 /// Returns whether the host is drained, unless its agent knows that already.

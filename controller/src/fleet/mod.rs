@@ -11,6 +11,7 @@
 
 mod addresses;
 mod desired;
+mod fencing;
 mod in_flight;
 mod last_sent;
 mod migrations;
@@ -68,6 +69,7 @@ struct Inner {
     lost: watch::Sender<LostHosts>,
     /// See [`Fleet::refused`].
     refused: watch::Sender<BTreeMap<String, String>>,
+    fencing: fencing::FencingExchanges,
 }
 
 /// A host's newest session.
@@ -90,6 +92,7 @@ impl Fleet {
                 ended_sessions: AtomicU64::new(0),
                 lost: watch::Sender::default(),
                 refused: watch::Sender::default(),
+                fencing: fencing::FencingExchanges::default(),
             }),
         }
     }

@@ -110,6 +110,7 @@ async fn serve(
         let words = format!("the certificate is for host {host:?}, but the Hello is for {:?}", hello.host);
         return Err(Status::permission_denied(words));
     }
+    fleet.inner.fencing.note_heard(host);
     fleet.caught_up().await?;
     let (before, leftovers, pools) =
         match fleet.inner.replica.state().get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
@@ -166,6 +167,7 @@ async fn serve(
                 let Ok(message) = message else { return Ok("the agent timed out") };
                 let Some(message) = message? else { return Ok("the agent disconnected") };
                 last_word = Instant::now();
+                fleet.inner.fencing.note_heard(host);
                 match message.message {
                     Some(AgentSays::Observed(observed)) => {
                         propose_reports(fleet, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
@@ -179,6 +181,7 @@ async fn serve(
                         addresses.set_public(&public)?;
                         addresses.record(fleet).await?;
                     }
+                    Some(AgentSays::FencingReply(reply)) => fleet.inner.fencing.deliver(host, reply),
                     None => {}
                     Some(AgentSays::Hello(_)) => {
                         // Its earlier reports still count.
@@ -322,7 +325,7 @@ async fn record_host(
     }
     if state.core().version < ClusterVersion::WITH_MIGRATIONS {
         report.migration = None;
-        report.pools.iter_mut().for_each(|pool| pool.ceph = None);
+        report.pools.iter_mut().for_each(|pool| (pool.ceph, pool.client_addresses) = (None, Vec::new()));
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),

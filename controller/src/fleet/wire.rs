@@ -72,6 +72,7 @@ pub(super) fn pools(pools: &proto::Pools) -> Vec<HostPool> {
         trouble: pool.trouble.chars().take(512).collect(),
         disk: disk_usage(&pool.disk.unwrap_or_default()),
         ceph: pool.ceph.as_ref().map(ceph_health),
+        client_addresses: pool.client_addresses.iter().take(8).filter_map(|text| text.parse().ok()).collect(),
     };
     pools.pools.iter().take(64).map(pool).collect()
 }
@@ -376,6 +377,7 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
         request_id: uid_or_empty(instance.request_id),
         origin: Some(origin(&instance.origin)),
         keep_seed: instance.keep_seed,
+        fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,
     }
 }

@@ -74,6 +74,8 @@ pub(super) enum SubPath {
     Uncordon,
     Revoke,
     Drain,
+    Fence,
+    Recover,
     Cancel,
     Content,
     Restore,
@@ -81,7 +83,7 @@ pub(super) enum SubPath {
 }
 
 impl SubPath {
-    const ALL: [SubPath; 11] = [
+    const ALL: [SubPath; 13] = [
         SubPath::Start,
         SubPath::Stop,
         SubPath::Restart,
@@ -89,6 +91,8 @@ impl SubPath {
         SubPath::Uncordon,
         SubPath::Revoke,
         SubPath::Drain,
+        SubPath::Fence,
+        SubPath::Recover,
         SubPath::Cancel,
         SubPath::Content,
         SubPath::Restore,
@@ -104,6 +108,8 @@ impl SubPath {
             SubPath::Uncordon => "uncordon",
             SubPath::Revoke => "revoke",
             SubPath::Drain => "drain",
+            SubPath::Fence => "fence",
+            SubPath::Recover => "recover",
             SubPath::Cancel => "cancel",
             SubPath::Content => "content",
             SubPath::Restore => "restore",
@@ -119,7 +125,12 @@ impl SubPath {
     fn kind(self) -> Kind {
         match self {
             SubPath::Start | SubPath::Stop | SubPath::Restart => Kind::Instance,
-            SubPath::Cordon | SubPath::Uncordon | SubPath::Revoke | SubPath::Drain => Kind::Host,
+            SubPath::Cordon
+            | SubPath::Uncordon
+            | SubPath::Revoke
+            | SubPath::Drain
+            | SubPath::Fence
+            | SubPath::Recover => Kind::Host,
             SubPath::Cancel => Kind::Migration,
             SubPath::Content | SubPath::Unlock => Kind::BlockStorage,
             SubPath::Restore => Kind::Snapshot,
@@ -318,6 +329,8 @@ impl RouteTarget {
             SubPath::Uncordon => host(urn, HostAction::Uncordon),
             SubPath::Revoke => host(urn, HostAction::Revoke),
             SubPath::Drain => host(urn, HostAction::Drain(DrainFallback::None)),
+            SubPath::Fence => host(urn, HostAction::Fence),
+            SubPath::Recover => host(urn, HostAction::Recover),
             SubPath::Cancel => Call::CancelMigration { urn },
             SubPath::Restore => Call::Restore { urn, if_unmodified_since: None },
             SubPath::Unlock => Call::Unlock { urn, key: Unlock::default() },

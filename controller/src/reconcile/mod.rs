@@ -6,6 +6,7 @@
 mod compare;
 mod composites;
 mod deadlines;
+mod failover;
 mod founding;
 mod handover;
 mod hosts;
@@ -92,6 +93,7 @@ pub async fn run(
             () = restored::run(&node, &replica) => {}
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, migrations::run(&node, &replica)) => return,
+            () = restored::once_resumed(&replica, failover::run(&node, &replica, &fleet)) => {}
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,

@@ -1,6 +1,6 @@
 //! Builds the Postgres rows for objects and for the audit trail.
 
-use rempart_model::{BatchOrigin, Command, Envelope, Object, Outcome, ReplicaIntent};
+use rempart_model::{BatchOrigin, Command, Envelope, FailoverStep, Object, Outcome, ReplicaIntent};
 
 use super::to_text;
 use crate::store::{AuditRow, ResourceRow};
@@ -81,7 +81,20 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::HostAction::Uncordon => ("uncordon", host.urn.to_string()),
             rempart_model::HostAction::Revoke => ("revoke", host.urn.to_string()),
             rempart_model::HostAction::Drain(_) => ("drain", host.urn.to_string()),
+            rempart_model::HostAction::Fence => ("fence", host.urn.to_string()),
+            rempart_model::HostAction::Recover => ("recover", host.urn.to_string()),
         },
+        Command::Failover(command) => {
+            let host = rempart_api::Urn::global(rempart_api::Kind::Host, &command.host).to_string();
+            match &command.step {
+                FailoverStep::Fence(_) => ("fence", host),
+                FailoverStep::Blocklisted { .. } => ("blocklist", host),
+                FailoverStep::Evacuate { urn, recovery: false, .. } => ("fail-over", urn.to_string()),
+                FailoverStep::Evacuate { urn, recovery: true, .. } => ("recover", urn.to_string()),
+                FailoverStep::Lift => ("unfence", host),
+                FailoverStep::Lifted(_) => return None,
+            }
+        }
         Command::Migration(command) => match &**command {
             rempart_model::MigrationCommand::Create(put, _) => ("put", put.urn.to_string()),
             rempart_model::MigrationCommand::Cancel(urn) => ("cancel", urn.to_string()),

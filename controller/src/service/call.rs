@@ -157,7 +157,7 @@ pub enum Call {
         /// The migration.
         urn: Urn,
     },
-    /// Cordon, uncordon, drain or revoke. Operators only.
+    /// An action on a host. Operators only.
     Host {
         /// The host.
         urn: Urn,
@@ -300,6 +300,9 @@ impl Call {
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
                 ClusterVersion::WITH_MIGRATIONS
+            }
+            Call::Host { action: HostAction::Fence | HostAction::Recover, .. } => {
+                ClusterVersion::WITH_FAILOVER
             }
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,

@@ -122,7 +122,12 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
         ("rempart.workflow", true, "instances" | "networks", "/delete") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
-        ("rempart.fleet", false, "hosts", "" | "/cordon" | "/uncordon" | "/revoke" | "/drain")
+        (
+            "rempart.fleet",
+            false,
+            "hosts",
+            "" | "/cordon" | "/uncordon" | "/revoke" | "/drain" | "/fence" | "/recover",
+        )
         | ("rempart.fleet", false, "migrations", "" | "/cancel") => AccessClass::Operators,
         ("rempart.fleet", false, "orphans", "" | "{id}/{repair}") => AccessClass::Operators,
         ("rempart.cluster", false, "replicas", "" | "{id}" | "{id}/lead") => AccessClass::Operators,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::backup::RESTORED_FROM;
 use rempart_api::compute::PowerState;
+use rempart_api::failover::{FAILOVER, FailoverPriority};
 use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
@@ -96,10 +97,19 @@ impl Tx {
         // Extensions that name a volume's source.
         let starts = [COPIED_FROM, RESTORED_FROM];
         let identity = self.identity_extensions(urn.kind());
+        let has_failover =
+            urn.kind() == Kind::Instance && self.state.core.version >= ClusterVersion::WITH_FAILOVER;
+        if has_failover
+            && put.extensions.contains_key(FAILOVER)
+            && FailoverPriority::of(&put.extensions).is_none()
+        {
+            faults.push(FieldError::extension(FAILOVER, "must be high, normal, low or off"));
+        }
         let is_known = |key: &&String| {
             operators
                 || copies && starts.contains(&key.as_str())
                 || identity.contains(&key.as_str())
+                || *key == FAILOVER && has_failover
                 || *key == DELETION_PROTECTION && self.can_be_protected(urn.kind())
         };
         self.check_protection_value(put, &mut faults);

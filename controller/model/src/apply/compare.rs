@@ -20,7 +20,7 @@ use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Phase, Urn};
 
 use super::Tx;
-use super::stored_failures::lost_volume_failure;
+use super::stored_failures::{NOT_RECOVERED, lost_volume_failure};
 use crate::answer::{Answer, Outcome};
 use crate::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
 use crate::kinds::Spec;
@@ -43,6 +43,7 @@ impl Tx {
             | Command::Delete(_)
             | Command::Batch(_)
             | Command::Migration(_)
+            | Command::Failover(_)
             | Command::Power(_)
             | Command::Instance(_)
             | Command::Revert(_)
@@ -385,6 +386,11 @@ impl Tx {
 
 /// Refuses operations on a volume whose data was missing when the cluster was restored.
 pub(super) fn check_data_exists(urn: &Urn, volume: &VolumeDetail) -> Result<(), Refusal> {
+    if volume.work.observed().failure.as_ref().is_some_and(|failure| failure.reason == NOT_RECOVERED) {
+        return Err(Refusal::conflict(format!(
+            "the data of {urn} was lost with its host; delete and recreate the volume"
+        )));
+    }
     if volume.gone {
         return Err(Refusal::conflict(format!(
             "the data of {urn} was missing when the installation was restored from a backup; delete and recreate the volume"

@@ -9,6 +9,7 @@ use rempart_api::fleet::HostSpec;
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Phase, Status, Urn};
 
+use super::fence::request_recovery;
 use super::orphans::is_open;
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
@@ -135,6 +136,9 @@ impl Tx {
         }
         let rebooted = !host.report.boot_id.is_empty() && host.report.boot_id != seen.report.boot_id;
         host.reachable = true;
+        if let Some(fence) = &mut host.fence {
+            (fence.confirmed_by, fence.recovering) = (None, false);
+        }
         host.report = seen.report.clone();
         let left = &host.report.leftovers;
         host.orders.retain(|uid, action| is_open(left, *uid, *action));
@@ -221,7 +225,7 @@ impl Tx {
         self.write(object)
     }
 
-    /// Cordons, uncordons, drains or revokes a host. Idempotent.
+    /// Carries out an operator's action on a host. Idempotent.
     pub(super) fn host_action(&mut self, command: &HostCommand) -> Outcome {
         let mut object = (*self.expect(&command.urn)?).clone();
         check_version(&object, command.if_unmodified_since)?;
@@ -242,6 +246,8 @@ impl Tx {
                 Arc::make_mut(spec).cordoned = true;
                 self.request_drain(detail, fallback);
             }
+            HostAction::Fence => self.confirm_off(name.name(), detail)?,
+            HostAction::Recover => request_recovery(name.name(), detail)?,
             HostAction::Revoke => {
                 let Some(identity) = &mut detail.identity else {
                     return Err(Refusal::conflict(format!(

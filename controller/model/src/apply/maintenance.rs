@@ -16,7 +16,7 @@ use crate::version::ClusterVersion;
 
 impl Tx {
     /// Adds an event to an object's history, without changing its state.
-    fn record_event(&self, object: &mut Object, (reason, message): (&str, &str)) {
+    pub(super) fn record_event(&self, object: &mut Object, (reason, message): (&str, &str)) {
         // Views replace the reason of the newest condition, so it is stored on one that is followed by another.
         let state = object.status.state;
         object.status.enter(if state == Phase::Active { Phase::Updating } else { state }, self.now);
@@ -84,7 +84,7 @@ impl Tx {
     }
 
     /// Gives a volume to the instance that waited for it.
-    fn attach_arrived(&mut self, volume: &Object) {
+    pub(super) fn attach_arrived(&mut self, volume: &Object) {
         let user = self.state.referrers(&volume.urn).find(|user| user.urn.kind() == Kind::Instance);
         let Some(mut object) = user.map(|user| (**user).clone()) else { return };
         let is_together = object.placement().map(|at| &at.host) == volume.placement().map(|at| &at.host);

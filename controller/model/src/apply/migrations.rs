@@ -23,6 +23,7 @@ use crate::transition::{Step, current_step};
 
 /// Number of finished migrations that are kept.
 const MAX_FINISHED: usize = 500;
+const SOURCE_FENCED: &str = "its source failed and was fenced";
 
 impl Tx {
     pub(super) fn migration(&mut self, command: &MigrationCommand) -> Outcome {
@@ -154,7 +155,8 @@ impl Tx {
         use MigrationEvent::{Aborted, Arrived, Discarded, HandedOver, Ready, Refused, Sending, TakenOver};
         use MigrationPhase::{CleaningUp, Confirming, Preparing, Queued, Stopping, Transferring};
         let Some(detail) = self.migration_detail(*uid) else { return };
-        let (is_source, is_target) = (detail.progress.source == host, detail.progress.target == host);
+        let (is_source, is_target) =
+            (detail.progress.source == host && !detail.source_fenced, detail.progress.target == host);
         match (event, detail.progress.phase) {
             // The address may change when the target's agent restarts.
             (Ready(address), Preparing | Queued | Stopping | Transferring) if is_target => {
@@ -175,6 +177,9 @@ impl Tx {
             },
             (HandedOver, Transferring) if is_source => self.switch_hosts(*uid, &detail),
             (TakenOver | Arrived, Transferring) if is_target => self.switch_hosts(*uid, &detail),
+            (Discarded, Transferring) if is_target && detail.source_fenced => {
+                self.abandon_transfer(*uid, &detail)
+            }
             (Discarded, CleaningUp) if detail.loser() == Some(host) => self.finish_migration(*uid),
             _ => {}
         }
@@ -212,6 +217,35 @@ impl Tx {
                 self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::CleaningUp)
             }
             MigrationStep::Finish => self.finish_migration(uid),
+            MigrationStep::LetTargetDecide => {
+                self.abort_migration(uid, MigrationOutcome::Failed, SOURCE_FENCED);
+                self.change_migration(uid, |detail| detail.source_fenced = true);
+            }
+            MigrationStep::Abandon => {
+                if let Some(guest) =
+                    detail.members.iter().find(|member| member.kind == InventoryKind::Instance)
+                {
+                    self.change_fence(&detail.progress.target, |fence| {
+                        _ = fence.evicted.insert(guest.uid, guest.target_epoch + 1)
+                    });
+                }
+                self.abandon_transfer(uid, &detail);
+            }
+        }
+    }
+
+    /// Leaves the members on their fenced source. It may have recorded a handover, so they get a placement that supersedes that.
+    fn abandon_transfer(&mut self, uid: Uuid, detail: &MigrationDetail) {
+        self.roll_back(uid, MigrationOutcome::Failed, SOURCE_FENCED);
+        self.finish_migration(uid);
+        for member in &detail.members {
+            self.change_object(member.uid, |tx, member| tx.rebind(member, &detail.progress.source));
+        }
+        let subject = self.state.by_uid(detail.subject()).cloned();
+        if let Some(guest) =
+            subject.filter(|guest| matches!(&guest.detail, Detail::Instance(instance) if instance.power.on))
+        {
+            let _ = self.set_power((*guest).clone(), true, false);
         }
     }
 

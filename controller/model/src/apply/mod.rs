@@ -16,7 +16,9 @@ mod check;
 mod compare;
 mod delete;
 mod devices;
+mod evacuate;
 mod expire;
+mod fence;
 mod generations;
 mod guards;
 mod host_addresses;
@@ -327,6 +329,7 @@ impl Tx {
             Command::Adopt(command) => self.adopt_orphan(command),
             Command::Instance(command) => self.instance_action(command),
             Command::Migration(command) => self.migration(command),
+            Command::Failover(command) => self.failover(command),
         }
     }
 

@@ -128,7 +128,9 @@ impl Tx {
     }
 
     fn instance_report(&mut self, host: &str, report: &InstanceReport) {
-        let Some(before) = self.bound(report.uid, host, report.epoch) else { return };
+        let Some(before) = self.bound(report.uid, host, report.epoch) else {
+            return self.eviction_report(host, report);
+        };
         let deleting = before.is_deleting();
         let mut object = (*before).clone();
         let Detail::Instance(instance) = &mut object.detail else { return };

@@ -30,6 +30,15 @@ pub(super) fn lost_volume_failure(version: ClusterVersion) -> Failure {
     Failure { reason: VOLUME_LOST.to_owned(), message: message.to_owned(), detail: String::new() }
 }
 
+/// Reason of [`unrecovered_volume_failure`].
+pub(super) const NOT_RECOVERED: &str = "VolumeNotRecovered";
+
+/// Returns the failure of a local volume that had no verified backup when its host was recovered.
+pub(super) fn unrecovered_volume_failure() -> Failure {
+    let message = "The volume's data was lost with its host, and it had no verified backup. Rebuild its instance, or delete the volume.";
+    Failure { reason: NOT_RECOVERED.to_owned(), message: message.to_owned(), detail: String::new() }
+}
+
 #[test]
 fn released_cluster_versions_keep_their_wording() {
     for version in (1..=3).map(ClusterVersion) {

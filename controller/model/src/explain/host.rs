@@ -17,7 +17,7 @@ pub(crate) fn host_state(object: &Object, host: &HostDetail) -> HostState {
         _ if !host.was_seen() => HostState::Joining,
         _ if !host.reachable => HostState::Unreachable,
         _ if !host.report.hypervisor.available => HostState::NoHypervisor,
-        _ if cordoned => HostState::Cordoned,
+        _ if cordoned || host.fence.is_some() => HostState::Cordoned,
         _ => HostState::Ready,
     }
 }
@@ -136,6 +136,18 @@ pub(super) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
             "Joining",
             format!(
                 "{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
+            ),
+        ),
+        HostState::Unreachable if host.fence.is_some() => both(
+            "Fenced",
+            format!(
+                "{name} has failed, and its resources move to other hosts once it is fenced. For the resources that are left on it: rempart host show {name}"
+            ),
+        ),
+        HostState::Cordoned if host.fence.is_some() => both(
+            "Fenced",
+            format!(
+                "{name} is back after a failover. It takes instances again once it has removed its stale guests and left Ceph's blocklist."
             ),
         ),
         HostState::Unreachable => both(

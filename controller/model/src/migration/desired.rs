@@ -54,6 +54,7 @@ impl State {
             let is_source = progress.source == host;
             let order = match (progress.phase, is_source) {
                 (MigrationPhase::Transferring, true) if detail.abort.is_some() => MigrationOrder::Abort,
+                (MigrationPhase::Transferring, false) if detail.source_fenced => MigrationOrder::Discard,
                 (MigrationPhase::Transferring, true) => MigrationOrder::Send,
                 (MigrationPhase::Transferring, false) if planted("target-runs-before-the-handover") => {
                     MigrationOrder::TakeOver

@@ -30,7 +30,7 @@ pub(super) enum DrainAction {
 }
 
 /// Returns the instances and the unattached volumes of a host.
-pub(super) fn subjects<'a>(state: &'a State, host: &'a str) -> impl Iterator<Item = &'a Object> {
+pub(crate) fn subjects<'a>(state: &'a State, host: &'a str) -> impl Iterator<Item = &'a Object> {
     let is_attached_here = move |volume: &Object| {
         let mut users = state.referrers(&volume.urn).filter(|user| user.urn.kind() == Kind::Instance);
         users.any(|user| user.placement().is_some_and(|placement| *placement.host == *host))

@@ -29,7 +29,8 @@ pub(crate) struct MigrationPlan<'a> {
     pub(crate) live: bool,
     /// The only acceptable target.
     required_host: Option<String>,
-    cause: MigrationCause,
+    /// `None` for a failover, which needs no transfer.
+    cause: Option<MigrationCause>,
 }
 
 /// Returns the target for an operator's migration.
@@ -111,7 +112,18 @@ impl<'a> MigrationPlan<'a> {
             Ok((volume, target_pool(state, volume, requested)?))
         };
         let volumes = volumes.into_iter().map(pool_of).collect::<Result<_, String>>()?;
-        Ok(MigrationPlan { state, subject, volumes, source, live, required_host, cause })
+        Ok(MigrationPlan { state, subject, volumes, source, live, required_host, cause: Some(cause) })
+    }
+
+    /// Plans the new placement of a resource whose host `source` is fenced.
+    pub(crate) fn for_failover(
+        state: &'a State,
+        subject: &'a Object,
+        volumes: &[&'a Object],
+        source: &'a str,
+    ) -> Self {
+        let volumes = volumes.iter().map(|volume| (*volume, volume.pool().cloned())).collect();
+        MigrationPlan { state, subject, volumes, source, live: false, required_host: None, cause: None }
     }
 
     /// Returns the suitable host with the most free memory, or the reasons of all hosts.
@@ -168,9 +180,18 @@ impl<'a> MigrationPlan<'a> {
             let is_shared = pool.as_ref().is_some_and(|pool| pool.id.is_some());
             space.add(pool.as_ref(), if is_shared { 0 } else { spec.size_gb + detail.snapshots_gb });
         }
-        let is_attachment = self.cause == MigrationCause::Attachment;
+        let is_attachment = self.cause == Some(MigrationCause::Attachment);
         placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
+        let is_stale_copy =
+            |uid: Uuid| self.volumes.iter().any(|(volume, pool)| volume.uid == uid && pool.is_none());
         match target.report.migration {
+            // The host would take the old file for the restored volume.
+            _ if self.cause.is_none()
+                && target.report.leftovers.iter().any(|left| is_stale_copy(left.uid)) =>
+            {
+                return Err("has a stale copy of a volume; remove that with rempart fleet orphans".to_owned());
+            }
+            _ if self.cause.is_none() => {}
             None => return Err("its agent is too old for migrations".to_owned()),
             Some(support) if !support.receives => return Err("its agent has no migration-address".to_owned()),
             Some(_) => {}

@@ -28,6 +28,9 @@ pub struct MigrationDetail {
     /// Set once the source has been asked to abort the transfer. It may have handed over already.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub abort: Option<AbortRequest>,
+    /// The source was fenced during the transfer, so the target decides: it has taken over, or it discards its copy.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub source_fenced: bool,
 }
 
 impl MigrationDetail {

@@ -27,6 +27,7 @@ fn pooled() -> World {
             trouble: String::new(),
             disk,
             ceph: None,
+            client_addresses: Vec::new(),
         };
         world.join(host, "a", HostReport { pools: vec![pool], ..host_report() });
     }

@@ -69,7 +69,7 @@ labels!(command_label, COMMANDS, Command {
     Revert => "revert",
     Unlock => "unlock",
     Backup => "backup",
-    Migration => "migration",
+    Failover => "failover", Migration => "migration",
 });
 
 labels!(spec_label, SPECS, Spec {
@@ -380,6 +380,7 @@ fn samples() -> Vec<Envelope> {
         .chain(backups)
         .chain(crate::workflows::batches())
         .chain(crate::migrations::commands())
+        .chain(crate::failover::commands())
         .map(envelope)
         .collect()
 }

@@ -7,6 +7,7 @@
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 
 mod entries;
+mod failover;
 mod history;
 mod migrations;
 mod rows;

@@ -121,6 +121,7 @@ pub(crate) fn rows(objects: &[Object]) -> Vec<Object> {
             address: Some("10.0.0.2:7090".into()),
             power_generation: 4,
             abort: Some(AbortRequest { outcome: Cancelled, reason: "an operator cancelled it".into() }),
+            source_fenced: false,
         };
         Object { detail: Detail::Migration(Box::new(detail)), ..of_kind(Kind::Migration) }
     });

@@ -204,6 +204,7 @@ fn objects() -> Vec<Object> {
                 })),
                 Kind::Host => Detail::Host(Box::new(HostDetail {
                     drain: None,
+                    fence: None,
                     report: host_report(),
                     reachable: false,
                     since: Some(time(3)),
@@ -373,6 +374,7 @@ fn objects() -> Vec<Object> {
             trouble: "why".into(),
             disk: Default::default(),
             ceph: None,
+            client_addresses: Vec::new(),
         }];
         (volume.pool, volume.customer_key) =
             (Some(Box::new(VolumePool { name, id, made: true })), key.clone());
@@ -401,6 +403,7 @@ fn objects() -> Vec<Object> {
     objects.extend(of_format_2);
     objects.extend(crate::workflows::rows(&objects));
     objects.extend(crate::migrations::rows(&objects));
+    objects.extend(crate::failover::rows(&objects));
     objects
 }
 

@@ -263,7 +263,7 @@ impl Log {
                 (false, _) => note("put updated"),
             },
             (Ok(_), Command::Found(_)) => note("found"),
-            (Ok(_), Command::Put(_) | Command::Create(_)) => {}
+            (Ok(_), Command::Put(_) | Command::Create(_) | Command::Failover(_)) => {}
             (Ok(_), Command::Delete(delete)) if delete.urn.kind() == Kind::Host => note("host removed"),
             (Ok(_), Command::Delete(_)) => note("delete"),
             (Ok(_), Command::Power(power)) => note(match power.action {

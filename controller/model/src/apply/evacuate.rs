@@ -1,0 +1,174 @@
+//! Moves the resources of a fenced host: volumes in storage pools as they are, and local ones by restoring a backup.
+
+use std::sync::Arc;
+
+use rempart_api::compute::PowerState;
+use rempart_api::failover::FailoverPriority;
+use rempart_api::{Kind, Urn};
+use uuid::Uuid;
+
+use super::Tx;
+use super::fence::stale_step;
+use super::stored_failures::unrecovered_volume_failure;
+use crate::command::DeleteCommand;
+use crate::failover::{Evacuation, has_local_data};
+use crate::object::{Detail, Object, ObservedState};
+use crate::refusal::Refusal;
+
+/// The rise of an epoch in a failover. The epoch in between evicts the stale copy, and may have been a migration's target epoch.
+const EPOCH_STEP: u64 = 2;
+
+impl Tx {
+    pub(super) fn evacuate(
+        &mut self,
+        host: &str,
+        urn: &Urn,
+        target: Option<&str>,
+        recovery: bool,
+    ) -> Result<(), Refusal> {
+        let state = self.state.clone();
+        let subject =
+            state.get(urn).filter(|subject| subject.placement().is_some_and(|at| *at.host == *host));
+        let evacuation = subject.and_then(|subject| Evacuation::due(&state, subject));
+        let evacuation = evacuation.filter(|due| due.is_recovery == recovery).ok_or_else(stale_step)?;
+        evacuation.verify(target).map_err(Refusal::conflict)?;
+        let subject = evacuation.subject;
+        if let (Kind::Instance, Some(placement)) = (urn.kind(), subject.placement()) {
+            self.change_fence(host, |fence| _ = fence.evicted.insert(subject.uid, placement.epoch + 1));
+        }
+        let Some(target) = target else {
+            self.forget_snapshots_of(urn);
+            self.change_object(subject.uid, |_, object| {
+                object.work_mut().into_iter().for_each(|work| work.unbind())
+            });
+            self.finish_deletion(urn);
+            return Ok(());
+        };
+        let mut outcome = VolumeOutcome::Intact;
+        for volume in &evacuation.volumes {
+            if has_local_data(volume) {
+                outcome = outcome.max(self.recover_volume(volume));
+            }
+            self.change_object(volume.uid, |tx, volume| tx.rebind(volume, target));
+        }
+        self.restart_instance(subject, target, outcome);
+        let awaited =
+            if let Detail::Instance(instance) = &subject.detail { instance.awaited_volumes() } else { &[] };
+        for uid in awaited.iter().chain([&subject.uid]) {
+            if let Some(volume) =
+                self.state.by_uid(*uid).filter(|object| object.urn.kind() == Kind::BlockStorage).cloned()
+                && self.state.referrers(&volume.urn).any(|user| waits_for(user, *uid))
+            {
+                self.attach_arrived(&volume);
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives an instance or volume a new placement, which supersedes every earlier one and every migration.
+    pub(super) fn rebind(&self, object: &mut Object, host: &str) {
+        let (epoch, version) =
+            (object.placement().map_or(0, |at| at.epoch) + EPOCH_STEP, object.resource_version);
+        object.work_mut().into_iter().for_each(|work| work.bind(self.state.shared_name(host), epoch));
+        match &mut object.detail {
+            Detail::Instance(instance) => instance.epoch = epoch,
+            Detail::Volume(volume) => volume.work.change(version),
+            _ => {}
+        }
+    }
+
+    fn restart_instance(&mut self, before: &Object, target: &str, outcome: VolumeOutcome) {
+        let is_off = FailoverPriority::of(&before.extensions) == Some(FailoverPriority::Off);
+        let resumes = self.is_stopped_by_drain(before) && !self.state.is_suspended(before.urn.tenant());
+        let Some(mut object) = self.state.by_uid(before.uid).map(|object| (**object).clone()) else { return };
+        let Detail::Instance(instance) = &mut object.detail else { return };
+        instance.power.on |= resumes && instance.pending.is_none();
+        if is_off || outcome == VolumeOutcome::Lost {
+            instance.stay_off();
+        }
+        // A host that ran the guest earlier may still have a record of the current generation.
+        instance.power.generation += u64::from(instance.power.on);
+        instance.power.restart = false;
+        if instance.power_state == PowerState::On {
+            (instance.power_state, instance.power_state_since) = (PowerState::Off, Some(self.now));
+        }
+        instance.leaving.clear();
+        let generation = instance.work.observed().generation;
+        instance.work.report(ObservedState { generation, ..ObservedState::default() });
+        self.rebind(&mut object, target);
+        self.record_event(&mut object, outcome.event());
+        self.advance_generation(object);
+    }
+
+    /// Makes a local volume start again from its newest verified backup, or marks it as lost. Its snapshots were on the same disk.
+    fn recover_volume(&mut self, before: &Object) -> VolumeOutcome {
+        let snapshots = self.state.snapshots_of(&before.urn).map(|(snapshot, _)| snapshot.urn.clone());
+        for urn in snapshots.filter(|urn| urn.kind() == Kind::Snapshot).collect::<Vec<_>>() {
+            // One that cannot be deleted yet is reported as lost by the new host.
+            let _ = self.delete(&DeleteCommand { urn, if_unmodified_since: None });
+        }
+        self.forget_snapshots_of(&before.urn);
+        let left = self.state.snapshots_of(&before.urn).filter(|(snapshot, _)| !snapshot.is_deleting());
+        let snapshots_gb = left.map(|(_, member)| member.size_gb).sum();
+        let (backup, mut image) = (self.state.newest_backup(before).map(|(from, _)| from), None);
+        self.change_object(before.uid, |tx, object| {
+            let Detail::Volume(volume) = &mut object.detail else { return };
+            image = volume.capture.take().map(|capture| capture.image);
+            (volume.content, volume.copied_from, volume.encrypted_upload) = (None, None, None);
+            (volume.snapshots_gb, volume.gone) = (snapshots_gb, backup.is_none());
+            if backup.is_some() {
+                volume.backups.get_or_insert_default().restored_from = backup;
+                volume.work.report(ObservedState::default());
+            } else {
+                let generation = volume.work.observed().generation;
+                volume.work.report(tx.observed_state(
+                    &volume.work,
+                    generation,
+                    Some(&unrecovered_volume_failure()),
+                ));
+                tx.finish_resize(object);
+            }
+        });
+        image.into_iter().for_each(|image| self.fail_capture(image));
+        if backup.is_some() { VolumeOutcome::Restored } else { VolumeOutcome::Lost }
+    }
+
+    pub(super) fn change_object(&mut self, uid: Uuid, change: impl FnOnce(&Tx, &mut Object)) {
+        let Some(mut object) = self.state.by_uid(uid).map(|object| (**object).clone()) else { return };
+        change(self, &mut object);
+        self.write(object);
+    }
+}
+
+fn waits_for(user: &Arc<Object>, volume: Uuid) -> bool {
+    matches!(&user.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume))
+}
+
+/// The worst fate among an instance's volumes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum VolumeOutcome {
+    Intact,
+    Restored,
+    Lost,
+}
+
+impl VolumeOutcome {
+    /// Returns the event in the instance's history.
+    fn event(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Intact => (
+                "FailedOver",
+                "Its host failed, so the instance was moved to another one. Its volumes are intact.",
+            ),
+            Self::Restored => (
+                "Recovered",
+                "Its host failed. The operator restored its local volumes from their newest verified backups; later writes and \
+                 snapshots are lost.",
+            ),
+            Self::Lost => (
+                "Recovered",
+                "Its host failed, and a local volume without a verified backup was lost. Rebuild the instance, or detach that volume.",
+            ),
+        }
+    }
+}

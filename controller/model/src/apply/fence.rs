@@ -1,0 +1,117 @@
+//! Applies the steps of a host's fence. `crate::failover` describes them.
+
+use std::collections::BTreeMap;
+
+use rempart_api::{Kind, Urn};
+
+use super::Tx;
+use crate::answer::{Answer, Outcome};
+use crate::command::{FailoverCommand, FailoverStep, HostName, InstanceReport};
+use crate::object::{Detail, Fence, HostDetail};
+use crate::refusal::Refusal;
+
+impl Tx {
+    pub(super) fn failover(&mut self, FailoverCommand { host, step }: &FailoverCommand) -> Outcome {
+        match step {
+            FailoverStep::Fence(changed_index) => self.begin_fence(host, *changed_index)?,
+            FailoverStep::Blocklisted { fence: id, pool } => self.change_fence(host, |fence| {
+                let is_current = fence.id == *id;
+                if let Some(entry) = fence.blocklists.get_mut(pool).filter(|_| is_current) {
+                    entry.confirmed = true;
+                }
+            }),
+            FailoverStep::Evacuate { urn, target, recovery } => {
+                self.evacuate(host, urn, target.as_deref(), *recovery)?
+            }
+            FailoverStep::Lift if self.state.may_lift_fence(host) => {
+                self.change_fence(host, |fence| fence.lifting = true)
+            }
+            FailoverStep::Lift => return Err(stale_step()),
+            FailoverStep::Lifted(id) => self.change_host(host, |detail| {
+                let Some(fence) = detail.fence.as_mut().filter(|fence| fence.lifting && fence.id == *id)
+                else {
+                    return;
+                };
+                fence.blocklists.clear();
+                // The host has failed again meanwhile, and an operator has confirmed that.
+                detail.fence.take_if(|fence| fence.confirmed_by.is_none() && fence.evicted.is_empty());
+            }),
+        }
+        Ok(Answer::Done)
+    }
+
+    fn begin_fence(&mut self, host: &str, changed_index: u64) -> Result<(), Refusal> {
+        let is_unchanged = self.expect(&Urn::global(Kind::Host, host))?.changed_index == changed_index;
+        if !is_unchanged || self.state.fence_of(host).is_some() {
+            return Err(stale_step());
+        }
+        self.host_unreachable(&HostName { host: host.to_owned(), changed_index: None })?;
+        let fence = self.new_fence(host);
+        self.change_host(host, |detail| detail.fence = Some(fence));
+        Ok(())
+    }
+
+    fn new_fence(&self, host: &str) -> Box<Fence> {
+        Box::new(Fence {
+            id: self.index,
+            since: self.now,
+            blocklists: self.state.blocklist_entries(host),
+            confirmed_by: None,
+            recovering: false,
+            lifting: false,
+            evicted: BTreeMap::new(),
+        })
+    }
+
+    /// Records an operator's confirmation that a host is off. It is blocklisted too, in case the operator is wrong.
+    pub(super) fn confirm_off(&self, host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
+        if detail.reachable || !detail.was_seen() {
+            return Err(Refusal::conflict(format!(
+                "host {host} has not failed, so it cannot be fenced; to empty it, drain it"
+            )));
+        }
+        let fence = detail.fence.get_or_insert_with(|| self.new_fence(host));
+        fence.confirmed_by.get_or_insert_with(|| self.actor.clone());
+        Ok(())
+    }
+
+    /// Notes that a host has removed its stale copy of an instance.
+    pub(super) fn eviction_report(&mut self, host: &str, report: &InstanceReport) {
+        let is_evicted = self
+            .state
+            .fence_of(host)
+            .is_some_and(|fence| fence.evicted.get(&report.uid) == Some(&report.epoch));
+        if is_evicted && !report.present && report.failure.is_none() {
+            self.change_fence(host, |fence| _ = fence.evicted.remove(&report.uid));
+        }
+    }
+
+    pub(super) fn change_fence(&mut self, host: &str, change: impl FnOnce(&mut Fence)) {
+        self.change_host(host, |detail| _ = detail.fence.as_deref_mut().map(change));
+    }
+
+    fn change_host(&mut self, host: &str, change: impl FnOnce(&mut HostDetail)) {
+        let Some(before) = self.state.get(&Urn::global(Kind::Host, host)).cloned() else { return };
+        let mut object = (*before).clone();
+        if let Detail::Host(detail) = &mut object.detail {
+            change(detail);
+        }
+        if object != *before {
+            self.write(object);
+        }
+    }
+}
+
+pub(super) fn request_recovery(host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
+    let Some(fence) = detail.fence.as_mut().filter(|fence| fence.confirmed_by.is_some()) else {
+        return Err(Refusal::conflict(format!(
+            "host {host} may still run its guests; turn it off, and confirm that with: rempart host fence {host}"
+        )));
+    };
+    fence.recovering = true;
+    Ok(())
+}
+
+pub(super) fn stale_step() -> Refusal {
+    Refusal::conflict("the host or the resource has changed meanwhile")
+}

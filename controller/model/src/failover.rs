@@ -1,0 +1,181 @@
+//! Failover: fencing a failed host, so that its resources can move (`docs/design/0035-failover.md`).
+//!
+//! ```text
+//!   silent ── Fence ──> blocklisting ── Blocklisted ──> fenced ── Evacuate, for each resource
+//!      └───── an operator confirms that it is off ────────┤
+//!                          back, stale guests removed ── Lift ──> lifting ── Lifted ──> in service
+//! ```
+//!
+//! Invariants: a resource leaves only a host that is unreachable, and only if a proof covers all its volumes; a blocklist entry is
+//! removed only after it has stopped counting as a proof; a fenced host gets no new resources.
+
+mod capacity;
+mod evacuation;
+mod status;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use rempart_api::failover::{FailoverPriority, FenceHold};
+use rempart_api::fleet::HostPool;
+use rempart_api::{Kind, Timestamp};
+use uuid::Uuid;
+
+pub use capacity::failover_capacity;
+pub use evacuation::evacuation_order;
+pub(crate) use evacuation::{Evacuation, has_local_data};
+pub(crate) use status::failover_status;
+
+use crate::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
+use crate::planted;
+use crate::state::State;
+
+/// Hosts that become unreachable within this time count as one outage.
+const OUTAGE_WINDOW_MS: i64 = 5 * 60_000;
+
+impl HostDetail {
+    /// Returns whether the host has a storage pool in Ceph, and an agent that knows fencing.
+    pub fn takes_part_in_fencing(&self) -> bool {
+        self.report.pools.iter().any(|pool| !pool.client_addresses.is_empty())
+    }
+
+    /// Returns the addresses at which other hosts can check whether this one is alive.
+    pub fn probe_addresses(&self) -> BTreeSet<IpAddr> {
+        self.ceph_addresses()
+            .chain(self.report.network.as_ref().map(|network| network.tunnel_address))
+            .collect()
+    }
+
+    fn ceph_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.report.pools.iter().flat_map(|pool| pool.client_addresses.iter().copied())
+    }
+
+    fn ceph_pool_of(&self, volume: &Object) -> Option<&HostPool> {
+        let name = &volume.pool()?.name;
+        self.report.pools.iter().find(|pool| pool.name == *name && pool.ceph.is_some())
+    }
+}
+
+impl State {
+    /// Returns every host with its name.
+    pub fn hosts(&self) -> impl Iterator<Item = (&str, &HostDetail)> {
+        self.of_kind(Kind::Host).filter_map(|host| match &host.detail {
+            Detail::Host(detail) => Some((host.urn.name(), &**detail)),
+            _ => None,
+        })
+    }
+
+    /// Returns a host's fence.
+    pub fn fence_of(&self, host: &str) -> Option<&Fence> {
+        self.host_detail(host)?.fence.as_deref()
+    }
+
+    /// Returns the volumes that move with an instance; for a volume, itself.
+    pub(crate) fn volumes_moving_with<'a>(&'a self, subject: &'a Object) -> Vec<&'a Object> {
+        let Detail::Instance(instance) = &subject.detail else { return vec![subject] };
+        let disks = instance.hardware.iter().flat_map(|hardware| &hardware.disks).map(|disk| disk.volume);
+        let attached =
+            disks.filter(|uid| !instance.awaited_volumes().contains(uid)).filter_map(|uid| self.by_uid(uid));
+        attached
+            .chain(subject.pending_boot_volume().and_then(|urn| self.get(urn)))
+            .map(|volume| &**volume)
+            .collect()
+    }
+
+    /// Returns the priority with which a resource leaves its fenced host; `Off` if only a recovery moves it.
+    pub fn failover_priority(&self, subject: &Object) -> FailoverPriority {
+        let host = subject.placement().and_then(|placement| self.host_detail(&placement.host));
+        let Some(host) = host.filter(|host| !host.report.pools.is_empty()) else {
+            return FailoverPriority::Off;
+        };
+        let volumes = self.volumes_moving_with(subject);
+        match FailoverPriority::of(&subject.extensions) {
+            Some(chosen) if volumes.iter().all(|volume| volume.pool().is_some()) => chosen,
+            None if volumes.iter().all(|volume| host.ceph_pool_of(volume).is_some()) => {
+                FailoverPriority::Normal
+            }
+            _ => FailoverPriority::Off,
+        }
+    }
+
+    /// Returns whether an instance should run, and needs no operator to be restarted elsewhere.
+    pub(crate) fn restarts_automatically(&self, object: &Object, host: &HostDetail) -> bool {
+        matches!(&object.detail, Detail::Instance(instance) if instance.is_meant_to_run())
+            && self.failover_priority(object) != FailoverPriority::Off
+            && self.volumes_moving_with(object).iter().all(|volume| host.ceph_pool_of(volume).is_some())
+    }
+
+    /// Returns whether the log proves that `host` writes to none of these volumes.
+    pub(crate) fn is_fenced_for(&self, host: &str, volumes: &[&Object]) -> bool {
+        let detail = self.host_detail(host).filter(|detail| !detail.reachable);
+        let Some(fence) = detail.and_then(|detail| detail.fence.as_deref()) else { return false };
+        let is_blocklisted = |volume: &&Object| {
+            let entry = volume.pool().and_then(|pool| fence.blocklists.get(&pool.id?));
+            entry.is_some_and(|entry| entry.confirmed || planted("restart-before-the-proof"))
+        };
+        fence.confirmed_by.is_some() || !fence.lifting && volumes.iter().all(is_blocklisted)
+    }
+
+    /// Returns whether a host is down, and fenced in any way.
+    pub(crate) fn has_failed(&self, host: &str) -> bool {
+        self.host_detail(host).is_some_and(|detail| !detail.reachable && detail.fence.is_some())
+    }
+
+    /// Returns whether a fenced host is back, has no stale guests, and is not yet told to leave the blocklist.
+    pub fn may_lift_fence(&self, host: &str) -> bool {
+        let fence = self
+            .host_detail(host)
+            .filter(|detail| detail.reachable)
+            .and_then(|detail| detail.fence.as_deref());
+        fence.is_some_and(|fence| {
+            !fence.lifting && (fence.evicted.is_empty() || planted("lifted-under-a-stale-guest"))
+        })
+    }
+
+    /// Returns the entries that would fence a host off its volumes in Ceph, except for addresses that another host uses too.
+    pub(crate) fn blocklist_entries(&self, host: &str) -> BTreeMap<Uuid, BlocklistEntry> {
+        let Some(detail) = self.host_detail(host) else { return BTreeMap::new() };
+        let volumes = self.on_host(host).chain(self.incoming_to(host));
+        let mut pools: BTreeMap<Uuid, &Vec<IpAddr>> = volumes
+            .filter_map(|volume| Some((volume.pool()?.id?, &detail.ceph_pool_of(volume)?.client_addresses)))
+            .collect();
+        let others = || self.hosts().filter(|(name, other)| *name != host && !other.is_revoked());
+        pools.retain(|_, own| {
+            !own.is_empty()
+                && others().all(|(_, other)| other.ceph_addresses().all(|address| !own.contains(&address)))
+        });
+        let entry =
+            |addresses: &Vec<IpAddr>| BlocklistEntry { addresses: addresses.clone(), confirmed: false };
+        pools.into_iter().map(|(pool, addresses)| (pool, entry(addresses))).collect()
+    }
+
+    /// Returns the reason not to fence a silent host. `silent` has the hosts that the leader misses but has not yet marked as
+    /// unreachable.
+    pub fn fence_hold(&self, host: &str, silent: &BTreeSet<String>, now: Timestamp) -> Option<FenceHold> {
+        let detail = self.host_detail(host)?;
+        let unreachable_since = |detail: &HostDetail| detail.since.filter(|_| !detail.reachable);
+        if !self.on_host(host).any(|object| self.restarts_automatically(object, detail)) {
+            return Some(FenceHold::NothingToRestart);
+        }
+        if self.core.restored.as_ref().is_some_and(|restored| {
+            unreachable_since(detail).is_some_and(|since| since <= restored.restored_at)
+        }) {
+            return Some(FenceHold::UnseenSinceRestore);
+        }
+        let start = unreachable_since(detail).unwrap_or(now);
+        let (mut total, mut lost) = (0, 0);
+        for (name, other) in self.hosts().filter(|(_, other)| other.was_seen() && !other.is_revoked()) {
+            let since = unreachable_since(other).or(silent.contains(name).then_some(now));
+            let is_same_outage =
+                since.is_some_and(|since| (since.unix_ms() - start.unix_ms()).abs() < OUTAGE_WINDOW_MS);
+            total += 1;
+            lost += u32::from(name == host || is_same_outage && other.drain.is_none());
+        }
+        if lost >= 2 && lost * 2 >= total || lost > 2 && lost * 10 > total {
+            return Some(FenceHold::ManyHostsSilent);
+        }
+        self.blocklist_entries(host).is_empty().then_some(FenceHold::NoOwnAddress)
+    }
+}

@@ -1,0 +1,62 @@
+//! Estimates whether the other hosts could restart the instances of any one host.
+//!
+//! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory within a zone and its Ceph pools.
+
+use std::collections::BinaryHeap;
+
+use rempart_api::Kind;
+use rempart_api::failover::FailoverCapacity;
+
+use crate::object::Detail;
+use crate::occupancy::HostOffer;
+use crate::state::State;
+
+/// Returns the number of instances that would be restarted automatically, and the hosts whose instances would not all fit.
+pub fn failover_capacity(state: &State) -> FailoverCapacity {
+    let offers: Vec<_> =
+        state.of_kind(Kind::Host).filter_map(|host| Some((host.urn.name(), HostOffer::of(host)?))).collect();
+    let mut capacity = FailoverCapacity::default();
+    for (host, offer) in offers.iter().filter(|(_, offer)| offer.reachable && !offer.pools.is_empty()) {
+        let Some(detail) = state.host_detail(host) else { continue };
+        let (mut sizes, mut pools) = (Vec::new(), Vec::new());
+        for object in state.on_host(host).filter(|object| state.restarts_automatically(object, detail)) {
+            let Detail::Instance(instance) = &object.detail else { continue };
+            sizes.extend(instance.largest_size().map(|(vcpus, memory_mib)| (memory_mib, u64::from(vcpus))));
+            pools.extend(
+                state.volumes_moving_with(object).iter().map(|volume| volume.pool().and_then(|pool| pool.id)),
+            );
+        }
+        pools.sort_unstable();
+        pools.dedup();
+        let is_target = |(name, other): &&(&str, HostOffer<'_>)| {
+            name != host
+                && other.zone == offer.zone
+                && pools.iter().all(|id| other.pools.iter().any(|pool| pool.id == *id))
+        };
+        let free = offers.iter().filter(is_target).filter_map(|(name, other)| {
+            let allocated = state.allocated(name);
+            Some((other.free_mib(allocated)?, other.vcpus.saturating_sub(allocated.vcpus)))
+        });
+        capacity.instances += sizes.len() as u64;
+        if !sizes.is_empty() && !all_fit(sizes, free.collect()) {
+            capacity.uncovered_hosts.push((*host).to_owned());
+        }
+    }
+    capacity
+}
+
+/// Places the largest first, each on the host with the most free memory. Sizes are MiB of memory, and vCPUs.
+fn all_fit(mut sizes: Vec<(u64, u64)>, mut free: BinaryHeap<(u64, u64)>) -> bool {
+    sizes.sort_unstable();
+    sizes.into_iter().rev().all(|(memory_mib, vcpus)| {
+        let mut skipped = Vec::new();
+        while let Some(host) = free.pop().filter(|(free_mib, _)| *free_mib >= memory_mib) {
+            if host.1 >= vcpus {
+                free.extend(skipped.into_iter().chain([(host.0 - memory_mib, host.1 - vcpus)]));
+                return true;
+            }
+            skipped.push(host);
+        }
+        false
+    })
+}

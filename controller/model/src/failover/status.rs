@@ -1,0 +1,56 @@
+//! The failover of a host, as operators see it.
+
+use std::collections::BTreeSet;
+
+use rempart_api::failover::{FailoverItem, FailoverPriority, FailoverStatus, FenceState, LocalVolume};
+
+use super::{Evacuation, evacuation_order, has_local_data};
+use crate::object::{Fence, Object};
+use crate::state::State;
+use crate::version::ClusterVersion;
+
+/// Returns the failover of a host; `None` unless it is unreachable or fenced.
+pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatus> {
+    let detail = state.host_detail(host).filter(|_| state.core.version >= ClusterVersion::WITH_FAILOVER)?;
+    let fence = detail.fence.as_deref();
+    if fence.is_none() && (detail.reachable || !detail.was_seen()) {
+        return None;
+    }
+    let entries = fence.iter().flat_map(|fence| fence.blocklists.values()).filter(|entry| entry.confirmed);
+    let blocklisted: BTreeSet<_> = entries.flat_map(|entry| entry.addresses.iter().copied()).collect();
+    let remaining = if detail.reachable { Vec::new() } else { evacuation_order(state, host) };
+    Some(FailoverStatus {
+        state: match fence {
+            None => FenceState::Unfenced,
+            Some(_) if detail.reachable => FenceState::Lifting,
+            Some(Fence { confirmed_by: Some(_), .. }) => FenceState::Fenced,
+            Some(Fence { lifting: true, .. }) => FenceState::Unfenced,
+            Some(_) if blocklisted.is_empty() => FenceState::Fencing,
+            Some(_) => FenceState::Fenced,
+        },
+        since: fence.map(|fence| fence.since),
+        hold: fence.is_none().then(|| state.fence_hold(host, &BTreeSet::new(), state.core.clock)).flatten(),
+        blocklisted: blocklisted.into_iter().collect(),
+        confirmed_by: fence.and_then(|fence| fence.confirmed_by.clone()),
+        recovering: fence.is_some_and(|fence| fence.recovering),
+        evicted: fence.map_or(0, |fence| fence.evicted.len() as u64),
+        remaining: remaining.iter().filter_map(|urn| Some(item(state, state.get(urn)?))).collect(),
+    })
+}
+
+fn item(state: &State, subject: &Object) -> FailoverItem {
+    let local = state
+        .volumes_moving_with(subject)
+        .into_iter()
+        .filter(|volume| has_local_data(volume) && !volume.is_deleting());
+    let local_volume = |volume: &Object| LocalVolume {
+        name: volume.urn.name().to_owned(),
+        backed_up_at: state.newest_backup(volume).map(|(_, taken_at)| taken_at),
+    };
+    FailoverItem {
+        resource: subject.urn.to_string(),
+        automatic: state.failover_priority(subject) != FailoverPriority::Off,
+        blocked: Evacuation::due(state, subject).and_then(|due| due.choose().err()),
+        local_volumes: local.map(local_volume).collect(),
+    }
+}

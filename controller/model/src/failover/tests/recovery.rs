@@ -1,0 +1,85 @@
+//! An operator's recovery of a host with local volumes.
+
+use super::*;
+use crate::command::BackupEvent;
+use crate::command::backups::StoredGeneration;
+use crate::desired::DesiredObject;
+
+/// `vm` is in Ceph and opts out. `saved` and `unsaved` have local volumes and a snapshot; only `saved` has a verified backup.
+fn failed_host() -> World {
+    let mut world = World::for_failover(2);
+    world.set_priority(&vm(), "off").unwrap();
+    for name in ["saved", "unsaved"] {
+        world.created(&volume(name), volume_spec(1));
+        world.run_from_volume(name, "h1");
+        world.created(
+            &in_workspace(Kind::Snapshot, name),
+            json!({"instanceRef": format!("instances/{name}")}),
+        );
+    }
+    for name in ["old", "new", "unverified"] {
+        let backup = in_workspace(Kind::Backup, name);
+        world.created(&backup, json!({"instanceRef": "instances/saved"}));
+        world.converge();
+        let Detail::Backup(detail) = &world.get(&backup).detail else { unreachable!() };
+        let stored = StoredGeneration {
+            generation: detail.generation.unwrap(),
+            bytes: 1,
+            sizes_gb: vec![1],
+            found_damage: false,
+        };
+        world.back_up(&backup, BackupEvent::StoredGeneration(stored));
+        if name != "unverified" {
+            world.back_up(&backup, BackupEvent::Checked(true));
+        }
+        world.converge();
+    }
+    world.disconnect("h1");
+    world
+}
+
+#[test]
+fn recovery_needs_a_confirmation_that_ends_when_the_host_connects() {
+    let mut world = failed_host();
+    refused(world.host_action("h2", HostAction::Fence), RefusalClass::Conflict, "has not failed");
+    world.blocklist("h1");
+    refused(world.host_action("h1", HostAction::Recover), RefusalClass::Conflict, "rempart host fence h1");
+    world.host_action("h1", HostAction::Fence).unwrap();
+    world.evacuate("h1");
+    assert_eq!(world.failover("h1").remaining.len(), 3, "a confirmation alone discards no data");
+    world.host_action("h1", HostAction::Recover).unwrap();
+    world.come_back("h1");
+    world.disconnect("h1");
+    world.evacuate("h1");
+    assert_eq!(world.failover("h1").remaining.len(), 3);
+}
+
+#[test]
+fn recovery_restores_the_newest_verified_backups_and_empties_the_host() {
+    let mut world = failed_host();
+    let losses = world.failover("h1").remaining.into_iter().flat_map(|item| item.local_volumes);
+    let losses: Vec<_> = losses.map(|volume| (volume.name, volume.backed_up_at.is_some())).collect();
+    assert_eq!(losses, [("saved".to_owned(), true), ("unsaved".to_owned(), false)]);
+    world.host_action("h1", HostAction::Fence).unwrap();
+    world.host_action("h1", HostAction::Recover).unwrap();
+    world.evacuate("h1");
+
+    let desired = |name| world.state.desired(world.get(&volume(name)));
+    assert!(
+        matches!(desired("saved"), Some(DesiredObject::Volume(volume)) if volume.from_backup && volume.snapshots.is_empty())
+    );
+    assert_eq!(desired("unsaved"), None, "a lost volume is not replaced by a blank one");
+    refused(world.delete(&in_workspace(Kind::Backup, "new")), RefusalClass::Conflict, "will be restored");
+    world.settle();
+    assert_eq!(
+        ["saved", "unsaved", "vm"].map(|name| world.power_state(&instance(name))),
+        ["on", "off", "off"]
+    );
+    assert!(world.explanation(&volume("unsaved")).unwrap().tenant.contains("lost with its host"));
+    assert_eq!(world.state.of_kind(Kind::Snapshot).count(), 0);
+    world.deleted(&Urn::global(Kind::Host, "h1"));
+
+    world.workflow(&instance("unsaved"), "rebuild", json!({"image": "debian-12"})).unwrap();
+    world.settle();
+    assert!(world.is_gone(&volume("unsaved")));
+}

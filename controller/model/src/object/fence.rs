@@ -1,0 +1,44 @@
+//! Internal state of a host's fence.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use rempart_api::Timestamp;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// The proofs that a host cannot write, and the stale copies that it must remove before it takes instances again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fence {
+    /// Log index of the entry that began it.
+    pub id: u64,
+    /// Time of that entry.
+    pub since: Timestamp,
+    /// The host's entries in Ceph's blocklist, by the id of the storage pool.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub blocklists: BTreeMap<Uuid, BlocklistEntry>,
+    /// The operator who confirmed that the host is off. Cleared when it connects.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub confirmed_by: Option<String>,
+    /// An operator has requested the recovery of all resources. Cleared when the host connects.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub recovering: bool,
+    /// The host may be removing its blocklist entries, so they prove nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub lifting: bool,
+    /// The instances that the host must remove, each with an epoch between its last one there and its next one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub evicted: BTreeMap<Uuid, u64>,
+}
+
+/// A host's addresses in the blocklist of one storage pool's cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BlocklistEntry {
+    /// The addresses from which the host connects.
+    pub addresses: Vec<IpAddr>,
+    /// Another host has reported that Ceph accepted the entry.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub confirmed: bool,
+}
