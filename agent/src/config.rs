@@ -11,7 +11,7 @@ use std::path::PathBuf;
 mod migration;
 mod network;
 
-pub use migration::MigrationSettings;
+pub use migration::{DEFAULT_PORT as MIGRATION_PORT, MigrationSettings};
 pub use network::{NetworkSettings, namespace_prefix};
 
 /// Location of the agent's configuration file.

@@ -318,6 +318,9 @@ pub struct Instance {
     /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uefi_variables: String,
+    /// Whether the controllers may restart it on another host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_over: bool,
 }
 
 impl Instance {

@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 mod accept;
 mod dependencies;
+mod failover;
 mod journal;
 pub mod migrations;
 pub mod power;
@@ -63,6 +64,7 @@ pub struct LedgerSnapshot {
     pub orders: BTreeMap<Uuid, OrphanOrder>,
     /// The stamp under which the controllers requested a full inventory. Not persisted.
     pub inventory_stamp: Option<Stamp>,
+    doubts: failover::FailoverDoubts,
 }
 
 /// A reported removal, identified by placement and generation.

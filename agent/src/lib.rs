@@ -18,6 +18,7 @@ pub mod desired;
 pub mod disk;
 pub mod durable;
 pub mod execute;
+pub mod fencing;
 pub mod identity;
 pub mod join;
 pub mod keys;

@@ -13,6 +13,7 @@ use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::usage;
 use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger};
+use rempart_agent::fencing::{self, Fencing};
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
 use rempart_agent::layout::DataDir;
@@ -147,7 +148,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         disk_mib: detected.disk_mib,
     };
     let admission = Admission::open(data.identity_dir().join("refused"));
-    let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?).with_admission(admission.clone());
+    let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?.await_confirmation(&boot_id))
+        .with_admission(admission.clone());
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
     let libvirt = Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
     let hypervisor: Arc<dyn Hypervisor> = libvirt.clone();
@@ -194,6 +196,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         backups,
         offered_mib: arguments.disk_mib,
     });
+    let fencing = Fencing::new(host.data.clone());
     let executor = Executor {
         host,
         hypervisor: hypervisor.clone(),
@@ -242,9 +245,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         networks,
         observations,
         ceph,
+        fencing,
         consoles,
         stop: stop.clone(),
     };
+    tokio::spawn(fencing::follow_blocklist(context.clone()));
     // Never stopped, so that metrics stay available during shutdown.
     let (_serving, serves) = watch::channel(false);
     if let Some(listener) = metrics_listener {

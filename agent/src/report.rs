@@ -288,7 +288,14 @@ fn paused_for_space(uid: Uuid, sources: ReportSources<'_>) -> Option<wire::Failu
     let instance = &sources.ledger.instances.get(&uid)?.instance;
     let stopping = sources.ledger.power.get(&uid).is_some_and(|power| power.step == PowerStep::Stopping);
     let is_to_run = instance.presence == Presence::Present && instance.power.on && !stopping;
-    is_to_run.then(|| failure::paused_for_space(&domain.full_disks, sources.world.disk.as_ref()))
+    let is_failed = |disk: &&crate::desired::Disk| {
+        domain.full_disks.contains(&crate::vm::definition::target_name(disk.slot))
+    };
+    let mut failed = instance.hardware.iter().flat_map(|hardware| &hardware.disks).filter(is_failed);
+    is_to_run.then(|| match failed.any(|disk| sources.world.in_ceph.contains_key(&disk.volume)) {
+        true => failure::paused_by_ceph(&domain.full_disks),
+        false => failure::paused_for_space(&domain.full_disks, sources.world.disk.as_ref()),
+    })
 }
 
 fn instance(

@@ -18,6 +18,7 @@
 use crate::console::Consoles;
 use crate::desired::wire as door;
 use crate::execute::SharedLedger;
+use crate::fencing::{self, Fencing};
 use crate::identity::Controllers;
 use crate::ledger::{LedgerError, Removal};
 use crate::networks::Networks;
@@ -89,6 +90,8 @@ pub struct SessionContext {
     pub observations: Observations,
     /// The storage pools in Ceph, which follow drains and the epochs of volumes.
     pub ceph: crate::disk::ceph::CephPools,
+    /// The state of this host's own fences.
+    pub fencing: Fencing,
     /// The console server.
     pub consoles: Consoles,
     /// The shutdown signal.
@@ -215,6 +218,19 @@ impl Session {
                         notify.notify_one();
                     });
                 }
+                Ok(())
+            }
+            Some(Message::FencingRequest(request)) => {
+                let (id, context, outgoing) = (request.id, self.context.clone(), self.outgoing.downgrade());
+                tokio::spawn(async move {
+                    let failure = fencing::serve(context, request).await.err().unwrap_or_default();
+                    let reply =
+                        wire::agent_message::Message::FencingReply(wire::FencingReply { id, failure });
+                    if let Some(outgoing) = outgoing.upgrade() {
+                        // The leader repeats a request whose session has ended.
+                        let _ = outgoing.send(wire::AgentMessage { message: Some(reply) }).await;
+                    }
+                });
                 Ok(())
             }
             // Its arrival is the main point: a connection with traffic needs no keepalive ping.

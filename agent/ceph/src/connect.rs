@@ -220,7 +220,10 @@ fn authorise(admin: &ClusterAccess, host_name: &str, pool: &str) -> Result<Cephx
     };
     let mut extended = caps.clone();
     let noout = crate::maintenance::GRANTS.map(|grant| ("mon", grant));
-    for (service, grant) in [("mon", RBD_PROFILE), ("osd", &pool_grant)].into_iter().chain(noout) {
+    for (service, grant) in [("mon", RBD_PROFILE), ("mon", crate::blocklist::GRANT), ("osd", &pool_grant)]
+        .into_iter()
+        .chain(noout)
+    {
         let grants = extended.entry(service.to_owned()).or_default();
         if grants.is_empty() {
             grant.clone_into(grants);

@@ -5,6 +5,7 @@
 //! Invariants: no key appears in a command line or an error message, and a connection never contains the administrator's key.
 
 mod attributes;
+mod blocklist;
 mod command;
 mod connect;
 mod error;
@@ -18,6 +19,7 @@ mod setup;
 mod status;
 mod tool;
 
+pub use blocklist::entry as blocklist_entry;
 pub use command::{CephCommand, run};
 pub use connect::{ConnectArguments, connect};
 pub use error::CephError;

@@ -1,6 +1,7 @@
 //! Capacity and health of a storage pool. Only the monitors are queried, so unresponsive OSDs do not delay the result.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -9,11 +10,11 @@ use serde::de::DeserializeOwned;
 use crate::error::refuse;
 use crate::monitors::{self, MonitorMap};
 use crate::pool::storage_pool_id;
-use crate::{CephError, CephPool, files, tool};
+use crate::{CephError, CephPool, blocklist, files, tool};
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The queries, for one `ceph` process: starting it costs far more than they do.
-const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\n";
+const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\nosd blocklist ls\n";
 /// The check that fails while a host has `noout`.
 const MAINTENANCE_CHECK: &str = "OSD_FLAGS";
 
@@ -26,6 +27,8 @@ pub struct PoolStatus {
     pub free_bytes: u64,
     /// The health of the whole cluster.
     pub health: Health,
+    /// An address of this host that is on the blocklist, so that it cannot use the pool.
+    pub blocklisted: Option<IpAddr>,
 }
 
 /// The health of a Ceph cluster, with the codes of its failing checks. Muted checks and the flags of a maintenance are ignored.
@@ -126,6 +129,10 @@ impl CephPool {
             used_bytes: bytes.stored,
             free_bytes: bytes.max_avail,
             health: cluster.health.summarise(),
+            blocklisted: self
+                .client_addresses()
+                .into_iter()
+                .find(|address| blocklist::is_listed(&output.stdout, *address)),
         })
     }
 

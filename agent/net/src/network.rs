@@ -46,6 +46,11 @@ impl Network {
         migrating.for_each(|local| local.standby = standby);
     }
 
+    /// Stops answering for the public addresses of a NIC whose guest may run on an unknown host.
+    pub fn withhold(&mut self, nic: Uuid) {
+        self.0.nics.iter_mut().filter(|local| local.uid == nic).for_each(|local| local.standby = true);
+    }
+
     /// Returns the public addresses that this host answers for.
     pub fn announced_addresses(&self) -> impl Iterator<Item = IpAddr> + Clone + '_ {
         self.nics

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 /// The port on the tunnel address at which a host accepts migrations by default.
-const DEFAULT_PORT: u16 = 7445;
+pub const DEFAULT_PORT: u16 = 7445;
 
 /// Settings for migrations.
 #[derive(Debug, Clone, clap::Args)]

@@ -50,6 +50,7 @@ pub fn instance(instance: &Instance) -> wire::Instance {
         origin: instance.origin.as_ref().map(origin),
         keep_seed: false,
         uefi_variables: String::new(),
+        fails_over: false,
     }
 }
 

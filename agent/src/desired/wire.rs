@@ -305,6 +305,7 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
         origin: message.origin.and_then(origin),
         keep_seed: message.keep_seed,
         uefi_variables: message.uefi_variables,
+        fails_over: message.fails_over,
     })
 }
 

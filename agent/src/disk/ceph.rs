@@ -50,9 +50,7 @@ impl CephPools {
 
     /// Starts the checks that are due, and returns the last status of each pool; `None` if one has none yet.
     pub fn statuses(&self) -> Option<Vec<wire::Pool>> {
-        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
-        let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
-        names.retain(|name| self.has(name));
+        let names: Vec<_> = self.names().collect();
         let Checks { drained, pools } = &mut *lock(&self.checks);
         pools.retain(|name, _| names.contains(name));
         for name in names {
@@ -85,6 +83,16 @@ impl CephPools {
                 *entry = CacheEntry { epoch: volume.epoch, loaded: None };
             }
         }
+    }
+
+    /// Returns the connection to the pool with this id.
+    pub fn by_id(&self, id: Uuid) -> Option<CephPool> {
+        self.names().filter_map(|name| CephPool::load(&self.path(&name)).ok()).find(|pool| pool.id == id)
+    }
+
+    fn names(&self) -> impl Iterator<Item = String> {
+        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| self.has(name))
     }
 
     /// Returns whether a pool of this name is connected.
@@ -123,6 +131,7 @@ impl CephPools {
             }
             matches!(outcome, Ok(Ok(())))
         });
+        let addresses = pool.as_ref().map(CephPool::client_addresses).unwrap_or_default();
         let status =
             pool.and_then(|pool| Ok(report(pool.id, pool.status().map_err(|error| error.to_string())?)));
         let unusable = |trouble| wire::Pool {
@@ -130,15 +139,33 @@ impl CephPools {
             ceph: Some(wire::CephHealth::default()),
             ..wire::Pool::default()
         };
-        let status = wire::Pool { name: name.to_owned(), ..status.unwrap_or_else(unusable) };
+        let is_answered = status.is_ok();
+        let mut status = wire::Pool { name: name.to_owned(), ..status.unwrap_or_else(unusable) };
+        status.client_addresses = addresses.iter().map(ToString::to_string).collect();
         if let Some(check) = lock(&self.checks).pools.get_mut(name) {
+            // A lost route ends neither the guests' connections nor a fence.
+            if let Some((_, last)) = check.last.take().filter(|_| !is_answered) {
+                (status.client_addresses, status.blocklisted) = (last.client_addresses, last.blocklisted);
+            }
             let drained = if drained.is_some() { passed_on } else { check.drained };
             *check = PoolCheck { is_running: false, last: Some((Instant::now(), status)), drained };
         }
     }
 }
 
-fn report(id: Uuid, PoolStatus { used_bytes, free_bytes, health }: PoolStatus) -> wire::Pool {
+fn report(id: Uuid, PoolStatus { used_bytes, free_bytes, health, blocklisted }: PoolStatus) -> wire::Pool {
+    if let Some(address) = blocklisted {
+        let trouble = format!(
+            "this host is on Ceph's blocklist; if no failover is being lifted, stop its stale guests and run: ceph osd blocklist rm {}",
+            rempart_ceph::blocklist_entry(address)
+        );
+        return wire::Pool {
+            trouble,
+            blocklisted: true,
+            ceph: Some(wire::CephHealth::default()),
+            ..wire::Pool::default()
+        };
+    }
     let (state, checks) = match health {
         Health::Ok => (wire::CephState::Ok, Vec::new()),
         Health::Warning(checks) => (wire::CephState::Warning, checks),

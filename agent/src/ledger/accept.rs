@@ -81,6 +81,7 @@ impl Ledger {
         }
         if is_full {
             self.changed.all = true;
+            self.content.doubts.unconfirmed_boot = None;
             self.content.closed.extend(closed);
             self.content.invalid.retain(|object, _| listed.contains(object));
             self.content.damaged.retain(|object| listed.contains(object));

@@ -126,7 +126,7 @@ impl LedgerSnapshot {
     }
 
     /// Returns a desired network, with the NICs of migrating guests on the host that this one knows them to be on. The controllers
-    /// hear of a handover later than its two hosts.
+    /// hear of a handover later than its two hosts. Guests that may have failed over are on standby.
     pub fn network(&self, uid: Uuid) -> Option<Arc<Network>> {
         let mut network = self.networks.get(&uid)?.clone()?;
         for record in self.migrations.values() {
@@ -140,6 +140,13 @@ impl LedgerSnapshot {
             {
                 Arc::make_mut(&mut network).set_standby(nic.uid, !record.has_guest());
             }
+        }
+        let doubted = self.instances.values().take_while(|_| !self.doubts.are_none());
+        let hardware = doubted
+            .filter(|record| self.may_have_failed_over(record))
+            .flat_map(|record| &record.instance.hardware);
+        for nic in hardware.flat_map(|hardware| &hardware.nics).filter(|nic| nic.network == Some(uid)) {
+            Arc::make_mut(&mut network).withhold(nic.uid);
         }
         Some(network)
     }

@@ -65,7 +65,9 @@ fn present(input: PlanInput<'_>, record: &Arc<InstanceRecord>, domain: Option<&D
         pressed: input.pressed.get(&uid).copied(),
     });
     // Every start ends with this move.
-    if input.world.starts_blocked && power.moves.contains(&PowerMove::Resume) {
+    if (input.world.starts_blocked || input.ledger.may_have_failed_over(record))
+        && power.moves.contains(&PowerMove::Resume)
+    {
         power.moves.clear();
     }
     if let Some(domain) = domain.filter(|_| running) {

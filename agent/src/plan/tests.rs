@@ -70,6 +70,7 @@ pub(crate) fn instance() -> Instance {
         request_id: None,
         origin: None,
         keep_seed: false,
+        fails_over: false,
         uefi_variables: String::new(),
     }
 }

@@ -199,6 +199,18 @@ pub fn paused_for_space(disks: &[String], usage: Option<&DiskUsage>) -> Failure 
     )
 }
 
+/// Returns the failure of a guest that is paused because Ceph refused its I/O.
+pub fn paused_by_ceph(disks: &[String]) -> Failure {
+    failure(
+        "PausedByStorage",
+        "Paused: the storage refuses the instance's I/O. The instance resumes automatically when it is available, without data loss.",
+        format!(
+            "Ceph refused I/O to guest disk {}: the pool is full, or this host is on its blocklist.",
+            disks.join(", ")
+        ),
+    )
+}
+
 /// Returns whether `failure` requests a tenant's key or withdraws that request. Neither is a fault of this host.
 pub fn is_about_key(failure: &Failure) -> bool {
     [LOCKED, IN_PROGRESS].contains(&failure.reason.as_str())

@@ -28,6 +28,7 @@ fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<
     let data = crate::layout::DataDir::new(&host.root);
     let context = SessionContext {
         ceph: Default::default(),
+        fencing: Fencing::new(data.clone()),
         consoles: Consoles::new(
             crate::disk::volumes::Volumes::new(data, agent.ledger.keys().clone()),
             host.hypervisor.clone(),

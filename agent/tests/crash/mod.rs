@@ -258,6 +258,7 @@ impl DesiredGuest {
             request_id: None,
             origin: None,
             keep_seed: false,
+            fails_over: false,
             uefi_variables: String::new(),
         };
         Self { instance, volumes, replaced: None, image: Uuid::now_v7(), snapshot: Uuid::now_v7() }

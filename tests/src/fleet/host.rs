@@ -13,6 +13,7 @@ use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::simulated::SimulatedDisks;
 use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger};
+use rempart_agent::fencing::Fencing;
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::layout::{DataDir, DataDirLock};
 use rempart_agent::ledger::Ledger;
@@ -114,6 +115,7 @@ pub(crate) async fn start(
     );
     // Guests exist only in this process's memory, so a process restart is a host reboot.
     let boot_id = Uuid::new_v4().to_string();
+    let fencing = Fencing::new(data.clone());
     let executor = Executor {
         host: HostContext { boot_id: boot_id.clone(), data, images },
         hypervisor: hypervisor.clone(),
@@ -136,6 +138,7 @@ pub(crate) async fn start(
     });
     let context = SessionContext {
         ceph: CephPools::default(),
+        fencing,
         hello_source: introduction,
         ledger,
         notify,

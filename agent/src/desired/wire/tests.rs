@@ -64,6 +64,7 @@ fn valid_message() -> wire::Desired {
             request_id: String::new(),
             origin: None,
             keep_seed: false,
+            fails_over: false,
             uefi_variables: String::new(),
         }],
     }

@@ -245,6 +245,7 @@ pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
             request_id: String::new(),
             origin: None,
             keep_seed: false,
+            fails_over: false,
             uefi_variables: String::new(),
         }],
     }

@@ -52,6 +52,8 @@ struct DiskDriver {
     cache: &'static str,
     #[serde(rename = "@discard", skip_serializing_if = "Option::is_none")]
     discard: Option<&'static str>,
+    #[serde(rename = "@error_policy", skip_serializing_if = "Option::is_none")]
+    error_policy: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -145,14 +147,15 @@ pub(super) fn volume(disk: &GuestDisk, boot: Option<Boot>) -> Result<Disk<'_>, D
         return Err(DefinitionError::Serial(disk.serial.clone()));
     }
     let port = RootPort::of_slot(disk.slot).ok_or(DefinitionError::Slot(disk.slot))?;
-    let (kind, format) = match disk.source {
-        DiskSource::File(_) => ("file", "qcow2"),
-        DiskSource::Rbd(_) => ("network", "raw"),
+    let (kind, format, error_policy) = match disk.source {
+        DiskSource::File(_) => ("file", "qcow2", None),
+        // All I/O fails while the host is on Ceph's blocklist. A paused guest repeats it afterwards.
+        DiskSource::Rbd(_) => ("network", "raw", Some("stop")),
     };
     Ok(Disk {
         kind,
         device: "disk",
-        driver: DiskDriver { name: "qemu", format, cache: "none", discard: Some("unmap") },
+        driver: DiskDriver { name: "qemu", format, cache: "none", discard: Some("unmap"), error_policy },
         source: source(disk)?,
         target: DiskTarget { name: target_name(disk.slot), bus: "virtio" },
         readonly: None,
@@ -194,7 +197,7 @@ pub(super) fn seed(path: &Path) -> Result<Disk<'_>, DefinitionError> {
     Ok(Disk {
         kind: "file",
         device: "disk",
-        driver: DiskDriver { name: "qemu", format: "raw", cache: "none", discard: None },
+        driver: DiskDriver { name: "qemu", format: "raw", cache: "none", discard: None, error_policy: None },
         source: Source { file: Some(writable_path("seed path", path)?), ..Source::default() },
         // The name after the last slot's.
         target: DiskTarget { name: target_name(SLOTS), bus: "virtio" },

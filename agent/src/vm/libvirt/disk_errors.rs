@@ -1,6 +1,6 @@
-//! Finds the disks of a paused guest that ran out of space. `virt` does not wrap that call.
+//! Finds the disks of a paused guest that ran out of space, or whose I/O to Ceph failed. `virt` does not wrap that call.
 //!
-//! QEMU pauses a guest whose write hits a full disk, and keeps the write pending. QEMU and libvirtd both remember the cause across
+//! QEMU pauses a guest whose write hits a full disk, or that gets any error from RBD, and keeps the write pending. QEMU and libvirtd both remember the cause across
 //! restarts of other processes, without storing it on a disk that could be full.
 #![allow(unsafe_code)]
 
@@ -17,7 +17,7 @@ unsafe extern "C" {
     fn free(pointer: *mut c_void);
 }
 
-/// Returns the full disks of a guest that is paused by an I/O error, given the domain's `state` and `reason`.
+/// Returns the failed disks of a guest that is paused by an I/O error, given the domain's `state` and `reason`.
 pub(super) fn full_disks(
     domain: &Domain,
     (state, reason): (sys::virDomainState, c_int),
@@ -26,7 +26,6 @@ pub(super) fn full_disks(
     if state != sys::VIR_DOMAIN_PAUSED || reason != io_error {
         return Ok(Vec::new());
     }
-    let no_space = c_int::try_from(sys::VIR_DOMAIN_DISK_ERROR_NO_SPACE).unwrap_or(-1);
     let none = sys::virDomainDiskError { disk: std::ptr::null_mut(), error: 0 };
     let mut errors = [none; MAX_DISK_ERRORS];
     let most = c_uint::try_from(MAX_DISK_ERRORS).unwrap_or(0);
@@ -35,10 +34,8 @@ pub(super) fn full_disks(
     let count = usize::try_from(count).map_err(|_| Error::last_error())?;
     let mut full = Vec::new();
     for error in errors.iter().take(count).filter(|error| !error.disk.is_null()) {
-        if error.error == no_space {
-            // SAFETY: libvirt has put a C string there.
-            full.push(unsafe { CStr::from_ptr(error.disk) }.to_string_lossy().into_owned());
-        }
+        // SAFETY: libvirt has put a C string there.
+        full.push(unsafe { CStr::from_ptr(error.disk) }.to_string_lossy().into_owned());
         // SAFETY: the string is ours, made by `malloc`, and is not used again.
         unsafe { free(error.disk.cast()) };
     }

@@ -1,0 +1,151 @@
+//! This host's part in failovers (`docs/design/0035-failover.md`): probing and blocklisting other hosts, and lifting its own fence.
+//!
+//! Invariants: the host leaves Ceph's blocklist only while it has the current desired state, and uses no volume that has moved
+//! away; it does so once for each fence, so a delayed request cannot undo a later one.
+
+use crate::admission::AdmissionState;
+use crate::config::MIGRATION_PORT;
+use crate::layout::DataDir;
+use crate::session::SessionContext;
+use rempart_ceph::CephPool;
+use rempart_proto::agent::v1::{FencingAction, FencingRequest};
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use uuid::Uuid;
+
+/// Time for which a host must not respond.
+const PROBE_DURATION: Duration = Duration::from_secs(5);
+/// Delay between connection attempts that fail without an answer, such as for lack of a route.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Carries out the leader's fencing requests. Cheap to clone.
+#[derive(Clone)]
+pub struct Fencing {
+    data: DataDir,
+    /// The fences that were lifted, each with its storage pool. Locked during a removal.
+    lifted: Arc<Mutex<BTreeSet<(u64, Uuid)>>>,
+}
+
+impl Fencing {
+    /// Creates the handle for the host with this data directory.
+    pub fn new(data: DataDir) -> Self {
+        Self { data, lifted: Arc::default() }
+    }
+}
+
+/// Carries out a request, and returns the reason if it failed.
+pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> Result<(), String> {
+    let addresses = request
+        .addresses
+        .iter()
+        .map(|text| text.parse().map_err(|_| format!("{text:?} is not an IP address")));
+    let addresses: Vec<IpAddr> = addresses.collect::<Result<_, _>>()?;
+    let action = request.action();
+    if action == FencingAction::Probe {
+        let responding = first_to_respond(
+            addresses.into_iter().map(|address| (address, MIGRATION_PORT).into()),
+            PROBE_DURATION,
+        );
+        return responding.await.map_or(Ok(()), |address| Err(format!("{address} responds")));
+    }
+    let in_ceph = move || {
+        let pool = request.pool_id.parse().ok().and_then(|id| context.ceph.by_id(id));
+        match (action, pool) {
+            (FencingAction::Blocklist, Some(pool)) => {
+                tracing::warn!(?addresses, "adding a failed host to Ceph's blocklist");
+                addresses
+                    .into_iter()
+                    .try_for_each(|address| pool.blocklist(address))
+                    .map_err(|error| error.to_string())
+            }
+            (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence),
+            // The server was installed anew, without the pool.
+            (FencingAction::Unblock, None) => Ok(()),
+            _ => Err("this host does not have the storage pool, or does not know the request".to_owned()),
+        }
+    };
+    tokio::task::spawn_blocking(in_ceph).await.map_err(|error| error.to_string())?
+}
+
+/// Returns an address at which a kernel accepts or refuses a connection within `limit`.
+async fn first_to_respond(
+    addresses: impl Iterator<Item = SocketAddr>,
+    limit: Duration,
+) -> Option<SocketAddr> {
+    let mut probes = JoinSet::new();
+    for address in addresses {
+        probes.spawn(async move {
+            while TcpStream::connect(address)
+                .await
+                .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
+            {
+                tokio::time::sleep(PROBE_INTERVAL).await;
+            }
+            address
+        });
+    }
+    tokio::time::timeout(limit, probes.join_next()).await.ok()??.ok()
+}
+
+fn unblock(context: &SessionContext, pool: &CephPool, fence: u64) -> Result<(), String> {
+    let mut lifted = context.fencing.lifted.lock().unwrap_or_else(PoisonError::into_inner);
+    if lifted.contains(&(fence, pool.id)) {
+        return Ok(());
+    }
+    if context.ledger.admission().state() != AdmissionState::Current {
+        return Err("it does not have its desired state yet".to_owned());
+    }
+    if let Some(volume) = stale_volume(context) {
+        return Err(format!("it may still use volume {volume}, which has moved to another host"));
+    }
+    pool.leave_blocklist().map_err(|error| error.to_string())?;
+    tracing::info!(pool = pool.pool, "left Ceph's blocklist");
+    lifted.insert((fence, pool.id));
+    Ok(())
+}
+
+/// Returns a volume in Ceph that is no longer this host's, and is not known to be idle. Only idle objects are reported as orphans.
+fn stale_volume(context: &SessionContext) -> Option<Uuid> {
+    let ledger = context.ledger.lock().snapshot();
+    let observed = context.observations.borrow().clone().unwrap_or_default();
+    let is_idle = |uid: &Uuid| {
+        observed.orphans.iter().flatten().any(|orphan| orphan.uid == uid.to_string() && !orphan.running)
+    };
+    let mut unlisted = ledger.volumes.iter().filter(|(_, record)| !record.listed).map(|(uid, _)| *uid);
+    unlisted.find(|uid| context.fencing.data.rbd_link(*uid).is_symlink() && !is_idle(uid))
+}
+
+/// Tells the ledger whether this host is on Ceph's blocklist, which it may learn without the controllers. Ends with the reconciler.
+pub async fn follow_blocklist(mut context: SessionContext) {
+    let mut was_blocklisted = false;
+    while context.observations.changed().await.is_ok() {
+        let observed = context.observations.borrow_and_update().clone().unwrap_or_default();
+        let is_blocklisted = observed.pools.iter().flatten().any(|pool| pool.blocklisted);
+        if std::mem::replace(&mut was_blocklisted, is_blocklisted) != is_blocklisted {
+            tracing::warn!(is_blocklisted, "this host's entry in Ceph's blocklist has changed");
+            let ledger = context.ledger.clone();
+            _ = tokio::task::spawn_blocking(move || ledger.lock().set_blocklisted(is_blocklisted)).await;
+            context.notify.notify_one();
+            context.networks.iter().for_each(|networks| networks.notify());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn host_that_accepts_or_refuses_is_alive() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        assert_eq!(first_to_respond([address].into_iter(), PROBE_DURATION).await, Some(address));
+        drop(listener);
+        assert_eq!(first_to_respond([address].into_iter(), PROBE_DURATION).await, Some(address));
+    }
+}
