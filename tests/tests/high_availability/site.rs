@@ -5,7 +5,9 @@
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use rempart_tests::{Ceph, Forwarder, StorageNetwork, WAIT_TIMEOUT, create_sku, until_some};
+use rempart_tests::{
+    Ceph, Forwarder, StorageNetwork, WAIT_TIMEOUT, create_sku, try_until_some, until, until_some,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -14,6 +16,9 @@ use crate::traffic::fixture::Fixture;
 
 /// The storage SKU of volumes in Ceph.
 pub(super) const CEPH_SKU: &str = "rbd";
+
+/// Longer than the silence and the probes after which a dead host is fenced.
+const FENCE_WINDOW: Duration = Duration::from_secs(25);
 
 /// The test environment. Fields are dropped in order, so guests stop before Ceph.
 pub(super) struct Site {
@@ -60,6 +65,11 @@ impl Site {
     /// Runs `ceph` or `rbd` as the administrator.
     pub(super) fn run(&self, program: &str, line: &str) -> String {
         self.ceph.run(program, &line.split(' ').collect::<Vec<_>>()).expect("it succeeds")
+    }
+
+    /// Returns whether the OSD serves a client on its own server.
+    pub(super) fn administrator_can_read(&self) -> bool {
+        self.ceph.run("rados", &["--rados-osd-op-timeout=20", "-p", "rbd", "stat", "rbd_directory"]).is_ok()
     }
 
     /// Returns the blocklist's entries for whole addresses. librbd adds others when it breaks a dead client's lock.
@@ -154,6 +164,19 @@ impl Site {
         assert_eq!(self.blocklist(), [address]);
     }
 
+    /// Gives the controllers the time in which they fence a dead host, and asserts that they do not fence this one.
+    pub(super) async fn assert_stays_unfenced(&self, position: usize) {
+        let fence = try_until_some("a fence", FENCE_WINDOW, || async {
+            let status = self.wait_for_host(position, |_| true).await;
+            match status["failover"]["state"].as_str() {
+                None | Some("unfenced") => Err(String::new()),
+                Some(_) => Ok(status),
+            }
+        });
+        fence.await.expect_err("a host that is alive is not fenced");
+        assert_eq!(self.blocklist(), Vec::<String>::new());
+    }
+
     /// Lets a fenced host reach the controllers, and waits until it has removed its stale guest and can use Ceph again.
     pub(super) async fn readmit(&self, position: usize) {
         self.forwarders[position].set_frozen(false);
@@ -165,6 +188,12 @@ impl Site {
         self.scenario.assert_on_one_host().await;
         wait_for_pool(&self.scenario.fixture, position).await;
         self.scenario.fixture.log_progress("the failed host is back, and no longer fenced");
+    }
+
+    /// Waits until libvirtd no longer lets a host's copy of the guest execute.
+    pub(super) async fn wait_for_halt(&self, position: usize) {
+        let qemu = self.scenario.fixture.hosts[position].hypervisor.qemu(&self.scenario.guest.uid);
+        until("the stale guest to halt", WAIT_TIMEOUT, || !qemu.is_running()).await;
     }
 }
 

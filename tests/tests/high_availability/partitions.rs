@@ -1,0 +1,104 @@
+//! Tests hosts that only seem dead: partial outages must not cause a failover, and a host that thaws after one must not write.
+
+use std::process::Command;
+
+use rempart_tests::run;
+use rustix::process::Signal;
+
+use super::site::{CEPH_SKU, Site};
+
+/// A sector before the records, which the stale guest and its successor both write to.
+const CONTESTED_SECTOR: u32 = 499_000;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn partial_outages_cause_no_failover() {
+    let mut site = Site::open(1, CEPH_SKU, None).await;
+    let own = site.scenario.guest.host;
+
+    site.scenario.start_writing();
+    site.scenario.fixture.hosts[own].daemon.take().expect("it runs").kill();
+    site.wait_for_host(own, |status| status["reachable"] == false).await;
+    site.assert_stays_unfenced(own).await;
+    let host = &mut site.scenario.fixture.hosts[own];
+    host.daemon = Some(host.agent.start().expect("it starts"));
+    site.scenario.fixture.wait_until_connected().await;
+    site.scenario.assert_undisturbed().await;
+    site.scenario.fixture.log_progress("the guest has outlived its agent");
+
+    site.scenario.start_writing();
+    site.forwarders[own].set_frozen(true);
+    site.wait_for_host(own, |status| status["reachable"] == false).await;
+    site.assert_stays_unfenced(own).await;
+    site.forwarders[own].set_frozen(false);
+    site.scenario.fixture.wait_until_connected().await;
+    site.scenario.assert_undisturbed().await;
+    site.scenario.fixture.log_progress("it has run without the controllers");
+
+    site.scenario.start_writing();
+    site.set_storage_link(own, false);
+    site.assert_stays_unfenced(own).await;
+    site.set_storage_link(own, true);
+    site.scenario.assert_undisturbed().await;
+    site.scenario.fixture.log_progress("it has waited for Ceph");
+    let history = site.scenario.history().await;
+    assert!(!history.contains("FailedOver"), "{history}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn thawed_host_cannot_write_after_a_failover() {
+    let mut site = Site::open(1, CEPH_SKU, None).await;
+    let frozen = site.scenario.guest.host;
+    site.run("rbd", "create --size=4M scratch");
+    write_with_new_qemu(&site, frozen).expect("a host that is not fenced writes");
+    site.write_records(5);
+    let keep_writing =
+        format!("(while :; do {}; done) >/dev/null 2>&1 </dev/null & echo started", write("stale"));
+    assert_eq!(site.scenario.connection().run(&format!("{}; {keep_writing}", write("stale"))), "started");
+
+    site.scenario.allow_stale_copy();
+    let stopped = site.freeze();
+    site.wait_for_restart(stopped).await;
+    site.assert_fenced(frozen).await;
+    assert_eq!(read(&mut site), "stale");
+    assert_eq!(site.scenario.connection().run(&format!("{}; echo $?", write("fresh"))), "0");
+    site.write_records(5);
+
+    // The host still does not reach the controllers.
+    site.set_links(frozen, true);
+    site.signal(frozen, Signal::CONT);
+    site.wait_for_halt(frozen).await;
+    site.scenario.fixture.log_progress("the stale guest has halted");
+    let refusal = write_with_new_qemu(&site, frozen).expect_err("a fenced host writes");
+    site.scenario.fixture.log_progress(&format!("a new QEMU is refused: {refusal}"));
+    assert_eq!(read(&mut site), "fresh");
+    site.assert_fenced(frozen).await;
+
+    site.scenario.start_writing();
+    site.readmit(frozen).await;
+    site.scenario.assert_undisturbed().await;
+    assert_eq!(read(&mut site), "fresh");
+    write_with_new_qemu(&site, frozen).expect("the fence is lifted");
+}
+
+/// Returns a command line that writes and syncs a word of five letters.
+fn write(word: &str) -> String {
+    format!("printf %-512s {word} | dd of=/dev/vda seek={CONTESTED_SECTOR} conv=fsync 2>/dev/null")
+}
+
+/// Returns the word on the disk, bypassing the guest's page cache.
+fn read(site: &mut Site) -> String {
+    site.scenario.connection().run(&format!(
+        "echo 3 >/proc/sys/vm/drop_caches; echo $(dd if=/dev/vda skip={CONTESTED_SECTOR} count=1 2>/dev/null)"
+    ))
+}
+
+/// Writes to an image that nobody has locked, from a new process with the host's address and key.
+fn write_with_new_qemu(site: &Site, position: usize) -> Result<(), String> {
+    let host = &site.scenario.fixture.hosts[position];
+    let configuration = host.agent.data_dir.join("pools/ceph/ceph.conf");
+    let mut command = Command::new("nsenter");
+    command.arg(format!("--net={}", host.hypervisor.network().display()));
+    command.args(["timeout", "60", "qemu-io", "-f", "raw", "-c", "write 0 4k"]);
+    command.arg(format!("rbd:rbd/scratch:id=rempart-{}:conf={}", host.agent.host, configuration.display()));
+    run(&mut command).map(drop).map_err(|error| error.to_string())
+}
