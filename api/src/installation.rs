@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 use crate::cluster::Replica;
+use crate::failover::FailoverCapacity;
 use crate::fleet::{HostResources, PoolStatus};
 
 /// A health summary of the installation.
@@ -36,6 +37,9 @@ pub struct Installation {
     /// Storage pools.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub pools: Vec<PoolStatus>,
+    /// The ability to absorb the loss of any one host; absent if no instance would be restarted automatically.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failover: Option<FailoverCapacity>,
 }
 
 /// The urgency of a finding.

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use metrics::gauge;
+use rempart_api::failover::FailoverCapacity;
 use rempart_api::{Kind, Phase};
 use rempart_daemon::metrics::ScrapeMetrics;
-use rempart_model::{Detail, Object, STEPS, Spec, State, overdue, volumes_without_backup};
+use rempart_model::{Detail, Object, STEPS, Spec, State, failover_capacity, overdue, volumes_without_backup};
 
 use crate::fleet::Fleet;
 use crate::raft::Node;
@@ -19,6 +20,7 @@ use crate::store::Store;
 use crate::store::projection::{Health, Projection};
 
 pub mod exposure;
+mod failover;
 pub mod hosts;
 mod migrations;
 pub mod server;
@@ -135,6 +137,7 @@ struct Census {
     short_of_disk: BTreeMap<&'static str, usize>,
     waiting: usize,
     without_backup: usize,
+    failover: FailoverCapacity,
     overdue: BTreeMap<(&'static str, &'static str), usize>,
 }
 
@@ -143,6 +146,7 @@ impl Census {
         let mut census = Census {
             waiting: state.waiting().count(),
             without_backup: volumes_without_backup(state),
+            failover: failover_capacity(state),
             ..Census::default()
         };
         for object in state.objects() {
@@ -182,6 +186,8 @@ impl Census {
         }
         set_count("rempart_instances_waiting_for_a_host", self.waiting);
         set_count("rempart_volumes_without_backup", self.without_backup);
+        set_gauge("rempart_failover_instances", self.failover.instances);
+        set_count("rempart_failover_uncovered_hosts", self.failover.uncovered_hosts.len());
         for info in &STEPS {
             for kind in Kind::table() {
                 if info.kinds.is_empty() || info.kinds.contains(&kind.kind) {

@@ -68,6 +68,40 @@ groups:
         annotations:
           summary: Host {{ $labels.host }} is unreachable
           symptom: docs/operating/symptoms.md#host-unreachable
+      - alert: RempartHostFenced
+        expr: max by (host, zone) (rempart_host_fence{state=~"fencing|fenced"}) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: Host {{ $labels.host }} has failed, and is fenced or being fenced
+          symptom: docs/operating/symptoms.md#host-fenced
+      - alert: RempartFailoverBlocked
+        expr: max by (host, zone) (rempart_host_failover_resources{state="blocked"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No host can take {{ $value }} resources of the failed host {{ $labels.host }}
+          symptom: docs/operating/symptoms.md#failover-blocked
+      - alert: RempartFailoverHeld
+        expr: count by (reason) (max by (host, reason) (rempart_host_failover_held{reason!="nothing-to-restart"}))
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $value }} unreachable hosts are not fenced automatically ({{ $labels.reason }})'
+          symptom: docs/operating/symptoms.md#failover-held
+      - alert: RempartFenceLifting
+        expr: max by (host, zone) (rempart_host_fence{state="lifting"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Host {{ $labels.host }} is reachable again, but cannot lift its fence
+          symptom: docs/operating/symptoms.md#fence-lifting
+      - alert: RempartNoFailoverCapacity
+        expr: max(rempart_failover_uncovered_hosts) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The instances of {{ $value }} hosts would not all fit on the others after a failure
+          symptom: docs/operating/symptoms.md#no-failover-capacity
       - alert: RempartHypervisorAway
         expr: rempart_agent_hypervisor_up == 0
         for: 2m

@@ -10,7 +10,8 @@ use rempart_api::installation::{Installation, OverdueResource, Urgency, VersionC
 use rempart_api::{Kind, Urn};
 use rempart_model::placement::VerdictCache;
 use rempart_model::{
-    Detail, Object, Spec, State, current_step, explain, host_status, overdue, volumes_without_backup,
+    Detail, Object, Spec, State, current_step, explain, failover_capacity, host_status, overdue,
+    volumes_without_backup,
 };
 use uuid::Uuid;
 
@@ -127,12 +128,14 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         let since = current_step(state, object).map_or(object.created_at, |step| step.since);
         now.unix_ms() - since.unix_ms() >= LONG_WAIT_MS
     };
+    let failover = failover_capacity(state);
     let facts = findings::FindingInputs {
         now,
         list: &list,
         hosts: &hosts,
         zones: &zones,
         pools: &pools,
+        uncovered_hosts: &failover.uncovered_hosts,
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),
@@ -157,6 +160,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         waiting: state.waiting_count() as u64,
         overdue,
         pools,
+        failover: (failover.instances > 0).then_some(failover),
     }
 }
 

@@ -54,6 +54,9 @@ pub(super) fn capacity<'a>(state: &'a State) -> ScrapeMetrics {
     let draining =
         hosts.iter().filter_map(|(host, zone, status)| Some((*host, *zone, status.drain.as_ref()?)));
     drains(&draining.collect::<Vec<_>>(), &mut passing);
+    let failed =
+        hosts.iter().filter_map(|(host, zone, status)| Some((*host, *zone, status.failover.as_ref()?)));
+    super::failover::add_series(&mut passing, &failed.collect::<Vec<_>>());
     passing
 }
 

@@ -1,4 +1,5 @@
 use rempart_api::Timestamp;
+use rempart_api::failover::{FailoverItem, FailoverStatus, FenceHold, FenceState};
 use rempart_api::migration::{
     DrainFallback, DrainItem, DrainItemState, DrainStatus, MigrationOutcome, MigrationPhase,
     MigrationProgress,
@@ -73,6 +74,38 @@ fn drain_is_exported_with_its_remaining_resources() {
             "rempart_host_drain_guests{host=h1,zone=a} 1",
             "rempart_host_drain_resources{host=h1,zone=a,state=blocked} 2",
             "rempart_host_drain_resources{host=h1,zone=a,state=migrating} 0",
+        ],
+    );
+}
+
+#[test]
+fn failover_is_exported_with_its_hold_and_remaining_resources() {
+    let item = |automatic, blocked| FailoverItem {
+        resource: "vm".to_owned(),
+        automatic,
+        blocked,
+        local_volumes: Vec::new(),
+    };
+    let status = FailoverStatus {
+        state: FenceState::Unfenced,
+        since: None,
+        hold: Some(FenceHold::ManyHostsSilent),
+        blocklisted: Vec::new(),
+        confirmed_by: None,
+        recovering: false,
+        evicted: 0,
+        remaining: vec![item(true, Some(String::new())), item(false, None), item(false, None)],
+    };
+    let mut metrics = ScrapeMetrics::default();
+    failover::add_series(&mut metrics, &[("h1", "a", &status)]);
+    assert_series(
+        &metrics,
+        &[
+            "rempart_host_fence{host=h1,zone=a,state=unfenced} 1",
+            "rempart_host_failover_held{host=h1,zone=a,reason=many-hosts-silent} 1",
+            "rempart_host_failover_resources{host=h1,zone=a,state=automatic} 0",
+            "rempart_host_failover_resources{host=h1,zone=a,state=blocked} 1",
+            "rempart_host_failover_resources{host=h1,zone=a,state=manual} 2",
         ],
     );
 }

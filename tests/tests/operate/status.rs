@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::operate::repository;
 
 /// Runs `rempart` as `subject`, and returns its standard output or its error.
-fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str) -> Result<String, String> {
+pub(super) fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str) -> Result<String, String> {
     let mut program = Command::new(binary("rempart").expect("it is built"));
     program.args(command.split(' ')).env_clear().env("HOME", "/nowhere");
     program.env("REMPART_SERVER", cluster.layout.url(id));
@@ -24,12 +24,12 @@ fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str) -> Result
     if output.status.success() { Ok(out) } else { Err(err) }
 }
 
-fn json_of(cluster: &Cluster, subject: &str, command: &str) -> Value {
+pub(super) fn json_of(cluster: &Cluster, subject: &str, command: &str) -> Value {
     let text = rempart(cluster, 1, subject, &format!("{command} -o json")).expect(command);
     serde_json::from_str(&text).expect(command)
 }
 
-fn symptoms(status: &Value) -> Vec<&str> {
+pub(super) fn symptoms(status: &Value) -> Vec<&str> {
     let findings = status["findings"].as_array().into_iter().flatten();
     findings.filter(|one| one["urgency"] != "note").filter_map(|one| one["symptom"].as_str()).collect()
 }
@@ -191,7 +191,16 @@ fn alerts_and_dashboard_use_only_documented_metrics() {
 
 #[test]
 fn migration_alerts_fire_only_for_their_symptoms() {
-    let cases = repository().join("tests/tests/operate/migration-alerts.yml");
+    assert_alert_tests_pass("migration-alerts.yml");
+}
+
+#[test]
+fn failover_alerts_fire_only_for_their_symptoms() {
+    assert_alert_tests_pass("failover-alerts.yml");
+}
+
+fn assert_alert_tests_pass(file: &str) {
+    let cases = repository().join("tests/tests/operate").join(file);
     let output = Command::new("promtool").args(["test", "rules"]).arg(cases).output();
     let output = output.expect("scripts/setup installs promtool");
     let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));

@@ -13,6 +13,7 @@ use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 
 use super::Host;
 
+mod failover;
 mod migrations;
 mod storage_pools;
 
@@ -23,6 +24,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) hosts: &'a [Host],
     pub(super) zones: &'a [ZoneStatus],
     pub(super) pools: &'a [PoolStatus],
+    /// Hosts whose instances would not all fit on the others.
+    pub(super) uncovered_hosts: &'a [String],
     pub(super) overdue: &'a [OverdueResource],
     /// Instances that have waited for a host for longer than a moment.
     pub(super) waiting_long: usize,
@@ -44,6 +47,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     for replica in &facts.list.items {
         check_controller(facts, replica, &mut findings);
     }
+    failover::check(facts, &mut findings);
     check_hosts(facts, &mut findings);
     storage_pools::check(facts, &mut findings);
     migrations::check_drains(facts, &mut findings);
@@ -239,7 +243,7 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             "Correct the host's settings, then restart rempart-agent on it",
         );
     }
-    let in_state = |state| move |host: &&Host| host.2.host_state == state;
+    let in_state = |state| move |host: &&Host| host.2.host_state == state && !failover::has_fence(&host.2);
     let since = |(name, _, host): &Host| match host.since {
         Some(since) => format!("{name} for {}", age(since, facts.now)),
         None => name.clone(),
@@ -254,7 +258,7 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
             "Unreachable hosts: {}. Their {guests} instances are probably still running, but cannot be monitored or changed.",
             names(&silent)
         );
-        let next = "On the host: systemctl status rempart-agent; then check its network. Its instances are not evacuated automatically";
+        let next = "On the host: systemctl status rempart-agent; then check its network. If it is powered off: rempart host fence NAME";
         add_finding(findings, Urgency::Now, "host-unreachable", message, next);
     }
     let (no_hypervisor, guests) = of(HostState::NoHypervisor);
@@ -274,7 +278,8 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     let (revoked, guests) = of(HostState::Revoked);
     if guests > 0 {
         let message = format!("Revoked hosts still have {guests} instances: {}.", names(&revoked));
-        let next = "Rejoin the hosts, or run: rempart fleet orphans --release HOST:UID";
+        let next =
+            "Rejoin the hosts. If one is dead: rempart host fence NAME, then rempart host recover NAME";
         add_finding(findings, Urgency::Soon, "host-revoked", message, next);
     }
     let is_full = |host: &&Host| host.2.host.disk.is_some_and(|disk| disk.is_nearly_full());

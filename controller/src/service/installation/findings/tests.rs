@@ -1,4 +1,5 @@
 use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, ReplicaStatus, StateDigest};
+use rempart_api::failover::{FailoverItem, FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{CephHealth, CephState, HostPool, HostReport, HostResources, HostStatus};
 use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
 
@@ -45,6 +46,7 @@ fn host(name: &str, state: HostState) -> Host {
     let capacity = |memory_mib| HostResources { vcpus: 4, memory_mib, disk_mib: None };
     let status = HostStatus {
         drain: None,
+        failover: None,
         host_state: state,
         reachable: state == HostState::Ready,
         since: Some(at(7200)),
@@ -65,6 +67,7 @@ struct Fixture {
     hosts: Vec<Host>,
     pools: Vec<PoolStatus>,
     overdue: Vec<OverdueResource>,
+    uncovered_hosts: Vec<String>,
     waiting: usize,
     without_backup: usize,
 }
@@ -74,7 +77,15 @@ impl Fixture {
         let items = [1, 2, 3].map(controller).into();
         let list = ReplicaList { items, cluster_version: 3, warning: None, restored: None };
         let hosts = vec![host("h1", HostState::Ready)];
-        Fixture { list, hosts, pools: Vec::new(), overdue: Vec::new(), waiting: 0, without_backup: 0 }
+        Fixture {
+            list,
+            hosts,
+            pools: Vec::new(),
+            overdue: Vec::new(),
+            uncovered_hosts: Vec::new(),
+            waiting: 0,
+            without_backup: 0,
+        }
     }
 
     fn findings(&self) -> Vec<Finding> {
@@ -87,6 +98,7 @@ impl Fixture {
         };
         collect(&FindingInputs {
             pools: &self.pools,
+            uncovered_hosts: &self.uncovered_hosts,
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
@@ -260,6 +272,7 @@ fn unhealthy_ceph_is_reported_with_its_checks() {
     ] {
         let ceph = Some(CephHealth { state, checks: vec!["OSD_DOWN".to_owned()] });
         let pool = HostPool {
+            client_addresses: Vec::new(),
             name: "fast".to_owned(),
             id: Some(uuid::Uuid::max()),
             trouble: String::new(),
@@ -274,4 +287,61 @@ fn unhealthy_ceph_is_reported_with_its_checks() {
         fixture.findings()[0].message,
         "Ceph reports HEALTH_ERR (OSD_DOWN) for storage pool fast on h1."
     );
+}
+
+/// Returns an installation whose host `h2` has a failover, with one remaining resource per entry of `blocked`.
+fn with_failover(state: FenceState, hold: Option<FenceHold>, blocked: &[bool]) -> Fixture {
+    let item = |is_blocked: &bool| FailoverItem {
+        resource: "vm".to_owned(),
+        automatic: true,
+        blocked: is_blocked.then(String::new),
+        local_volumes: Vec::new(),
+    };
+    let mut failed =
+        host("h2", if state == FenceState::Lifting { HostState::Cordoned } else { HostState::Unreachable });
+    failed.2.failover = Some(FailoverStatus {
+        state,
+        since: None,
+        hold,
+        blocklisted: Vec::new(),
+        confirmed_by: None,
+        recovering: false,
+        evicted: 0,
+        remaining: blocked.iter().map(item).collect(),
+    });
+    let mut fixture = Fixture::healthy();
+    fixture.hosts.push(failed);
+    fixture
+}
+
+#[test]
+fn fenced_host_is_reported_once_by_its_progress() {
+    for (state, blocked, symptom, urgency) in [
+        (FenceState::Unfenced, &[false][..], "host-unreachable", Urgency::Now),
+        (FenceState::Fencing, &[false], "host-fenced", Urgency::Now),
+        (FenceState::Fenced, &[false, true], "failover-blocked", Urgency::Now),
+        (FenceState::Fenced, &[false], "host-fenced", Urgency::Now),
+        (FenceState::Fenced, &[], "host-fenced", Urgency::Soon),
+        (FenceState::Lifting, &[], "fence-lifting", Urgency::Soon),
+    ] {
+        let fixture = with_failover(state, None, blocked);
+        assert_eq!(fixture.symptoms(), [symptom], "{state:?}");
+        assert_eq!(fixture.findings()[0].urgency, urgency, "{state:?}");
+    }
+}
+
+#[test]
+fn held_failover_is_reported_unless_nothing_would_restart() {
+    let symptoms = |hold| with_failover(FenceState::Unfenced, Some(hold), &[false]).symptoms();
+    for hold in [FenceHold::ManyHostsSilent, FenceHold::NoOwnAddress, FenceHold::UnseenSinceRestore] {
+        assert_eq!(symptoms(hold), ["failover-held", "host-unreachable"]);
+    }
+    assert_eq!(symptoms(FenceHold::NothingToRestart), ["host-unreachable"]);
+}
+
+#[test]
+fn missing_failover_capacity_is_a_note() {
+    let fixture = Fixture { uncovered_hosts: vec!["h1".to_owned()], ..Fixture::healthy() };
+    assert_eq!(fixture.symptoms(), ["no-failover-capacity"]);
+    assert_eq!(fixture.findings()[0].urgency, Urgency::Note);
 }

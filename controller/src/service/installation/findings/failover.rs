@@ -1,0 +1,94 @@
+//! Findings about failed hosts, their fences, and the spare capacity for a failover.
+
+use rempart_api::failover::{FailoverStatus, FenceHold, FenceState};
+use rempart_api::fleet::{HostState, HostStatus};
+use rempart_api::installation::{Finding, Urgency};
+
+use super::{FindingInputs, add_finding, names};
+
+pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
+    for (host, _, status) in facts.hosts {
+        if let Some(failover) = &status.failover {
+            check_fence(host, failover, findings);
+        }
+    }
+    check_holds(facts, findings);
+    if !facts.uncovered_hosts.is_empty() {
+        let message = format!(
+            "If one of these hosts fails, the others lack the capacity to restart all its instances: {}.",
+            names(facts.uncovered_hosts)
+        );
+        let next = "Add or uncordon a host in the same zone, with the same storage pools";
+        add_finding(findings, Urgency::Note, "no-failover-capacity", message, next);
+    }
+}
+
+/// Returns whether a host is reported here, instead of as merely unreachable.
+pub(super) fn has_fence(status: &HostStatus) -> bool {
+    status.failover.as_ref().is_some_and(|failover| failover.state != FenceState::Unfenced)
+}
+
+fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding>) {
+    let left = failover.remaining.len();
+    let blocked = failover.remaining.iter().filter(|item| item.blocked.is_some()).count();
+    let (urgency, symptom, message, next) = match failover.state {
+        FenceState::Unfenced => return,
+        FenceState::Fencing => (
+            Urgency::Now,
+            "host-fenced",
+            format!("Host {host} has failed. Its instances are restarted once it is on Ceph's blocklist."),
+            format!("If this persists, check Ceph, or power the host off and run: rempart host fence {host}"),
+        ),
+        FenceState::Fenced if blocked > 0 => (
+            Urgency::Now,
+            "failover-blocked",
+            format!(
+                "The failover of host {host} is blocked. Resources that cannot move: {blocked} of {left}."
+            ),
+            format!("For the reasons: rempart host show {host}"),
+        ),
+        FenceState::Fenced if left > 0 => (
+            Urgency::Now,
+            "host-fenced",
+            format!("Host {host} has failed and is fenced. Resources left on it: {left}."),
+            format!("Repair the host, or preview a recovery: rempart host recover {host} --dry-run"),
+        ),
+        FenceState::Fenced => (
+            Urgency::Soon,
+            "host-fenced",
+            format!("Host {host} has failed and is fenced. No resources are left on it."),
+            format!("Repair the host, or remove it: rempart host remove {host}"),
+        ),
+        FenceState::Lifting => (
+            Urgency::Soon,
+            "fence-lifting",
+            format!("Host {host} is back, but still fenced. Stale guests to remove: {}.", failover.evicted),
+            "If this persists, check on the host: journalctl -u rempart-agent".to_owned(),
+        ),
+    };
+    add_finding(findings, urgency, symptom, message, next);
+}
+
+/// Reports the unreachable hosts whose instances would be restarted, but that are not fenced automatically.
+fn check_holds(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
+    let mut report = |hold, message: fn(&str) -> String| {
+        let held = facts.hosts.iter().filter(|(.., status)| {
+            status.host_state == HostState::Unreachable
+                && status.failover.as_ref().is_some_and(|failover| failover.hold == Some(hold))
+        });
+        let hosts: Vec<String> = held.map(|(host, ..)| host.clone()).collect();
+        if !hosts.is_empty() {
+            let next = "Check the network. For each host that is powered off: rempart host fence NAME";
+            add_finding(findings, Urgency::Now, "failover-held", message(&names(&hosts)), next);
+        }
+    };
+    report(FenceHold::ManyHostsSilent, |hosts| {
+        format!("Many hosts fell silent together, so these are not fenced automatically: {hosts}.")
+    });
+    report(FenceHold::NoOwnAddress, |hosts| {
+        format!("Hosts without an address of their own in Ceph are not fenced automatically: {hosts}.")
+    });
+    report(FenceHold::UnseenSinceRestore, |hosts| {
+        format!("Hosts that have not connected since the restore are not fenced automatically: {hosts}.")
+    });
+}
