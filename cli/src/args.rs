@@ -9,8 +9,8 @@ use crate::output::Format;
 use crate::session::ContextOverrides;
 use crate::{
     apply, argument, audit, backup, backup_schedule, change, cluster, console, context, create, dependence,
-    export, fleet, help, host, image, import, launch, mcp, migration, net, nic, power, protection, public_ip,
-    rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
+    export, failover, fleet, help, host, image, import, launch, mcp, migration, net, nic, power, protection,
+    public_ip, rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
 
 const AFTER_HELP: &str = "\
@@ -137,6 +137,14 @@ you run rempart unprotect.")]
     /// Turn off the deletion protection of instances, volumes or public IPs
     #[command(after_help = "Example: rempart unprotect public-ip www")]
     Unprotect(protection::Protection),
+    /// Set whether, and in which order, instances restart on another host if theirs fails
+    #[command(after_help = "\
+Examples: rempart set-failover db-1 --priority high
+          rempart set-failover test-1 test-2 --priority off
+
+The default is normal if all volumes of the instance are in Ceph, and off otherwise. An instance with a local
+volume is never restarted automatically, whatever its priority.")]
+    SetFailover(failover::SetFailover),
     /// Delete resources and wait for completion
     #[command(visible_alias = "rm")]
     Delete(Delete),

@@ -39,6 +39,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "rebuild",
             "reinitialize",
             "upgrade-hardware",
+            "set-failover",
             "remove",
             "grow",
             "net",

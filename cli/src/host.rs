@@ -1,6 +1,7 @@
 //! `rempart host`: operator commands for hosts.
 
 pub(crate) mod drain;
+pub(crate) mod failover;
 mod update;
 
 use clap::Subcommand;
@@ -37,6 +38,22 @@ pub(crate) enum Command {
         #[arg(value_parser = argument::target)]
         name: String,
     },
+    /// Confirm that an unreachable host is powered off, so that its instances can move
+    #[command(after_help = "\
+Example: rempart host fence host-1
+
+Rempart cannot verify this. If the host still runs, its guests can run twice and corrupt their volumes. Instances
+with failover enabled then restart on other hosts; rempart host recover moves the rest. The confirmation ends
+when the host connects again.")]
+    Fence {
+        /// Name of the host
+        #[arg(value_parser = argument::target)]
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Move all remaining resources off a dead host, restoring local volumes from backups
+    Recover(failover::Recover),
     /// Revoke a host's certificate permanently
     #[command(after_help = "Example: rempart host revoke host-1 --yes")]
     Revoke {
@@ -63,6 +80,13 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let (name, action, outcome, question) = match command {
         Command::Drain(args) => return drain::run(session, format, args).await,
         Command::Update(args) => return Box::pin(update::run(session, format, args)).await,
+        Command::Recover(args) => return Box::pin(failover::recover(session, format, args)).await,
+        Command::Fence { name, consent } => (
+            name,
+            "fence",
+            "is fenced. Instances with failover enabled restart on other hosts; to move the rest, use rempart host recover",
+            Some((failover::FENCE_QUESTION, consent)),
+        ),
         Command::Cordon { name } => (name, "cordon", "is cordoned and accepts no new resources", None),
         Command::Uncordon { name } => (name, "uncordon", "accepts instances again", None),
         Command::Revoke { name, consent } => (

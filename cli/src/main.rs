@@ -19,6 +19,7 @@ mod context;
 mod create;
 mod dependence;
 mod export;
+mod failover;
 mod failure;
 mod fleet;
 mod help;
@@ -178,6 +179,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             command.check()?;
             protection::set(&open()?, format, command, matches!(args.command, Command::Protect(_))).await
         }
+        Command::SetFailover(command) => failover::set(&open()?, format, command).await,
         Command::Grow(grow) => change::grow(&open()?, format, grow).await,
         Command::Resize(resize) => resize::run(&open()?, format, resize).await,
         Command::Reinitialize(command_args) => rebuild::reinitialize(&open()?, format, command_args).await,

@@ -13,8 +13,8 @@ use crate::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::kinds::KindName;
 use crate::protection::{Protection, ProtectionArgs};
 use crate::{
-    backup, backup_schedule, cluster, console, create, host, image, launch, migration, net, nic, power,
-    public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
+    backup, backup_schedule, cluster, console, create, failover, host, image, launch, migration, net, nic,
+    power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
 };
 #[cfg(test)]
 pub(crate) use help::equivalent;
@@ -136,6 +136,7 @@ pub(crate) enum InstanceVerb {
     Rebuild(rebuild::Rebuild),
     Reinitialize(rebuild::Reinitialize),
     UpgradeHardware(power::UpgradeHardware),
+    SetFailover(failover::SetFailover),
     Ssh(ssh::Ssh),
     Console(console::Console),
     Logs(console::Logs),
@@ -329,6 +330,7 @@ impl InstanceVerb {
             InstanceVerb::Rebuild(args) => Command::Rebuild(args),
             InstanceVerb::Reinitialize(args) => Command::Reinitialize(args),
             InstanceVerb::UpgradeHardware(args) => Command::UpgradeHardware(args),
+            InstanceVerb::SetFailover(args) => Command::SetFailover(args),
             InstanceVerb::Ssh(args) => Command::Ssh(args),
             InstanceVerb::Console(args) => Command::Console(args),
             InstanceVerb::Logs(args) => Command::Logs(args),

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::columns::{headings, row};
 use crate::failure::{Failure, Result};
-use crate::host::drain;
+use crate::host::{drain, failover};
 use crate::quantity::now_ms;
 use crate::screen::{Screen, sanitise};
 use crate::table::render;
@@ -50,7 +50,7 @@ pub(crate) fn list_across(
 }
 
 /// Prints one resource. A table is followed by the message of the newest condition, if any, and by the resources that are left
-/// on a draining host.
+/// on a draining or failed host.
 pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
     match format {
         Format::Table => {
@@ -61,7 +61,7 @@ pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceVi
             for item in drain::of(view).iter().flat_map(|drain| &drain.remaining) {
                 text.push_str(&format!("{}\n", drain::describe(item)));
             }
-            screen.print(&text)
+            screen.print(&(text + &failover::describe(view)))
         }
         Format::Json => json(screen, view),
         Format::Yaml => screen.print(&yaml_text(view)?),

@@ -1,6 +1,7 @@
 //! `rempart status`: the installation's health and recommended actions, on one screen.
 
 use rempart_api::cluster::{CertificateUse, ReplicaRole};
+use rempart_api::failover::FailoverCapacity;
 use rempart_api::fleet::HostResources;
 use rempart_api::installation::{Finding, Installation, Urgency, ZoneStatus};
 
@@ -38,6 +39,9 @@ fn format_status(screen: &Screen, status: &Installation, now_ms: i64) -> String 
         ("Certificates", certificates(status, now_ms)),
     ] {
         text += &format!("{label:<13} {}\n", sanitise(&value));
+    }
+    if let Some(capacity) = &status.failover {
+        text += &format!("{:<13} {}\n", "Failover", failover(capacity));
     }
     if !status.zones.is_empty() {
         let rows: Vec<Vec<Cell>> = status.zones.iter().map(zone).collect();
@@ -88,6 +92,15 @@ fn instances(status: &Installation) -> String {
     format!("{} on hosts, {} waiting for a host{overdue_note}", status.instances, status.waiting)
 }
 
+fn failover(FailoverCapacity { instances, uncovered_hosts }: &FailoverCapacity) -> String {
+    let capacity = match uncovered_hosts.len() {
+        0 => "the loss of any one host can be absorbed".to_owned(),
+        1 => "1 host cannot fail without leaving instances off".to_owned(),
+        hosts => format!("{hosts} hosts cannot fail without leaving instances off"),
+    };
+    format!("enabled for {instances} of the running instances; {capacity}")
+}
+
 /// Summarises the operator-supplied API certificates. Controllers and hosts renew their internal ones automatically.
 fn certificates(status: &Installation, now_ms: i64) -> String {
     let servers = status
@@ -131,4 +144,20 @@ fn format_finding(screen: &Screen, finding: &Finding) -> String {
     };
     let word = screen.tint(tone, &format!("{word:<5}"));
     format!("\n{word} {}\n      {}\n", sanitise(&finding.message), sanitise(&finding.next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failover_line_says_whether_a_host_can_be_lost() {
+        let mut capacity = FailoverCapacity { instances: 5, uncovered_hosts: Vec::new() };
+        assert!(
+            failover(&capacity)
+                .ends_with("5 of the running instances; the loss of any one host can be absorbed")
+        );
+        capacity.uncovered_hosts.push("h1".to_owned());
+        assert!(failover(&capacity).ends_with("; 1 host cannot fail without leaving instances off"));
+    }
 }

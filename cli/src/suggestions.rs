@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::kinds;
 
 /// Unknown commands, with the commands to suggest for them.
-const COMMAND_SUGGESTIONS: [(&[&str], &str); 37] = [
+const COMMAND_SUGGESTIONS: [(&[&str], &str); 39] = [
     (&["ps", "instances", "vms"], "rempart list vms"),
     (&["describe", "inspect", "info"], "rempart explain KIND NAME, or rempart get KIND NAME -o yaml"),
     (&["show", "view", "cat"], "rempart get KIND NAME"),
@@ -45,6 +45,8 @@ const COMMAND_SUGGESTIONS: [(&[&str], &str); 37] = [
     (&["scp", "cp", "copy", "rsync"], "scp -o ProxyCommand=\"rempart ssh NAME --proxy\" FILE USER@NAME:/tmp"),
     (&["cordon"], "rempart host cordon HOST"),
     (&["drain", "evacuate", "maintenance"], "rempart host drain HOST"),
+    (&["fence", "stonith"], "rempart host fence HOST"),
+    (&["failover", "ha"], "rempart set-failover NAME --priority high"),
     (&["live-migrate", "relocate"], "rempart migrate NAME --to HOST"),
     (&["uncordon"], "rempart host uncordon HOST"),
     (&["trace", "ping"], "rempart net trace FROM TO PORT"),

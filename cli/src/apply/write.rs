@@ -1,5 +1,6 @@
 //! Writes one resource from a file as desired state.
 
+use rempart_api::failover::FAILOVER;
 use rempart_api::protection::{self, DELETION_PROTECTION};
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, Provider, ResourceView, Urn};
@@ -45,12 +46,13 @@ pub(super) async fn prepare(
     Ok((body, existing.filter(|_| kind == Kind::Instance)))
 }
 
-/// Copies the owner and the deletion protection of a resource into the body that replaces it, unless that sets them.
+/// Copies the owner, deletion protection and failover priority of a resource into the body that replaces it, unless that sets them.
 pub(super) fn keep_owner_and_protection(existing: &ResourceView, body: &mut Value) {
     for (field, map, key) in [
         ("annotations", &existing.annotations, OWNER_ANNOTATION),
         ("annotations", &existing.annotations, NETWORK_OWNER_ANNOTATION),
         ("extensions", &existing.extensions, DELETION_PROTECTION),
+        ("extensions", &existing.extensions, FAILOVER),
     ] {
         if let Some(value) = map.as_ref().and_then(|map| map.get(key))
             && (body[field].is_null() || body[field].is_object())

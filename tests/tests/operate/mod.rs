@@ -1,6 +1,7 @@
 //! Tests operator tasks: status, settings, clean shutdown at any time, metrics, and tracing a request through all logs.
 
 mod observability;
+mod recovery;
 mod settings;
 mod shutdown;
 mod status;
