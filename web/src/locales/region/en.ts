@@ -112,6 +112,35 @@ export const region = {
   resourcesLeft: "Resources left",
   drainItemStates: { waiting: "waiting", migrating: "migrating", blocked: "cannot move", stopped: "shut down" },
 
+  // Failover
+  failover: "Failover",
+  failoverActions: { fence: "Fence", recover: "Recover" },
+  fenceStates: {
+    unfenced: "The host is unreachable and not fenced. Its guests may still be running.",
+    fencing: "The host is being added to Ceph’s blocklist. Its instances are restarted afterwards.",
+    fenced: "The host is fenced. Instances with failover enabled restart on other hosts.",
+    lifting: "The host is back. It takes instances again once it has removed its stale guests and left Ceph’s blocklist.",
+  },
+  fenceHolds: {
+    "nothing-to-restart": "It is not fenced automatically, because none of its instances would be restarted.",
+    "no-own-address": "It is not fenced automatically, because its addresses in Ceph are unknown or shared with another host.",
+    "many-hosts-silent": "It is not fenced automatically, because many hosts fell silent together. Check the network.",
+    "unseen-since-restore": "It is not fenced automatically, because it has not connected since the control plane was restored.",
+  },
+  blocklisted: "Blocklisted addresses",
+  confirmedBy: "Confirmed off by",
+  evictedInstances: "Instances moved",
+  failoverItemStates: { blocked: "blocked", recovering: "recovering", automatic: "awaiting fence", manual: "needs recovery" },
+  fenceHint: "You confirm that this host is powered off. Instances with failover enabled will restart on other hosts.",
+  fenceWarning: "Rempart cannot verify this. If the host still runs, its guests can run twice and corrupt their volumes.",
+  fenceFirst: "Power the host off and fence it first.",
+  recoverHint:
+    "All remaining resources will move to other hosts. Local volumes are restored from their newest verified backup, and their snapshots are deleted. This cannot be undone.",
+  dataLoss: "Data lost in a recovery",
+  noDataLoss: "None",
+  losesChanges: (volume: string, at: string) => `${volume}: all changes since ${at}`,
+  losesAllData: (volume: string) => `${volume}: all data (no verified backup)`,
+
   // Migrations
   migrate: "Migrate",
   migrateTitle: "Migrate an instance or volume",

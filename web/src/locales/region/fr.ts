@@ -122,6 +122,43 @@ export const region: typeof en = {
   resourcesLeft: "Ressources restantes",
   drainItemStates: { waiting: "en attente", migrating: "migration en cours", blocked: "déplacement impossible", stopped: "arrêtée" },
 
+  // Failover
+  failover: "Basculement",
+  failoverActions: { fence: "Exclure", recover: "Récupérer" },
+  fenceStates: {
+    unfenced: "L’hôte est injoignable et n’est pas exclu. Ses instances fonctionnent peut-être encore.",
+    fencing: "L’hôte est en cours d’ajout à la liste de blocage de Ceph. Ses instances redémarreront ensuite.",
+    fenced: "L’hôte est exclu. Les instances dont le basculement est activé redémarrent sur d’autres hôtes.",
+    lifting:
+      "L’hôte est de retour. Il accueillera des instances après avoir supprimé ses copies obsolètes et quitté la liste de blocage de Ceph.",
+  },
+  fenceHolds: {
+    "nothing-to-restart": "Il n’est pas exclu automatiquement, car aucune de ses instances ne serait redémarrée.",
+    "no-own-address": "Il n’est pas exclu automatiquement, car ses adresses Ceph sont inconnues ou partagées avec un autre hôte.",
+    "many-hosts-silent": "Il n’est pas exclu automatiquement, car plusieurs hôtes ont cessé de répondre. Vérifiez le réseau.",
+    "unseen-since-restore": "Il n’est pas exclu automatiquement, car il ne s’est pas connecté depuis la restauration du cluster.",
+  },
+  blocklisted: "Adresses bloquées",
+  confirmedBy: "Arrêt confirmé par",
+  evictedInstances: "Instances déplacées",
+  failoverItemStates: {
+    blocked: "déplacement impossible",
+    recovering: "récupération en cours",
+    automatic: "en attente d’exclusion",
+    manual: "à récupérer",
+  },
+  fenceHint:
+    "Vous confirmez que cet hôte est hors tension. Les instances dont le basculement est activé redémarreront sur d’autres hôtes.",
+  fenceWarning:
+    "Rempart ne peut pas le vérifier. Si l’hôte fonctionne encore, ses instances risquent de s’exécuter en double et de corrompre leurs volumes.",
+  fenceFirst: "Mettez d’abord l’hôte hors tension, puis excluez-le.",
+  recoverHint:
+    "Toutes les ressources restantes seront déplacées vers d’autres hôtes. Les volumes locaux seront restaurés depuis leur dernière sauvegarde vérifiée et leurs instantanés seront supprimés. Cette action est irréversible.",
+  dataLoss: "Données perdues en cas de récupération",
+  noDataLoss: "Aucune",
+  losesChanges: (volume: string, at: string) => `${volume} : toutes les modifications depuis le ${at}`,
+  losesAllData: (volume: string) => `${volume} : toutes les données (aucune sauvegarde vérifiée)`,
+
   // Migrations
   migrate: "Migrer",
   migrateTitle: "Migrer une instance ou un volume",

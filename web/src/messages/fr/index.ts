@@ -2,6 +2,7 @@
 
 import consoles from "./consoles.json";
 import errors from "./errors.json";
+import failover from "./failover.json";
 import migrations from "./migrations.json";
 import networks from "./networks.json";
 import permissions from "./permissions.json";
@@ -22,4 +23,5 @@ export const messages = {
   ...signIn,
   ...storage,
   ...migrations,
+  ...failover,
 };

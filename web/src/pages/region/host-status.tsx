@@ -10,6 +10,7 @@ import { Meter } from "../../components/meter";
 import { Badge, Explanation } from "../../components/state";
 import { t } from "../../locales/region";
 import type { DrainStatus } from "./drain";
+import type { FailoverStatus } from "./failover";
 
 export const HOSTS = "rempart.fleet/v1/hosts";
 
@@ -30,6 +31,7 @@ interface HostStatus extends Status {
   instances: number;
   host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
   drain?: DrainStatus;
+  failover?: FailoverStatus;
 }
 export type Host = Resource<HostSpec, HostStatus>;
 

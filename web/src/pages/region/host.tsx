@@ -1,4 +1,4 @@
-// The page of one host: its capacity, the progress of its drain, and its instances and volumes.
+// The page of one host: its capacity, the progress of its drain or failover, and its instances and volumes.
 
 import { apiPath } from "../../api/path";
 import { usePolled } from "../../api/poll";
@@ -12,6 +12,7 @@ import type { Params } from "../../components/router";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
 import { DrainButton, DrainProgress } from "./drain";
+import { FailoverActions, FailoverProgress } from "./failover";
 import { Capacity, Cordon, HOSTS, HostExplanation, HostState, type Host } from "./host-status";
 import { MigrateButton, PLACEMENTS } from "./migrate";
 import { TenantResource } from "./tenant-resource";
@@ -21,6 +22,7 @@ const POLL_MS = 2000;
 export function HostDetail({ params: { name = "" } }: { params: Params }) {
   const { now: view, error } = usePolled<Host>(apiPath(`${HOSTS}/${name}`), POLL_MS);
   const drain = view?.status?.drain;
+  const failover = view?.status?.failover;
   return (
     <>
       <div class="row title">
@@ -29,6 +31,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
           <>
             <HostState view={view} />
             <span class="end row">
+              {failover && <FailoverActions host={view.metadata} failover={failover} />}
               <DrainButton host={view.metadata} current={drain} />
               <Cordon view={view} />
             </span>
@@ -40,6 +43,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
         <>
           <HostExplanation view={view} />
           {view.status && <Capacity status={view.status} />}
+          {failover && <FailoverProgress failover={failover} />}
           {drain && <DrainProgress drain={drain} />}
           <HostedResources host={name} />
           <p>

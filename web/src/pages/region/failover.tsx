@@ -1,0 +1,141 @@
+// The failover of an unreachable host: its fence, the resources that are left on it, and the operator's two actions.
+
+import { post } from "../../api/call";
+import { apiPath } from "../../api/path";
+import { command } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { ago, dateTime, number } from "../../components/format";
+import { Table } from "../../components/listing";
+import { Badge } from "../../components/state";
+import { t } from "../../locales/region";
+import { ApiMessage } from "../../messages";
+import { TenantResource } from "./tenant-resource";
+
+const FENCE_TONES = { unfenced: "bad", fencing: "busy", fenced: "bad", lifting: "busy" };
+const ITEM_TONES = { blocked: "bad", recovering: "busy", automatic: "busy", manual: "off" } as const;
+
+interface FailoverItem {
+  resource: string;
+  automatic: boolean;
+  blocked?: string;
+  localVolumes?: { name: string; backedUpAt?: string }[];
+}
+
+/** Part of a host's status, which the OpenAPI document does not describe. */
+export interface FailoverStatus {
+  state: keyof typeof FENCE_TONES;
+  since?: string;
+  hold?: keyof typeof t.fenceHolds;
+  blocklisted?: string[];
+  confirmedBy?: string;
+  recovering?: boolean;
+  evicted: number;
+  remaining: FailoverItem[];
+}
+
+/** Both actions require typing the host's name, because a mistake loses data. */
+export function FailoverActions({ host, failover }: { host: { name: string; ref: string }; failover: FailoverStatus }) {
+  const { state, confirmedBy, recovering, remaining } = failover;
+  if (state === "lifting") return null;
+  const dialog = (action: "fence" | "recover") => {
+    const path = `${apiPath(host.ref)}/${action}`;
+    const label = t.failoverActions[action];
+    return {
+      label,
+      title: t.labelled(label, host.name),
+      confirm: label,
+      danger: true,
+      typed: host.name,
+      snippets: { rempart: command("rempart", "host", action, host.name), requests: [{ method: "POST" as const, path }] },
+      task: () => post(path),
+    };
+  };
+  return (
+    <>
+      {!confirmedBy && (
+        <DialogButton {...dialog("fence")}>
+          <p>{t.fenceHint}</p>
+          <p class="notice bad">{t.fenceWarning}</p>
+        </DialogButton>
+      )}
+      {!recovering && remaining.length > 0 && (
+        <DialogButton {...dialog("recover")} blocked={!confirmedBy && t.fenceFirst}>
+          <p>{t.recoverHint}</p>
+          <Table
+            caption={t.dataLoss}
+            rows={remaining}
+            keyOf={(item) => item.resource}
+            columns={[
+              { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
+              { title: t.dataLoss, cell: (item) => <DataLoss item={item} /> },
+            ]}
+          />
+        </DialogButton>
+      )}
+    </>
+  );
+}
+
+function DataLoss({ item: { localVolumes = [] } }: { item: FailoverItem }) {
+  if (localVolumes.length === 0) return <>{t.noDataLoss}</>;
+  return (
+    <>
+      {localVolumes.map(({ name, backedUpAt }) => (
+        <div key={name}>{backedUpAt ? t.losesChanges(name, dateTime(backedUpAt)) : <b>{t.losesAllData(name)}</b>}</div>
+      ))}
+    </>
+  );
+}
+
+export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
+  const { state, since, hold, blocklisted, confirmedBy, recovering, evicted, remaining } = failover;
+  const stateOf = (item: FailoverItem) =>
+    item.blocked ? "blocked" : recovering ? "recovering" : item.automatic ? "automatic" : "manual";
+  const facts = [
+    [t.started, ago(since)],
+    [t.blocklisted, blocklisted?.join(", ")],
+    [t.confirmedBy, confirmedBy],
+    [t.evictedInstances, number(evicted)],
+  ];
+  return (
+    <section>
+      <h2>{t.failover}</h2>
+      <div class={`notice ${FENCE_TONES[state]}`} role="status">
+        <p>{t.fenceStates[state]}</p>
+        {hold && <p>{t.fenceHolds[hold]}</p>}
+      </div>
+      <dl class="facts">
+        {facts
+          .filter(([, value]) => value)
+          .map(([term, value]) => (
+            <div key={term}>
+              <dt>{term}</dt>
+              <dd>{value}</dd>
+            </div>
+          ))}
+      </dl>
+      {remaining.length > 0 && (
+        <Table
+          caption={t.resourcesLeft}
+          rows={remaining}
+          keyOf={(item) => item.resource}
+          columns={[
+            { title: t.resource, cell: (item) => <TenantResource of={item.resource} /> },
+            {
+              title: t.state,
+              cell: (item) => (
+                <>
+                  <Badge tone={ITEM_TONES[stateOf(item)]}>{t.failoverItemStates[stateOf(item)]}</Badge>
+                  <small class="caption">
+                    <ApiMessage>{item.blocked}</ApiMessage>
+                  </small>
+                </>
+              ),
+            },
+            { title: t.dataLoss, cell: (item) => <DataLoss item={item} /> },
+          ]}
+        />
+      )}
+    </section>
+  );
+}
