@@ -25,7 +25,8 @@ pub(crate) struct Scenario {
     /// The number of records that the guest has synced.
     pub(crate) records: usize,
     boots: usize,
-    watchdog: (mpsc::Sender<()>, JoinHandle<()>),
+    /// Absent once a stale copy of the guest may run.
+    watchdog: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
     pub(crate) fixture: Fixture,
 }
 
@@ -87,7 +88,7 @@ impl Scenario {
             .await;
         let copies = [0, 1].map(|position| fixture.hosts[position].hypervisor.qemu(&guest.uid));
         let (stop, stopped) = mpsc::channel();
-        let watchdog = (stop, std::thread::spawn(move || assert_one_copy(&copies, &stopped)));
+        let watchdog = Some((stop, std::thread::spawn(move || assert_one_copy(&copies, &stopped))));
         let mut scenario = Scenario {
             guest,
             address,
@@ -142,7 +143,10 @@ impl Scenario {
         self.connection = connection.inspect_err(|error| eprintln!("the connection was lost: {error}")).ok();
         self.records = records;
         self.connection.iter_mut().for_each(|connection| connection.check_records(records));
-        assert!(!self.watchdog.1.is_finished(), "two copies of the guest ran");
+        assert!(
+            !self.watchdog.as_ref().is_some_and(|(_, thread)| thread.is_finished()),
+            "two copies of the guest ran"
+        );
         self.connection.is_some()
     }
 
@@ -150,6 +154,14 @@ impl Scenario {
     pub(crate) fn abandon_connection(&mut self) {
         self.connection = None;
         self.records = self.writer.take().map_or(self.records, Writer::abandon);
+    }
+
+    /// Stops checking that only one host has a running QEMU for the guest.
+    pub(crate) fn allow_stale_copy(&mut self) {
+        if let Some((stop, thread)) = self.watchdog.take() {
+            drop(stop);
+            thread.join().expect("only one copy of the guest has run");
+        }
     }
 
     /// Notes that the guest restarts on the other host, with a new serial log.
