@@ -33,6 +33,7 @@ pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
 
 use crate::apply::is_settled;
+use crate::command::InventoryKind;
 use crate::explain::is_on;
 use crate::failover::Evacuation;
 use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize};
@@ -183,15 +184,26 @@ impl State {
                     && is_on(subject);
                 Some(if must_stop { MigrationStep::StopGuest } else { MigrationStep::Transfer })
             }
-            MigrationPhase::Transferring if detail.source_fenced => evacuation()
-                .filter(|due| self.is_fenced_for(target, &due.volumes))
-                .map(|_| MigrationStep::Abandon),
+            MigrationPhase::Transferring if detail.source_fenced => {
+                let volumes = self.volumes_moving_with(self.by_uid(detail.subject())?);
+                // The target may have written to its own copies, which only a recovery may give up.
+                let loses_no_data = detail
+                    .members
+                    .iter()
+                    .all(|member| member.shared || member.kind == InventoryKind::Instance);
+                let is_accepted =
+                    loses_no_data || evacuation().is_some() || self.fence_of(target)?.recovering;
+                (is_accepted && self.is_fenced_for(target, &volumes)).then_some(MigrationStep::Abandon)
+            }
             MigrationPhase::Transferring if evacuation().is_some() => Some(MigrationStep::LetTargetDecide),
             // A revoked source never reports its decision, which stops mattering once an operator has released the members.
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
                 .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
             // The source's copy may be the only one left, so it stays, as an orphan.
-            MigrationPhase::Confirming if is_lost(target) => Some(MigrationStep::Finish),
+            // A target that keeps the resource needs the order when it returns.
+            MigrationPhase::Confirming if is_revoked(target) || evacuation().is_some() => {
+                Some(MigrationStep::Finish)
+            }
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
             MigrationPhase::CleaningUp => is_lost(detail.loser()?).then_some(MigrationStep::Finish),
             MigrationPhase::Finished => None,

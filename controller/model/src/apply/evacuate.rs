@@ -10,6 +10,7 @@ use uuid::Uuid;
 use super::Tx;
 use super::fence::stale_step;
 use super::stored_failures::unrecovered_volume_failure;
+use crate::backups::workspace_backups;
 use crate::command::DeleteCommand;
 use crate::failover::{Evacuation, has_local_data};
 use crate::object::{Detail, Object, ObservedState};
@@ -105,6 +106,12 @@ impl Tx {
         let snapshots = self.state.snapshots_of(&before.urn).map(|(snapshot, _)| snapshot.urn.clone());
         for urn in snapshots.filter(|urn| urn.kind() == Kind::Snapshot).collect::<Vec<_>>() {
             // One that cannot be deleted yet is reported as lost by the new host.
+            let _ = self.delete(&DeleteCommand { urn, if_unmodified_since: None });
+        }
+        // An unfinished backup would never complete, and would hold its schedule up.
+        let unfinished = workspace_backups(&self.state, &before.urn)
+            .filter(|(_, backup)| !backup.is_stored() && backup.contains_volume(before.uid));
+        for urn in unfinished.map(|(backup, _)| backup.urn.clone()).collect::<Vec<_>>() {
             let _ = self.delete(&DeleteCommand { urn, if_unmodified_since: None });
         }
         self.forget_snapshots_of(&before.urn);

@@ -74,7 +74,38 @@ impl<'a> Evacuation<'a> {
         let is_released = subject.is_deleting()
             && (subject.urn.kind() == Kind::Instance
                 || subject.pool().is_none() && !state.is_needed(subject));
-        Ok((!is_released).then(|| MigrationPlan::for_failover(state, subject, &self.volumes, self.host)))
+        if is_released {
+            return Ok(None);
+        }
+        Ok(Some(MigrationPlan::for_failover(
+            state,
+            subject,
+            &self.volumes,
+            self.host,
+            self.host_of_origin()?,
+        )))
+    }
+
+    /// Returns the host of the snapshot that one of the volumes is still being copied from: only that host can finish the copy.
+    fn host_of_origin(&self) -> Result<Option<String>, String> {
+        let origin = |volume: &&Object| match &volume.detail {
+            Detail::Volume(copy)
+                if copy.pool.is_some() && copy.may_need_source() && !volume.is_deleting() =>
+            {
+                self.state.by_uid(copy.copied_from?.volume)
+            }
+            _ => None,
+        };
+        let mut origins = self.volumes.iter().filter_map(origin);
+        let Some(origin) = origins.find(|origin| self.volumes.iter().all(|own| own.uid != origin.uid)) else {
+            return Ok(None);
+        };
+        match origin.placement().map(|placement| &*placement.host) {
+            Some(host) if host == self.host => {
+                Err(format!("it is being copied from volume {}, which has to move first", origin.urn.name()))
+            }
+            host => Ok(host.map(str::to_owned)),
+        }
     }
 }
 

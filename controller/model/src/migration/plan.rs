@@ -17,6 +17,9 @@ use crate::placement::{self, Connectivity, PlacementRule, SpaceRequest};
 use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
 
+/// A report with this many orphans may omit others.
+const MAX_LEFTOVERS: usize = 100;
+
 /// A resource that can leave its host.
 #[derive(Debug)]
 pub(crate) struct MigrationPlan<'a> {
@@ -121,9 +124,10 @@ impl<'a> MigrationPlan<'a> {
         subject: &'a Object,
         volumes: &[&'a Object],
         source: &'a str,
+        required_host: Option<String>,
     ) -> Self {
         let volumes = volumes.iter().map(|volume| (*volume, volume.pool().cloned())).collect();
-        MigrationPlan { state, subject, volumes, source, live: false, required_host: None, cause: None }
+        MigrationPlan { state, subject, volumes, source, live: false, required_host, cause: None }
     }
 
     /// Returns the suitable host with the most free memory, or the reasons of all hosts.
@@ -182,16 +186,8 @@ impl<'a> MigrationPlan<'a> {
         }
         let is_attachment = self.cause == Some(MigrationCause::Attachment);
         placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
-        let is_stale_copy =
-            |uid: Uuid| self.volumes.iter().any(|(volume, pool)| volume.uid == uid && pool.is_none());
         match target.report.migration {
-            // The host would take the old file for the restored volume.
-            _ if self.cause.is_none()
-                && target.report.leftovers.iter().any(|left| is_stale_copy(left.uid)) =>
-            {
-                return Err("has a stale copy of a volume; remove that with rempart fleet orphans".to_owned());
-            }
-            _ if self.cause.is_none() => {}
+            _ if self.cause.is_none() => self.check_failover_target(target)?,
             None => return Err("its agent is too old for migrations".to_owned()),
             Some(support) if !support.receives => return Err("its agent has no migration-address".to_owned()),
             Some(_) => {}
@@ -209,6 +205,27 @@ impl<'a> MigrationPlan<'a> {
             return Err(format!("migration {} has not finished", migration.urn.name()));
         }
         self.check_guest(host, source, target)
+    }
+
+    fn check_failover_target(&self, target: &HostDetail) -> Result<(), String> {
+        let leftovers = &target.report.leftovers;
+        for (volume, pool) in &self.volumes {
+            // The host would take the old file for the restored volume.
+            let may_have_copy =
+                || leftovers.len() >= MAX_LEFTOVERS || leftovers.iter().any(|left| left.uid == volume.uid);
+            if pool.is_none() && may_have_copy() {
+                return Err(
+                    "may have a stale copy of a volume; remove its orphans with rempart fleet orphans"
+                        .to_owned(),
+                );
+            }
+            if !target.takes_part_in_fencing()
+                && (pool.is_some() || self.state.newest_backup(volume).is_some())
+            {
+                return Err("its agent is too old for failovers".to_owned());
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the guest would notice no difference on the target.

@@ -1,0 +1,72 @@
+//! Work that a failure interrupts, and that must not stay stuck afterwards.
+
+use rempart_api::migration::MigrationPhase;
+use rempart_api::snapshot::COPIED_FROM;
+
+use super::*;
+
+#[test]
+fn recovery_deletes_backups_that_can_never_complete() {
+    let mut world = World::for_failover(2);
+    world.created(&volume("local"), volume_spec(1));
+    world.run_from_volume("local", "h1");
+    world.disconnect("h1");
+    let backup = in_workspace(Kind::Backup, "late");
+    world.created(&backup, json!({"instanceRef": "instances/local"}));
+    world.host_action("h1", HostAction::Fence).unwrap();
+    world.host_action("h1", HostAction::Recover).unwrap();
+    world.evacuate("h1");
+    assert!(world.state.get(&backup).is_none_or(|backup| backup.is_deleting()));
+}
+
+#[test]
+fn fenced_target_keeps_the_order_for_an_instance_that_stays() {
+    let mut world = World::for_failover(3);
+    world.set_priority(&vm(), "off").unwrap();
+    world.migrate("m", &vm(), json!({"host": "h2"})).unwrap();
+    world.advance_to(MigrationPhase::Confirming);
+    world.blocklist("h2");
+    world.lead();
+    assert_eq!(world.state.desired_migrations("h2").count(), 1);
+    world.come_back("h2");
+    world.settle();
+    assert_eq!((world.host_of(&vm()), world.progress("m").phase), ("h2", MigrationPhase::Finished));
+}
+
+#[test]
+fn transfer_ends_when_its_fenced_source_returns_and_its_target_does_not() {
+    let mut world = World::for_failover(3);
+    world.migrate("m", &vm(), json!({"host": "h2"})).unwrap();
+    world.advance_to(MigrationPhase::Transferring);
+    world.blocklist("h1");
+    world.lead();
+    world.come_back("h1");
+    world.blocklist("h2");
+    world.lead();
+    assert_eq!((world.host_of(&vm()), world.progress("m").phase), ("h1", MigrationPhase::Finished));
+    assert_eq!(world.failover("h2").evicted, 1);
+}
+
+#[test]
+fn unfinished_copy_follows_its_source() {
+    let mut world = World::for_failover(3);
+    world.created(&in_workspace(Kind::Snapshot, "s"), json!({"instanceRef": "instances/vm"}));
+    world.converge();
+    let mut put = world.put_command(&volume("copy"), json!({"sizeGB": 1, "skuRef": "skus/ceph"}));
+    put.extensions.insert(COPIED_FROM.to_owned(), "s".to_owned());
+    world.apply(Command::Put(put.into())).unwrap();
+    world.blocklist("h1");
+    assert_eq!(world.state.evacuation_step(&volume("copy")), None);
+    world.evacuate("h1");
+    assert_eq!([world.host_of(&vm()), world.host_of(&volume("copy"))], ["h2"; 2]);
+}
+
+#[test]
+fn failure_during_a_lift_is_explained() {
+    let mut world = World::for_failover(2);
+    world.blocklist("h1");
+    world.come_back("h1");
+    world.step("h1", FailoverStep::Lift).unwrap();
+    world.disconnect("h1");
+    assert_eq!(world.failover("h1").hold, Some(FenceHold::LiftInterrupted));
+}
