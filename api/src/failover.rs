@@ -43,9 +43,9 @@ impl FailoverPriority {
 pub enum FenceState {
     /// The host is unreachable, and its guests may still be writing.
     Unfenced,
-    /// The host is being added to Ceph's blocklist.
+    /// The host is being added to Ceph's blocklist, or powered off.
     Fencing,
-    /// The host is on Ceph's blocklist, or an operator has confirmed that it is off.
+    /// The host is on Ceph's blocklist, or confirmed to be off.
     Fenced,
     /// The host is back. It takes instances again once it has stopped its stale guests and left the blocklist.
     Lifting,
@@ -67,7 +67,10 @@ pub struct FailoverStatus {
     #[schemars(with = "Vec<String>")]
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub blocklisted: Vec<IpAddr>,
-    /// The operator who confirmed that the host is off.
+    /// Whether the controllers are to power the host off through its BMC.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub powering_off: bool,
+    /// The operator who confirmed that the host is off, or `BMC`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub confirmed_by: Option<String>,
     /// Whether an operator has requested the recovery of all its resources.
@@ -79,18 +82,32 @@ pub struct FailoverStatus {
     pub remaining: Vec<FailoverItem>,
 }
 
+/// The result of the checks of a host's BMC. Empty until the first check of its current settings.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BmcStatus {
+    /// Time of the first check that passed while the host was running. Until then, it is not powered off automatically.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub verified_at: Option<Timestamp>,
+    /// The reason why the last check or power-off failed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub trouble: Option<String>,
+}
+
 /// A reason why an unreachable host is not fenced automatically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FenceHold {
     /// None of its running instances would be restarted.
     NothingToRestart,
-    /// Its addresses in Ceph are unknown, or shared with another host.
+    /// Its addresses in Ceph are unknown or shared with another host, and it has no verified BMC.
     NoOwnAddress,
     /// Many hosts fell silent together, which suggests a network failure.
     ManyHostsSilent,
     /// It has not connected since the control plane was restored, so its instances may run elsewhere.
     UnseenSinceRestore,
+    /// It failed again while it was leaving Ceph's blocklist, so a new entry would prove nothing.
+    LiftInterrupted,
 }
 
 /// An instance or unattached volume on a failed host.
@@ -128,4 +145,7 @@ pub struct FailoverCapacity {
     pub instances: u64,
     /// The hosts whose instances would not all fit on the others.
     pub uncovered_hosts: Vec<String>,
+    /// The hosts with instances in Ceph that could not be fenced, because they have no address of their own there.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub unfenceable_hosts: Vec<String>,
 }

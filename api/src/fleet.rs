@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
-use crate::failover::FailoverStatus;
+use crate::failover::{BmcStatus, FailoverStatus};
 use crate::migration::{DrainStatus, MigrationSupport};
 
 mod last_desired;
@@ -37,6 +37,23 @@ pub struct HostSpec {
     /// that the CPU supports. New instances get the newest model that all hosts in their zone offer.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cpu_model: Option<String>,
+    /// HTTPS URL of the host's BMC, through which the controllers power it off with Redfish. If the BMC manages several servers,
+    /// add the path of this one, such as `/redfish/v1/Systems/1`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(max = 255))]
+    pub bmc_url: Option<String>,
+    /// User name at the BMC.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(max = 255))]
+    pub bmc_username: Option<String>,
+    /// Password at the BMC. Never returned; a PUT that omits it keeps it, unless `bmcUrl` changes.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "Option<String>")]
+    pub bmc_password: Option<Box<str>>,
+    /// SHA-256 fingerprint of the BMC's TLS certificate, in hexadecimal. No other certificate is trusted; without it,
+    /// `status.bmc.trouble` shows the fingerprint that the BMC presents.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bmc_certificate_sha256: Option<String>,
 }
 
 /// Allocatable capacity as a percentage of physical capacity.
@@ -143,6 +160,9 @@ pub struct HostStatus {
     /// The host's failover; absent unless it is unreachable or fenced.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failover: Option<FailoverStatus>,
+    /// The result of the checks of its BMC; absent if it has none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bmc: Option<BmcStatus>,
 }
 
 /// A host's report about itself.
@@ -183,6 +203,10 @@ pub struct HostReport {
     /// The agent's support for migrations; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub migration: Option<MigrationSupport>,
+    /// The server's SMBIOS UUID, which identifies it at its BMC; absent if unknown.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "Option<String>")]
+    pub system_uuid: Option<uuid::Uuid>,
 }
 
 /// A host's connectivity to other hosts and to the external network.

@@ -162,7 +162,7 @@ kinds! {
         words: ["host", "hosts"],
         provider: Fleet, scope: Global, metadata: Global, since: 1, export: No,
         spec: fleet::HostSpec, status: Some(Status),
-        with: [short_name, actions(&["cordon", "uncordon", "revoke", "drain", "fence", "recover"])],
+        with: [short_name, actions(&["cordon", "uncordon", "revoke", "drain", "fence", "power-off", "recover"])],
     }
     ServiceAccount {
         name: "service-account", collection: "service-accounts", noun: "service account",

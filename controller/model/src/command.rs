@@ -461,6 +461,8 @@ pub enum HostAction {
     Drain(DrainFallback),
     /// Confirm that an unreachable host is off.
     Fence,
+    /// Power an unreachable host off through its BMC, which then confirms that.
+    PowerOff,
     /// Move all resources off a host that is confirmed off, restoring its local volumes from backups.
     Recover,
 }

@@ -5,7 +5,6 @@ mod network;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use rempart_api::failover::FailoverPriority;
 use rempart_api::fleet::VolumePool;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode, VolumeLimits};
 use rempart_api::{Reference, Urn};
@@ -138,7 +137,7 @@ pub struct DesiredInstance {
     pub keep_seed: bool,
     /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
     pub uefi_variables: String,
-    /// It may be restarted on another host, so a host that has booted must ask before starting it.
+    /// Whether a host that has booted must ask before starting the instance, which may have been restarted elsewhere.
     pub fails_over: bool,
 }
 
@@ -238,7 +237,7 @@ impl State {
                         image: None,
                         boot: None,
                     },
-                    fails_over: self.failover_priority(object) != FailoverPriority::Off,
+                    fails_over: self.needs_permission_to_start(object),
                     keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
                 })))
             }

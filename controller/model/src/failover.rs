@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   silent ── Fence ──> blocklisting ── Blocklisted ──> fenced ── Evacuate, for each resource
-//!      └───── an operator confirms that it is off ────────┤
+//!      └───── its BMC or an operator confirms it is off ──┤
 //!                          back, stale guests removed ── Lift ──> lifting ── Lifted ──> in service
 //! ```
 //!
@@ -35,10 +35,31 @@ use crate::state::State;
 /// Hosts that become unreachable within this time count as one outage.
 const OUTAGE_WINDOW_MS: i64 = 5 * 60_000;
 
+/// The reason why a failed host is to be powered off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PowerOffCause {
+    /// An operator has requested it.
+    Operator,
+    /// The blocklist does not cover an instance that is to be restarted. The host's peers must not reach it.
+    UncoveredVolumes,
+}
+
 impl HostDetail {
-    /// Returns whether the host has a storage pool in Ceph, and an agent that knows fencing.
+    /// Returns whether the host's agent knows fencing, which came with migrations and Ceph.
     pub fn takes_part_in_fencing(&self) -> bool {
-        self.report.pools.iter().any(|pool| !pool.client_addresses.is_empty())
+        self.report.migration.is_some() || self.ceph_addresses().next().is_some()
+    }
+
+    /// Returns whether the host can be powered off without an operator. Without a probe, a crashed agent would look like a dead host.
+    fn has_automatic_power_off(&self) -> bool {
+        self.bmc.as_ref().is_some_and(|bmc| bmc.verified_at.is_some())
+            && self.takes_part_in_fencing()
+            && !self.probe_addresses().is_empty()
+    }
+
+    /// Returns whether the host reports the storage pool with this id.
+    pub fn has_pool(&self, id: Uuid) -> bool {
+        self.report.pools.iter().any(|pool| pool.id == Some(id))
     }
 
     /// Returns the addresses at which other hosts can check whether this one is alive.
@@ -100,11 +121,35 @@ impl State {
         }
     }
 
+    /// Returns whether a host that has booted must ask before it starts an instance: another host may be writing to its volumes.
+    pub(crate) fn needs_permission_to_start(&self, instance: &Object) -> bool {
+        FailoverPriority::of(&instance.extensions) != Some(FailoverPriority::Off)
+            && self.volumes_moving_with(instance).iter().any(|volume| volume.pool().is_some())
+    }
+
     /// Returns whether an instance should run, and needs no operator to be restarted elsewhere.
     pub(crate) fn restarts_automatically(&self, object: &Object, host: &HostDetail) -> bool {
         matches!(&object.detail, Detail::Instance(instance) if instance.is_meant_to_run())
             && self.failover_priority(object) != FailoverPriority::Off
-            && self.volumes_moving_with(object).iter().all(|volume| host.ceph_pool_of(volume).is_some())
+            && (host.has_automatic_power_off()
+                || self.volumes_moving_with(object).iter().all(|volume| host.ceph_pool_of(volume).is_some()))
+    }
+
+    /// Returns the reason to power a failed host off now. The blocklist is preferred, because it leaves other guests running.
+    pub fn power_off_cause(&self, host: &str) -> Option<PowerOffCause> {
+        let detail = self.host_detail(host).filter(|detail| !detail.reachable && detail.bmc.is_some())?;
+        let fence = detail.fence.as_deref().filter(|fence| fence.confirmed_by.is_none())?;
+        if fence.power_off {
+            return Some(PowerOffCause::Operator);
+        }
+        let is_covered = |volume: &&Object| {
+            !fence.lifting
+                && volume.pool().and_then(|pool| pool.id).is_some_and(|id| fence.blocklists.contains_key(&id))
+        };
+        let mut restarted = self.on_host(host).filter(|object| self.restarts_automatically(object, detail));
+        let is_needed = detail.has_automatic_power_off()
+            && restarted.any(|instance| !self.volumes_moving_with(instance).iter().all(is_covered));
+        is_needed.then_some(PowerOffCause::UncoveredVolumes)
     }
 
     /// Returns whether the log proves that `host` writes to none of these volumes.
@@ -119,7 +164,7 @@ impl State {
     }
 
     /// Returns whether a host is down, and fenced in any way.
-    pub(crate) fn has_failed(&self, host: &str) -> bool {
+    pub fn has_failed(&self, host: &str) -> bool {
         self.host_detail(host).is_some_and(|detail| !detail.reachable && detail.fence.is_some())
     }
 
@@ -176,6 +221,11 @@ impl State {
         if lost >= 2 && lost * 2 >= total || lost > 2 && lost * 10 > total {
             return Some(FenceHold::ManyHostsSilent);
         }
-        self.blocklist_entries(host).is_empty().then_some(FenceHold::NoOwnAddress)
+        (!self.can_be_fenced(host, detail)).then_some(FenceHold::NoOwnAddress)
+    }
+
+    /// Returns whether the leader has a means to fence a host.
+    pub(crate) fn can_be_fenced(&self, host: &str, detail: &HostDetail) -> bool {
+        detail.has_automatic_power_off() || !self.blocklist_entries(host).is_empty()
     }
 }

@@ -72,7 +72,7 @@ pub use desired::{
 };
 pub use envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use explain::{Explanation, explain};
-pub use failover::{evacuation_order, failover_capacity};
+pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
 pub use kinds::{
     Link, LinkStrength, Mutability, SEALED_PREFIX, Spec, SpecError, SpecErrorKind, check_references,
     check_ssh_keys, read_shape,

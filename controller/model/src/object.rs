@@ -384,6 +384,9 @@ pub struct HostDetail {
     /// Set from the start of a failover until the host is back and has no stale guests.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence: Option<Box<Fence>>,
+    /// Present if the spec has a BMC.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bmc: Option<rempart_api::failover::BmcStatus>,
 }
 
 /// A host's addresses on the provider network, as last reported.

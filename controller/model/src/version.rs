@@ -184,9 +184,11 @@ impl Command {
                 ClusterVersion::WITH_MIGRATIONS
             }
             Self::Failover(_)
-            | Self::Host(HostCommand { action: HostAction::Fence | HostAction::Recover, .. }) => {
-                ClusterVersion::WITH_FAILOVER
-            }
+            | Self::Host(HostCommand {
+                action: HostAction::Fence | HostAction::PowerOff | HostAction::Recover,
+                ..
+            }) => ClusterVersion::WITH_FAILOVER,
+            Self::HostSeen(seen) if seen.report.system_uuid.is_some() => ClusterVersion::WITH_FAILOVER,
             Self::HostSeen(seen) if seen.report.migration.is_some() => ClusterVersion::WITH_MIGRATIONS,
             Self::Compare(compare) if compare.things.iter().any(|item| item.moved.is_some()) => {
                 ClusterVersion::WITH_MIGRATIONS
@@ -239,6 +241,7 @@ impl Spec {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Spec::Region(_) => ClusterVersion(2),
+            Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
             Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
                 ClusterVersion::WITH_CALENDAR_SCHEDULES

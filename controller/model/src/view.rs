@@ -173,6 +173,9 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
         Spec::BackupBucket(bucket) => {
             Cow::Owned(BackupBucketSpec { secret_access_key: None, ..(**bucket).clone() }.into())
         }
+        Spec::Host(host) if host.bmc_password.is_some() => {
+            Cow::Owned(rempart_api::fleet::HostSpec { bmc_password: None, ..(**host).clone() }.into())
+        }
         other => Cow::Borrowed(other),
     })
 }
@@ -327,6 +330,7 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
         drain: crate::drain_status(state, object.urn.name()),
         failover: crate::failover::failover_status(state, object.urn.name()),
+        bmc: host.bmc.clone(),
     })
 }
 

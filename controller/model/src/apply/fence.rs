@@ -20,6 +20,10 @@ impl Tx {
                     entry.confirmed = true;
                 }
             }),
+            FailoverStep::PoweredOff(since) => self.powered_off(host, *since)?,
+            FailoverStep::BmcChecked { version, trouble } => {
+                self.bmc_checked(host, *version, trouble.as_deref())?
+            }
             FailoverStep::Evacuate { urn, target, recovery } => {
                 self.evacuate(host, urn, target.as_deref(), *recovery)?
             }
@@ -56,6 +60,7 @@ impl Tx {
             id: self.index,
             since: self.now,
             blocklists: self.state.blocklist_entries(host),
+            power_off: false,
             confirmed_by: None,
             recovering: false,
             lifting: false,
@@ -63,16 +68,24 @@ impl Tx {
         })
     }
 
-    /// Records an operator's confirmation that a host is off. It is blocklisted too, in case the operator is wrong.
+    /// Records an operator's confirmation that a host is off.
     pub(super) fn confirm_off(&self, host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
+        self.operator_fence(host, detail)?.confirmed_by.get_or_insert_with(|| self.actor.clone());
+        Ok(())
+    }
+
+    /// Returns the fence of a failed host, which it begins if necessary. The host is blocklisted too, in case it is not off.
+    pub(super) fn operator_fence<'a>(
+        &self,
+        host: &str,
+        detail: &'a mut HostDetail,
+    ) -> Result<&'a mut Fence, Refusal> {
         if detail.reachable || !detail.was_seen() {
             return Err(Refusal::conflict(format!(
                 "host {host} has not failed, so it cannot be fenced; to empty it, drain it"
             )));
         }
-        let fence = detail.fence.get_or_insert_with(|| self.new_fence(host));
-        fence.confirmed_by.get_or_insert_with(|| self.actor.clone());
-        Ok(())
+        Ok(detail.fence.get_or_insert_with(|| self.new_fence(host)))
     }
 
     /// Notes that a host has removed its stale copy of an instance.
@@ -90,7 +103,7 @@ impl Tx {
         self.change_host(host, |detail| _ = detail.fence.as_deref_mut().map(change));
     }
 
-    fn change_host(&mut self, host: &str, change: impl FnOnce(&mut HostDetail)) {
+    pub(super) fn change_host(&mut self, host: &str, change: impl FnOnce(&mut HostDetail)) {
         let Some(before) = self.state.get(&Urn::global(Kind::Host, host)).cloned() else { return };
         let mut object = (*before).clone();
         if let Detail::Host(detail) = &mut object.detail {

@@ -137,7 +137,7 @@ impl Tx {
         let rebooted = !host.report.boot_id.is_empty() && host.report.boot_id != seen.report.boot_id;
         host.reachable = true;
         if let Some(fence) = &mut host.fence {
-            (fence.confirmed_by, fence.recovering) = (None, false);
+            (fence.confirmed_by, fence.power_off, fence.recovering) = (None, false, false);
         }
         host.report = seen.report.clone();
         let left = &host.report.leftovers;
@@ -247,6 +247,7 @@ impl Tx {
                 self.request_drain(detail, fallback);
             }
             HostAction::Fence => self.confirm_off(name.name(), detail)?,
+            HostAction::PowerOff => self.request_power_off(name.name(), detail)?,
             HostAction::Recover => request_recovery(name.name(), detail)?,
             HostAction::Revoke => {
                 let Some(identity) = &mut detail.identity else {

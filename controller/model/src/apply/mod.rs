@@ -11,6 +11,7 @@ mod backup_targets;
 mod backups;
 mod batch;
 mod blocks;
+mod bmc;
 mod capture;
 mod check;
 mod compare;

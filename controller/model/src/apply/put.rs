@@ -129,9 +129,10 @@ impl Tx {
         self.request_probe(&mut object);
         let is_in_flight = object.is_copy_in_flight();
         match (&mut object.spec, old) {
-            (Spec::Host(spec), _) => {
+            (Spec::Host(spec), old) => {
                 // An omitted overcommit resets to the default.
                 Arc::make_mut(spec).overcommit.get_or_insert_default();
+                super::bmc::admit(Arc::make_mut(spec), &mut object.detail, old)?;
                 return Ok(self.admit_host(object));
             }
             (Spec::Network(new), old) => {

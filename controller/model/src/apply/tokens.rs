@@ -47,12 +47,7 @@ impl Tx {
             None => {
                 self.check_fresh(enrol.uid)?;
                 let zone = enrol.zone.clone().unwrap_or_default();
-                let spec = HostSpec {
-                    zone,
-                    cordoned: false,
-                    overcommit: Some(Overcommit::default()),
-                    cpu_model: None,
-                };
+                let spec = HostSpec { zone, overcommit: Some(Overcommit::default()), ..HostSpec::default() };
                 self.new_object(urn.clone(), enrol.uid, spec.into(), &[Phase::Pending, Phase::Creating])
             }
         };

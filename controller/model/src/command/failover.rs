@@ -1,6 +1,6 @@
 //! The leader's commands that fence a host and move its resources. An operator's are host actions.
 
-use rempart_api::Urn;
+use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -26,6 +26,15 @@ pub enum FailoverStep {
         fence: u64,
         /// Id of the storage pool.
         pool: Uuid,
+    },
+    /// The host's BMC has reported that it is off. Refused unless the host has been unreachable since this time.
+    PoweredOff(Timestamp),
+    /// The result of a check of the host's BMC, or of a failed power-off.
+    BmcChecked {
+        /// The host's resource version, which identifies the BMC's settings.
+        version: u64,
+        /// The reason for a failure.
+        trouble: Option<String>,
     },
     /// Place an instance with its volumes, or an unattached volume, on another host.
     Evacuate {

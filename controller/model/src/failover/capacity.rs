@@ -26,6 +26,10 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
                 state.volumes_moving_with(object).iter().map(|volume| volume.pool().and_then(|pool| pool.id)),
             );
         }
+        if !sizes.is_empty() && !state.can_be_fenced(host, detail) {
+            capacity.unfenceable_hosts.push((*host).to_owned());
+            continue;
+        }
         pools.sort_unstable();
         pools.dedup();
         let is_target = |(name, other): &&(&str, HostOffer<'_>)| {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::failover::{FailoverItem, FailoverPriority, FailoverStatus, FenceState, LocalVolume};
+use rempart_api::failover::{
+    FailoverItem, FailoverPriority, FailoverStatus, FenceHold, FenceState, LocalVolume,
+};
 
 use super::{Evacuation, evacuation_order, has_local_data};
 use crate::object::{Fence, Object};
@@ -18,19 +20,28 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
     }
     let entries = fence.iter().flat_map(|fence| fence.blocklists.values()).filter(|entry| entry.confirmed);
     let blocklisted: BTreeSet<_> = entries.flat_map(|entry| entry.addresses.iter().copied()).collect();
+    let powering_off = state.power_off_cause(host).is_some();
     let remaining = if detail.reachable { Vec::new() } else { evacuation_order(state, host) };
     Some(FailoverStatus {
         state: match fence {
             None => FenceState::Unfenced,
             Some(_) if detail.reachable => FenceState::Lifting,
             Some(Fence { confirmed_by: Some(_), .. }) => FenceState::Fenced,
+            Some(_) if powering_off => FenceState::Fencing,
             Some(Fence { lifting: true, .. }) => FenceState::Unfenced,
             Some(_) if blocklisted.is_empty() => FenceState::Fencing,
             Some(_) => FenceState::Fenced,
         },
         since: fence.map(|fence| fence.since),
-        hold: fence.is_none().then(|| state.fence_hold(host, &BTreeSet::new(), state.core.clock)).flatten(),
+        hold: match fence {
+            None => state.fence_hold(host, &BTreeSet::new(), state.core.clock),
+            Some(Fence { lifting: true, confirmed_by: None, .. }) if !detail.reachable && !powering_off => {
+                Some(FenceHold::LiftInterrupted)
+            }
+            Some(_) => None,
+        },
         blocklisted: blocklisted.into_iter().collect(),
+        powering_off,
         confirmed_by: fence.and_then(|fence| fence.confirmed_by.clone()),
         recovering: fence.is_some_and(|fence| fence.recovering),
         evicted: fence.map_or(0, |fence| fence.evicted.len() as u64),

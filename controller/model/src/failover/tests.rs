@@ -1,6 +1,8 @@
 //! Tests of fencing and evacuation. `protocol` covers the orders of events.
 
+mod interruptions;
 mod overlaps;
+mod power_off;
 mod protocol;
 mod recovery;
 
@@ -206,6 +208,7 @@ fn shared_address_is_never_blocklisted() {
     let mut world = World::for_failover(2);
     world.join("h2", "a", ceph_host("h1"));
     assert_eq!(world.hold("h1", &[]), Some(FenceHold::NoOwnAddress));
+    assert_eq!(failover_capacity(&world.state).unfenceable_hosts, ["h1"]);
 }
 
 #[test]

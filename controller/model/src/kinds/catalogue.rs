@@ -9,7 +9,7 @@ use rempart_api::network::{IpVersion, NetworkSkuSpec};
 use rempart_api::region::RegionSpec;
 use rempart_api::storage::StorageSkuSpec;
 
-use super::{SpecRules, check_count, check_range, check_same};
+use super::{SpecRules, check_count, check_range, check_same, check_text, secret};
 use crate::cidr_block::CidrBlock;
 use crate::object::{CpuModel, Detail};
 use crate::refusal::FieldError;
@@ -63,6 +63,7 @@ impl SpecRules for NetworkSkuSpec {
 impl SpecRules for HostSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         super::check_zone(state, faults, "/spec/zone", &self.zone);
+        check_bmc(self, faults);
         if let Some(name) = &self.cpu_model
             && CpuModel::of_name(name).is_none()
         {
@@ -88,6 +89,45 @@ impl SpecRules for HostSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Host(Box::default())
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.bmc_password.as_mut().map(|text| ("bmcPassword", text)).into_iter().collect()
+    }
+}
+
+fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
+    let HostSpec { bmc_url, bmc_username, bmc_password, bmc_certificate_sha256, .. } = host;
+    let Some(url) = bmc_url else {
+        if bmc_username.is_some() || bmc_password.is_some() || bmc_certificate_sha256.is_some() {
+            faults.push(FieldError::new("/spec/bmcUrl", "is required with any other setting of a BMC"));
+        }
+        return;
+    };
+    check_text(faults, "/spec/bmcUrl", url, 255);
+    let is_forbidden = |character: char| character.is_whitespace() || "@?#".contains(character);
+    if url.strip_prefix("https://").is_none_or(|rest| rest.is_empty() || rest.contains(is_forbidden)) {
+        faults.push(FieldError::new(
+            "/spec/bmcUrl",
+            "must be an HTTPS URL without credentials, such as https://10.0.9.1",
+        ));
+    }
+    match bmc_username {
+        Some(name) if !name.is_empty() => check_text(faults, "/spec/bmcUsername", name, 255),
+        _ => faults.push(FieldError::new("/spec/bmcUsername", "is required for a new BMC")),
+    }
+    if let Some(password) = bmc_password {
+        secret::check_stored(faults, "/spec/bmcPassword", password);
+    }
+    let is_fingerprint = |text: &String| {
+        let digits = text.replace(':', "");
+        text.len() < 96 && digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
+    if !bmc_certificate_sha256.iter().all(is_fingerprint) {
+        faults.push(FieldError::new(
+            "/spec/bmcCertificateSha256",
+            "must be 64 hexadecimal digits, with or without colons",
+        ));
     }
 }
 

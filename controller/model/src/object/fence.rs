@@ -18,7 +18,10 @@ pub struct Fence {
     /// The host's entries in Ceph's blocklist, by the id of the storage pool.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub blocklists: BTreeMap<Uuid, BlocklistEntry>,
-    /// The operator who confirmed that the host is off. Cleared when it connects.
+    /// An operator has requested a power-off. Cleared when the host connects.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub power_off: bool,
+    /// The operator who confirmed that the host is off, or `BMC`. Cleared when it connects.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub confirmed_by: Option<String>,
     /// An operator has requested the recovery of all resources. Cleared when the host connects.

@@ -515,6 +515,7 @@ fn failed_capture() -> ObjectReport {
 
 pub(crate) fn host_report() -> HostReport {
     HostReport {
+        system_uuid: None,
         migration: None,
         vcpus: 16,
         memory_mib: 65_536,
@@ -743,7 +744,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             zone: "a".into(),
             cordoned: true,
             overcommit: Some(Overcommit { vcpu_percent: 800, memory_percent: 90, disk_percent: 150 }),
-            cpu_model: None,
+            ..HostSpec::default()
         }),
         Spec::from(ServiceAccountSpec {
             keys: vec![AccountKey {

@@ -205,6 +205,7 @@ fn objects() -> Vec<Object> {
                 Kind::Host => Detail::Host(Box::new(HostDetail {
                     drain: None,
                     fence: None,
+                    bmc: None,
                     report: host_report(),
                     reachable: false,
                     since: Some(time(3)),
