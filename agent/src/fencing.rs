@@ -51,7 +51,7 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
             addresses.into_iter().map(|address| (address, MIGRATION_PORT).into()),
             PROBE_DURATION,
         );
-        return responding.await.map_or(Ok(()), |address| Err(format!("{address} responds")));
+        return responding.await.map_or(Ok(()), |address| Err(format!("{address} may be alive")));
     }
     let in_ceph = move || {
         let pool = request.pool_id.parse().ok().and_then(|id| context.ceph.by_id(id));
@@ -72,7 +72,7 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
     tokio::task::spawn_blocking(in_ceph).await.map_err(|error| error.to_string())?
 }
 
-/// Returns an address at which a kernel accepts or refuses a connection within `limit`.
+/// Returns an address at which a kernel accepts or refuses a connection within `limit`, or that this host fails to probe.
 async fn first_to_respond(
     addresses: impl Iterator<Item = SocketAddr>,
     limit: Duration,
@@ -80,10 +80,8 @@ async fn first_to_respond(
     let mut probes = JoinSet::new();
     for address in addresses {
         probes.spawn(async move {
-            while TcpStream::connect(address)
-                .await
-                .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
-            {
+            let silence = [ErrorKind::HostUnreachable, ErrorKind::NetworkUnreachable, ErrorKind::TimedOut];
+            while TcpStream::connect(address).await.is_err_and(|error| silence.contains(&error.kind())) {
                 tokio::time::sleep(PROBE_INTERVAL).await;
             }
             address

@@ -225,6 +225,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         host: arguments.host,
         zone: arguments.zone,
         boot_id,
+        system_uuid: rempart_agent::session::introduction::detect_system_uuid(),
         capacity,
         disk: Some(disk),
         underlay,

@@ -32,7 +32,7 @@ use wire::OrphanPart as Part;
 mod tests;
 
 /// Maximum number of orphans reported.
-const MAX_ORPHANS: usize = 100;
+pub(crate) const MAX_ORPHANS: usize = 100;
 /// Name of a volume's file in quarantine.
 pub const QUARANTINED_VOLUME: &str = "volume.qcow2";
 /// Unit of `st_blocks`, in bytes.
@@ -116,7 +116,6 @@ pub fn scan_and_execute(
     }
     Ok(now
         .into_iter()
-        .take(MAX_ORPHANS)
         .map(|(uid, found)| wire::Orphan {
             volume: ledger.volumes.get(&uid).map(|record| last_desired::volume(&record.volume)),
             instance: ledger.instances.get(&uid).map(|record| last_desired::instance(&record.instance)),

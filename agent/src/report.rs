@@ -428,7 +428,9 @@ pub fn difference(known: Option<&Observation>, now: &Observation) -> Vec<wire::O
     if let Some(orphans) = &now.orphans
         && base.orphans != now.orphans
     {
-        first.orphans = Some(wire::Orphans { orphans: orphans.clone() });
+        first.orphans = Some(wire::Orphans {
+            orphans: orphans.iter().take(crate::orphans::MAX_ORPHANS).cloned().collect(),
+        });
     }
     if let Some(inventory) = &now.inventory
         && base.inventory != now.inventory

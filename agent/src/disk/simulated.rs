@@ -1,8 +1,9 @@
 //! In-memory disks, for testing the layers above and for running hundreds of hosts in one process.
 //!
 //! They follow the same contract as real disks but hold no data: a fetched image is only marked as present, and a capture cannot be
-//! uploaded.
+//! uploaded. A storage pool in Ceph is real, for fencing, but its volumes are only files that record their size.
 
+use super::ceph::CephPools;
 use super::driver::{BaseImage, VolumeContent, VolumeDriver};
 use super::image::{ImageState, ImageStore};
 use super::seed;
@@ -13,6 +14,7 @@ use crate::layout::DataDir;
 use rempart_proto::agent::v1::DiskUsage;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use uuid::Uuid;
 use volume::SimulatedVolume;
@@ -27,12 +29,15 @@ pub struct SimulatedDisks {
     /// Used only to compute the paths that appear in domain definitions.
     data: DataDir,
     images: ImageStore,
+    /// The connections to Ceph, and the directory of the pooled volumes, which hosts share.
+    pool: Option<(CephPools, PathBuf)>,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     volumes: HashMap<Uuid, VolumeMetadata>,
+    links: HashSet<Uuid>,
     captures: BTreeMap<Uuid, BTreeSet<Uuid>>,
     images: BTreeSet<Blob>,
     seeds: HashMap<Uuid, String>,
@@ -54,7 +59,13 @@ pub struct ObjectCounts {
 impl SimulatedDisks {
     /// Creates empty disks with the paths of `data` and `images`.
     pub fn new(data: DataDir, images: ImageStore) -> Self {
-        Self { data, images, state: Mutex::default() }
+        Self { data, images, pool: None, state: Mutex::default() }
+    }
+
+    /// Adds the storage pools of `ceph`, whose volumes are recorded in `directory`.
+    #[must_use]
+    pub fn with_ceph(self, ceph: CephPools, directory: PathBuf) -> Self {
+        Self { pool: Some((ceph, directory)), ..self }
     }
 
     /// Returns the object counts.
@@ -76,6 +87,10 @@ impl SimulatedDisks {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn pooled_file(&self, volume: Uuid) -> Option<PathBuf> {
+        self.pool.as_ref().map(|(_, directory)| directory.join(volume.to_string()))
+    }
+
     fn missing(&self, volume: Uuid) -> DiskError {
         let cause = io::ErrorKind::NotFound.into();
         DiskError::Io { path: self.data.volume_file(volume), cause }
@@ -88,15 +103,21 @@ impl VolumeStore for SimulatedDisks {
     }
 
     fn pools(&self) -> Option<Vec<super::Pool>> {
-        Some(Vec::new())
+        self.pool.as_ref().map_or(Some(Vec::new()), |(ceph, _)| ceph.statuses())
     }
 
-    fn link(&self, _volume: Uuid, pool: &super::VolumePool) -> Result<super::pool::PoolLink, DiskError> {
-        Err(DiskError::no_pool(pool))
+    fn link(&self, volume: Uuid, pool: &super::VolumePool) -> Result<super::pool::PoolLink, DiskError> {
+        let may_have_data = self.pooled_file(volume).ok_or_else(|| DiskError::no_pool(pool))?.exists();
+        Ok(super::pool::PoolLink { exists: self.lock().links.contains(&volume), may_have_data, rbd: None })
     }
 
-    fn create_link(&self, _volume: Uuid, pool: &super::VolumePool) -> Result<(), DiskError> {
-        Err(DiskError::no_pool(pool))
+    fn create_link(&self, volume: Uuid, pool: &super::VolumePool) -> Result<(), DiskError> {
+        let file = self.pooled_file(volume).ok_or_else(|| DiskError::no_pool(pool))?;
+        if let Some(size_bytes) = std::fs::read_to_string(file).ok().and_then(|text| text.parse().ok()) {
+            self.volume(volume)?.create(size_bytes, VolumeContent::Blank)?;
+        }
+        self.lock().links.insert(volume);
+        Ok(())
     }
 
     fn volume(&self, uid: Uuid) -> Result<Box<dyn VolumeDriver + '_>, DiskError> {
@@ -109,6 +130,9 @@ impl VolumeStore for SimulatedDisks {
         size_bytes: u64,
         origin: VolumeOrigin<'_>,
     ) -> Result<(), DiskError> {
+        if let Some(file) = self.pooled_file(volume).filter(|_| self.lock().links.contains(&volume)) {
+            std::fs::write(&file, size_bytes.to_string()).map_err(DiskError::at(&file))?;
+        }
         let (VolumeOrigin::Image(blob) | VolumeOrigin::Snapshot(_, Some(blob))) = origin else {
             return self.volume(volume)?.create(size_bytes, VolumeContent::Blank);
         };
@@ -118,6 +142,11 @@ impl VolumeStore for SimulatedDisks {
     }
 
     fn delete_volume(&self, volume: Uuid) -> Result<(), DiskError> {
+        if let Some(file) =
+            self.pooled_file(volume).filter(|file| self.lock().links.remove(&volume) && file.exists())
+        {
+            std::fs::remove_file(&file).map_err(DiskError::at(&file))?;
+        }
         self.volume(volume)?.delete()
     }
 }

@@ -16,6 +16,8 @@ pub struct HelloSource {
     pub zone: String,
     /// The kernel's boot id.
     pub boot_id: String,
+    /// The server's SMBIOS UUID, if it has one.
+    pub system_uuid: Option<Uuid>,
     /// The host's capacity.
     pub capacity: wire::Capacity,
     /// Disk usage at startup; `None` if not applicable.
@@ -49,6 +51,7 @@ impl HelloSource {
         wire::Hello {
             host: self.host.clone(),
             boot_id: self.boot_id.clone(),
+            system_uuid: self.system_uuid.map(|uuid| uuid.to_string()).unwrap_or_default(),
             agent_version: env!("CARGO_PKG_VERSION").to_owned(),
             zone: self.zone.clone(),
             capacity: Some(self.capacity),
@@ -102,6 +105,11 @@ pub fn detect_capacity(disk: &wire::DiskUsage) -> std::io::Result<wire::Capacity
         memory_mib: memory_mib(&std::fs::read_to_string("/proc/meminfo")?)?,
         disk_mib: disk.offered_mib,
     })
+}
+
+/// Returns the server's SMBIOS UUID.
+pub fn detect_system_uuid() -> Option<Uuid> {
+    std::fs::read_to_string("/sys/class/dmi/id/product_uuid").ok()?.trim().parse().ok()
 }
 
 /// Parses MemTotal from /proc/meminfo, in MiB.

@@ -13,6 +13,7 @@ use controller::{MockController, desired};
 /// An agent's session, dialling `controllers` until the test ends.
 fn dial(host: &TestHost, agent: &TestAgent, controllers: &[&str]) -> JoinHandle<()> {
     let introduction = HelloSource {
+        system_uuid: None,
         migration: None,
         host: "host-1".into(),
         zone: "a".into(),

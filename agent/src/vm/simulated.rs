@@ -179,7 +179,10 @@ impl Hypervisor for SimulatedHypervisor {
             hypervisor_version: "simulated".into(),
             libvirt_version: "none".into(),
             uefi: true,
-            guest_hardware: GuestHardware::default(),
+            guest_hardware: GuestHardware {
+                machine_types: vec!["pc-q35-7.2".into()],
+                ..GuestHardware::default()
+            },
         })
     }
 
