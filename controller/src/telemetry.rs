@@ -187,7 +187,10 @@ impl Census {
         set_count("rempart_instances_waiting_for_a_host", self.waiting);
         set_count("rempart_volumes_without_backup", self.without_backup);
         set_gauge("rempart_failover_instances", self.failover.instances);
-        set_count("rempart_failover_uncovered_hosts", self.failover.uncovered_hosts.len());
+        set_count(
+            "rempart_failover_uncovered_hosts",
+            self.failover.uncovered_hosts.len() + self.failover.unfenceable_hosts.len(),
+        );
         for info in &STEPS {
             for kind in Kind::table() {
                 if info.kinds.is_empty() || info.kinds.contains(&kind.kind) {

@@ -136,9 +136,9 @@ impl BackupDispatcher {
         let mut holds = self.holds();
         let is_own =
             |other: &BackupWorker| (&other.host, other.of_tenants) == (&worker.host, worker.of_tenants);
+        let is_working = |other: &BackupWorker| !is_own(other) && !state.has_failed(&other.host);
         holds.retain(|uid, hold| {
-            hold.expires_at > now
-                && hold.worker.as_ref().map_or_else(|| is_failing(state, *uid), |other| !is_own(other))
+            hold.expires_at > now && hold.worker.as_ref().map_or_else(|| is_failing(state, *uid), is_working)
         });
         let open = state.in_flight().chain(unchecked.iter().filter_map(|uid| state.by_uid(*uid)));
         let backups = open.filter_map(|object| {

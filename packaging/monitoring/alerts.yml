@@ -100,7 +100,7 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: The instances of {{ $value }} hosts would not all fit on the others after a failure
+          summary: The instances of {{ $value }} hosts would not all be restarted after a failure
           symptom: docs/operating/symptoms.md#no-failover-capacity
       - alert: RempartHypervisorAway
         expr: rempart_agent_hypervisor_up == 0

@@ -324,7 +324,7 @@ async fn record_host(
         report.leftovers.iter_mut().for_each(|left| left.last_desired = None);
     }
     if state.core().version < ClusterVersion::WITH_MIGRATIONS {
-        report.migration = None;
+        (report.migration, report.system_uuid) = (None, None);
         report.pools.iter_mut().for_each(|pool| (pool.ceph, pool.client_addresses) = (None, Vec::new()));
     }
     let host_seen = HostSeen {

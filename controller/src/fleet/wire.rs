@@ -41,6 +41,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         migration: hello
             .migration
             .map(|own| MigrationSupport { max_parallel: own.max_parallel.max(1), receives: own.receives }),
+        system_uuid: hello.system_uuid.parse().ok(),
     })
 }
 

@@ -75,6 +75,7 @@ pub(super) enum SubPath {
     Revoke,
     Drain,
     Fence,
+    PowerOff,
     Recover,
     Cancel,
     Content,
@@ -83,7 +84,7 @@ pub(super) enum SubPath {
 }
 
 impl SubPath {
-    const ALL: [SubPath; 13] = [
+    const ALL: [SubPath; 14] = [
         SubPath::Start,
         SubPath::Stop,
         SubPath::Restart,
@@ -92,6 +93,7 @@ impl SubPath {
         SubPath::Revoke,
         SubPath::Drain,
         SubPath::Fence,
+        SubPath::PowerOff,
         SubPath::Recover,
         SubPath::Cancel,
         SubPath::Content,
@@ -109,6 +111,7 @@ impl SubPath {
             SubPath::Revoke => "revoke",
             SubPath::Drain => "drain",
             SubPath::Fence => "fence",
+            SubPath::PowerOff => "power-off",
             SubPath::Recover => "recover",
             SubPath::Cancel => "cancel",
             SubPath::Content => "content",
@@ -130,6 +133,7 @@ impl SubPath {
             | SubPath::Revoke
             | SubPath::Drain
             | SubPath::Fence
+            | SubPath::PowerOff
             | SubPath::Recover => Kind::Host,
             SubPath::Cancel => Kind::Migration,
             SubPath::Content | SubPath::Unlock => Kind::BlockStorage,
@@ -330,6 +334,7 @@ impl RouteTarget {
             SubPath::Revoke => host(urn, HostAction::Revoke),
             SubPath::Drain => host(urn, HostAction::Drain(DrainFallback::None)),
             SubPath::Fence => host(urn, HostAction::Fence),
+            SubPath::PowerOff => host(urn, HostAction::PowerOff),
             SubPath::Recover => host(urn, HostAction::Recover),
             SubPath::Cancel => Call::CancelMigration { urn },
             SubPath::Restore => Call::Restore { urn, if_unmodified_since: None },

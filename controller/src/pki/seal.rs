@@ -208,6 +208,7 @@ fn may_have_secrets(spec: &Spec) -> bool {
     match spec {
         Spec::Instance(instance) => instance.user_data.is_some(),
         Spec::BackupBucket(_) => true,
+        Spec::Host(host) => host.bmc_password.is_some(),
         Spec::BackupTarget(target) => target.secret_access_key.is_some(),
         _ => false,
     }

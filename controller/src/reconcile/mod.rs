@@ -3,6 +3,7 @@
 //! Each is a level-triggered task that runs while this replica leads: it wakes on a State change or a timer, reads State, and
 //! proposes the missing changes. So the cause and number of wake-ups, and earlier events, do not matter.
 
+mod bmc;
 mod compare;
 mod composites;
 mod deadlines;
@@ -10,6 +11,7 @@ mod failover;
 mod founding;
 mod handover;
 mod hosts;
+mod liveness;
 mod migrations;
 mod placement;
 mod replicas;
@@ -94,6 +96,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, placement::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, migrations::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, failover::run(&node, &replica, &fleet)) => {}
+            () = restored::once_resumed(&replica, bmc::run(&node, &replica, &fleet, &*settings.secrets)) => {}
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
@@ -108,11 +111,12 @@ pub async fn run(
     }
 }
 
-/// Like [`run`], but without detection of silent hosts: the simulation reports those itself.
+/// Like [`run`], with the reconcilers that the simulation supports. Silent hosts are detected only with a `fleet`.
 #[cfg(test)]
-pub(crate) async fn run_without_sessions(
+pub(crate) async fn run_simulated(
     node: Node,
     replica: Replica,
+    fleet: Option<Fleet>,
     founding: FoundingSettings,
     deadline_percent: u64,
 ) {
@@ -122,12 +126,17 @@ pub(crate) async fn run_without_sessions(
     let held_up = watch::Sender::default();
     while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
         let term = leadership.borrow().term;
+        let watch_hosts = async {
+            let Some(fleet) = &fleet else { return std::future::pending().await };
+            futures::future::join(failover::run(&node, &replica, fleet), hosts::run(&node, &replica, fleet)).await;
+        };
         tokio::select! {
             biased;
             _ = leadership.wait_for(|now| !now.is_me || now.term != term) => {}
             () = founding::run(&node, &replica, &founding) => {}
             () = placement::run(&node, &replica) => return,
             () = migrations::run(&node, &replica) => return,
+            () = watch_hosts => {}
             () = tenants::run(&node, &replica) => return,
             () = replicas::run(&node, &replica, &check_leaving, &held_up) => return,
             () = deadlines::run(&node, &replica, deadline_percent) => {}

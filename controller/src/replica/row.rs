@@ -82,6 +82,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::HostAction::Revoke => ("revoke", host.urn.to_string()),
             rempart_model::HostAction::Drain(_) => ("drain", host.urn.to_string()),
             rempart_model::HostAction::Fence => ("fence", host.urn.to_string()),
+            rempart_model::HostAction::PowerOff => ("power-off", host.urn.to_string()),
             rempart_model::HostAction::Recover => ("recover", host.urn.to_string()),
         },
         Command::Failover(command) => {
@@ -91,8 +92,9 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
                 FailoverStep::Blocklisted { .. } => ("blocklist", host),
                 FailoverStep::Evacuate { urn, recovery: false, .. } => ("fail-over", urn.to_string()),
                 FailoverStep::Evacuate { urn, recovery: true, .. } => ("recover", urn.to_string()),
+                FailoverStep::PoweredOff(_) => ("confirm-off", host),
                 FailoverStep::Lift => ("unfence", host),
-                FailoverStep::Lifted(_) => return None,
+                FailoverStep::Lifted(_) | FailoverStep::BmcChecked { .. } => return None,
             }
         }
         Command::Migration(command) => match &**command {

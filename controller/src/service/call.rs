@@ -301,7 +301,7 @@ impl Call {
             Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
                 ClusterVersion::WITH_MIGRATIONS
             }
-            Call::Host { action: HostAction::Fence | HostAction::Recover, .. } => {
+            Call::Host { action: HostAction::Fence | HostAction::PowerOff | HostAction::Recover, .. } => {
                 ClusterVersion::WITH_FAILOVER
             }
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,

@@ -135,7 +135,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         hosts: &hosts,
         zones: &zones,
         pools: &pools,
-        uncovered_hosts: &failover.uncovered_hosts,
+        failover: &failover,
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),

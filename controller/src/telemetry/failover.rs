@@ -36,6 +36,7 @@ fn hold_label(hold: FenceHold) -> &'static str {
         FenceHold::NothingToRestart => "nothing-to-restart",
         FenceHold::NoOwnAddress => "no-own-address",
         FenceHold::ManyHostsSilent => "many-hosts-silent",
+        FenceHold::LiftInterrupted => "lift-interrupted",
         FenceHold::UnseenSinceRestore => "unseen-since-restore",
     }
 }

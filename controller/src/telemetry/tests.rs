@@ -91,6 +91,7 @@ fn failover_is_exported_with_its_hold_and_remaining_resources() {
         since: None,
         hold: Some(FenceHold::ManyHostsSilent),
         blocklisted: Vec::new(),
+        powering_off: false,
         confirmed_by: None,
         recovering: false,
         evicted: 0,

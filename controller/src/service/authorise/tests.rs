@@ -181,6 +181,9 @@ fn call(kind: Kind, scope_name: &str, operation: Operation) -> Call {
         Operation::Action("uncordon") => host(HostAction::Uncordon),
         Operation::Action("revoke") => host(HostAction::Revoke),
         Operation::Action("drain") => host(HostAction::Drain(DrainFallback::Shutdown)),
+        Operation::Action("fence") => host(HostAction::Fence),
+        Operation::Action("power-off") => host(HostAction::PowerOff),
+        Operation::Action("recover") => host(HostAction::Recover),
         Operation::Action("cancel") => Call::CancelMigration { urn },
         Operation::Action(other) => panic!("{kind} has an action {other:?} that this test does not try"),
     }

@@ -24,8 +24,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) hosts: &'a [Host],
     pub(super) zones: &'a [ZoneStatus],
     pub(super) pools: &'a [PoolStatus],
-    /// Hosts whose instances would not all fit on the others.
-    pub(super) uncovered_hosts: &'a [String],
+    /// The ability to absorb the loss of a host.
+    pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
     pub(super) overdue: &'a [OverdueResource],
     /// Instances that have waited for a host for longer than a moment.
     pub(super) waiting_long: usize,

@@ -11,12 +11,26 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         if let Some(failover) = &status.failover {
             check_fence(host, failover, findings);
         }
+        if let Some(trouble) = status.bmc.as_ref().and_then(|bmc| bmc.trouble.as_ref()) {
+            let message = format!("Host {host} cannot be powered off through its BMC: {trouble}.");
+            let next = format!("Check the BMC, or correct its settings: rempart host set-bmc {host} --help");
+            add_finding(findings, Urgency::Soon, "bmc-unusable", message, next);
+        }
     }
     check_holds(facts, findings);
-    if !facts.uncovered_hosts.is_empty() {
+    if !facts.failover.unfenceable_hosts.is_empty() {
+        let message = format!(
+            "Hosts without an address of their own in Ceph are not fenced automatically: {}.",
+            names(&facts.failover.unfenceable_hosts)
+        );
+        let next =
+            "Connect each host to Ceph from its own address, or add its BMC: rempart host set-bmc --help";
+        add_finding(findings, Urgency::Note, "host-unfenceable", message, next);
+    }
+    if !facts.failover.uncovered_hosts.is_empty() {
         let message = format!(
             "If one of these hosts fails, the others lack the capacity to restart all its instances: {}.",
-            names(facts.uncovered_hosts)
+            names(&facts.failover.uncovered_hosts)
         );
         let next = "Add or uncordon a host in the same zone, with the same storage pools";
         add_finding(findings, Urgency::Note, "no-failover-capacity", message, next);
@@ -33,6 +47,12 @@ fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding
     let blocked = failover.remaining.iter().filter(|item| item.blocked.is_some()).count();
     let (urgency, symptom, message, next) = match failover.state {
         FenceState::Unfenced => return,
+        FenceState::Fencing if failover.powering_off => (
+            Urgency::Now,
+            "host-fenced",
+            format!("Host {host} has failed. Its instances are restarted once its BMC has powered it off."),
+            format!("If this persists, power the host off and run: rempart host fence {host}"),
+        ),
         FenceState::Fencing => (
             Urgency::Now,
             "host-fenced",
@@ -87,6 +107,9 @@ fn check_holds(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     });
     report(FenceHold::NoOwnAddress, |hosts| {
         format!("Hosts without an address of their own in Ceph are not fenced automatically: {hosts}.")
+    });
+    report(FenceHold::LiftInterrupted, |hosts| {
+        format!("Hosts that failed again while lifting their fence are not fenced automatically: {hosts}.")
     });
     report(FenceHold::UnseenSinceRestore, |hosts| {
         format!("Hosts that have not connected since the restore are not fenced automatically: {hosts}.")

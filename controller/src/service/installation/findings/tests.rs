@@ -1,5 +1,5 @@
 use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, ReplicaStatus, StateDigest};
-use rempart_api::failover::{FailoverItem, FailoverStatus, FenceHold, FenceState};
+use rempart_api::failover::{FailoverCapacity, FailoverItem, FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{CephHealth, CephState, HostPool, HostReport, HostResources, HostStatus};
 use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
 
@@ -47,6 +47,7 @@ fn host(name: &str, state: HostState) -> Host {
     let status = HostStatus {
         drain: None,
         failover: None,
+        bmc: None,
         host_state: state,
         reachable: state == HostState::Ready,
         since: Some(at(7200)),
@@ -67,7 +68,7 @@ struct Fixture {
     hosts: Vec<Host>,
     pools: Vec<PoolStatus>,
     overdue: Vec<OverdueResource>,
-    uncovered_hosts: Vec<String>,
+    failover: FailoverCapacity,
     waiting: usize,
     without_backup: usize,
 }
@@ -82,7 +83,7 @@ impl Fixture {
             hosts,
             pools: Vec::new(),
             overdue: Vec::new(),
-            uncovered_hosts: Vec::new(),
+            failover: FailoverCapacity::default(),
             waiting: 0,
             without_backup: 0,
         }
@@ -98,7 +99,7 @@ impl Fixture {
         };
         collect(&FindingInputs {
             pools: &self.pools,
-            uncovered_hosts: &self.uncovered_hosts,
+            failover: &self.failover,
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
@@ -304,6 +305,7 @@ fn with_failover(state: FenceState, hold: Option<FenceHold>, blocked: &[bool]) -
         since: None,
         hold,
         blocklisted: Vec::new(),
+        powering_off: false,
         confirmed_by: None,
         recovering: false,
         evicted: 0,
@@ -341,7 +343,8 @@ fn held_failover_is_reported_unless_nothing_would_restart() {
 
 #[test]
 fn missing_failover_capacity_is_a_note() {
-    let fixture = Fixture { uncovered_hosts: vec!["h1".to_owned()], ..Fixture::healthy() };
+    let failover = FailoverCapacity { uncovered_hosts: vec!["h1".to_owned()], ..FailoverCapacity::default() };
+    let fixture = Fixture { failover, ..Fixture::healthy() };
     assert_eq!(fixture.symptoms(), ["no-failover-capacity"]);
     assert_eq!(fixture.findings()[0].urgency, Urgency::Note);
 }

@@ -1,0 +1,96 @@
+//! Decides whether a silent host is dead, by having its peers probe it. A wrong verdict causes a needless failover, but no second
+//! writer: that rests on the fence.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use rempart_model::{HostDetail, State};
+use rempart_proto::agent::v1::{FencingAction, FencingRequest};
+use tokio::time::Instant;
+
+use crate::fleet::{Fleet, HEARTBEAT_INTERVAL};
+use crate::replica::{Replica, now};
+
+/// The silence after which peers probe a host. The probe takes 5 s more.
+const SUSPECT_AFTER: Duration = HEARTBEAT_INTERVAL.saturating_mul(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Number of peers that probe a host, and that are tried in turn to blocklist it.
+const PEERS: usize = 3;
+
+/// One leadership's view of which hosts are alive.
+pub(super) struct Liveness<'a> {
+    replica: &'a Replica,
+    fleet: &'a Fleet,
+    /// Silence counts from here at the earliest: agents need time to find a new leader.
+    pub(super) leading_since: Instant,
+}
+
+impl<'a> Liveness<'a> {
+    pub(super) fn new(replica: &'a Replica, fleet: &'a Fleet) -> Self {
+        Self { replica, fleet, leading_since: Instant::now() }
+    }
+
+    /// Returns whether a host has been silent for long enough to be probed.
+    pub(super) fn is_silent(&self, host: &str) -> bool {
+        self.silence(host) >= SUSPECT_AFTER
+    }
+
+    /// Returns whether neither the leader nor its peers reach a host, and nothing holds its failover back.
+    pub(super) async fn is_dead(&self, host: &str) -> bool {
+        let state = self.replica.state();
+        let suspect = state.hosts().find(|(name, _)| *name == host).filter(|_| self.is_suspect(&state, host));
+        let Some((_, detail)) = suspect else { return false };
+        // Other hosts may have no route to its storage network, and could not take its instances either.
+        let peers = self.peers(&state, host, |peer| {
+            detail.report.pools.iter().filter_map(|pool| pool.id).any(|pool| peer.has_pool(pool))
+        });
+        let request = FencingRequest {
+            action: FencingAction::Probe.into(),
+            addresses: detail.probe_addresses().iter().map(ToString::to_string).collect(),
+            ..FencingRequest::default()
+        };
+        drop(state);
+        let probes =
+            peers.iter().map(|peer| self.fleet.request_fencing(peer, request.clone(), PROBE_TIMEOUT));
+        let verdicts: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
+        !verdicts.is_empty()
+            && verdicts.len() * 2 >= peers.len()
+            && verdicts.iter().all(Result::is_ok)
+            // A session that has not timed out yet would mark the host as reachable again.
+            && !self.fleet.is_connected(host)
+            && self.is_suspect(&self.replica.state(), host)
+    }
+
+    /// Returns the other hosts that have been heard from most recently.
+    pub(super) fn peers(
+        &self,
+        state: &State,
+        host: &str,
+        is_suitable: impl Fn(&HostDetail) -> bool,
+    ) -> Vec<String> {
+        let others = state.hosts().filter(|(name, detail)| {
+            *name != host
+                && detail.takes_part_in_fencing()
+                && is_suitable(detail)
+                && self.fleet.is_connected(name)
+        });
+        let mut others: Vec<_> = others.map(|(name, _)| (self.silence(name), name)).collect();
+        others.sort_unstable();
+        others.into_iter().take(PEERS).map(|(_, name)| name.to_owned()).collect()
+    }
+
+    fn silence(&self, host: &str) -> Duration {
+        self.fleet
+            .last_heard(host)
+            .map_or(self.leading_since, |heard| heard.max(self.leading_since))
+            .elapsed()
+    }
+
+    /// Returns whether a host is silent, and nothing but the probe keeps it from being fenced.
+    fn is_suspect(&self, state: &State, host: &str) -> bool {
+        // A host that failed at the same moment may have sent its last heartbeat later.
+        let is_late = |(name, _): &(&str, &HostDetail)| self.silence(name) > HEARTBEAT_INTERVAL * 3 / 2;
+        let silent = state.hosts().filter(is_late).map(|(name, _)| name.to_owned()).collect();
+        self.is_silent(host) && state.fence_hold(host, &silent, now()).is_none()
+    }
+}
