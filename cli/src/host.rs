@@ -1,5 +1,6 @@
 //! `rempart host`: operator commands for hosts.
 
+mod bmc;
 pub(crate) mod drain;
 pub(crate) mod failover;
 mod update;
@@ -52,6 +53,10 @@ when the host connects again.")]
         #[command(flatten)]
         consent: Consent,
     },
+    /// Power an unreachable host off through its BMC, so that its instances can move
+    PowerOff(bmc::PowerOff),
+    /// Set or remove the BMC through which a failed host is powered off
+    SetBmc(bmc::SetBmc),
     /// Move all remaining resources off a dead host, restoring local volumes from backups
     Recover(failover::Recover),
     /// Revoke a host's certificate permanently
@@ -81,6 +86,8 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         Command::Drain(args) => return drain::run(session, format, args).await,
         Command::Update(args) => return Box::pin(update::run(session, format, args)).await,
         Command::Recover(args) => return Box::pin(failover::recover(session, format, args)).await,
+        Command::PowerOff(args) => return Box::pin(bmc::power_off(session, format, args)).await,
+        Command::SetBmc(args) => return Box::pin(bmc::set(session, format, args)).await,
         Command::Fence { name, consent } => (
             name,
             "fence",

@@ -92,8 +92,8 @@ fn instances(status: &Installation) -> String {
     format!("{} on hosts, {} waiting for a host{overdue_note}", status.instances, status.waiting)
 }
 
-fn failover(FailoverCapacity { instances, uncovered_hosts }: &FailoverCapacity) -> String {
-    let capacity = match uncovered_hosts.len() {
+fn failover(FailoverCapacity { instances, uncovered_hosts, unfenceable_hosts }: &FailoverCapacity) -> String {
+    let capacity = match uncovered_hosts.len() + unfenceable_hosts.len() {
         0 => "the loss of any one host can be absorbed".to_owned(),
         1 => "1 host cannot fail without leaving instances off".to_owned(),
         hosts => format!("{hosts} hosts cannot fail without leaving instances off"),
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn failover_line_says_whether_a_host_can_be_lost() {
-        let mut capacity = FailoverCapacity { instances: 5, uncovered_hosts: Vec::new() };
+        let mut capacity = FailoverCapacity { instances: 5, ..FailoverCapacity::default() };
         assert!(
             failover(&capacity)
                 .ends_with("5 of the running instances; the loss of any one host can be absorbed")

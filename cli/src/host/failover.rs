@@ -58,7 +58,10 @@ pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recove
             .next("Recovery requires a host that has connected before, and cluster version 4"));
     };
     let losses = losses(&failover, now_ms());
-    let fence_first = format!("Power it off, then run: rempart host fence {name}");
+    let fence_first = match status.bmc {
+        Some(_) => format!("Run: rempart host power-off {name}"),
+        None => format!("Power it off, then run: rempart host fence {name}"),
+    };
     if args.dry_run {
         match format {
             Format::Table => session.screen.print(&losses)?,
@@ -67,7 +70,7 @@ pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recove
         if failover.confirmed_by.is_none() {
             session
                 .screen
-                .note(&format!("A recovery requires your confirmation that the host is off. {fence_first}"));
+                .note(&format!("A recovery requires a confirmation that the host is off. {fence_first}"));
         }
         return Ok(());
     }
@@ -179,6 +182,7 @@ pub(crate) fn describe(view: &ResourceView) -> String {
 fn summary(failover: &FailoverStatus) -> String {
     match failover.state {
         FenceState::Unfenced => format!("not fenced{}", failover.hold.map_or("", hold_reason)),
+        FenceState::Fencing if failover.powering_off => "being powered off through its BMC".to_owned(),
         FenceState::Fencing => "being added to Ceph's blocklist".to_owned(),
         FenceState::Fenced => {
             let addresses: Vec<String> = failover.blocklisted.iter().map(ToString::to_string).collect();
@@ -204,6 +208,7 @@ fn hold_reason(hold: FenceHold) -> &'static str {
         FenceHold::NothingToRestart => ", because none of its instances would be restarted",
         FenceHold::NoOwnAddress => ", because its addresses in Ceph are unknown or shared with another host",
         FenceHold::ManyHostsSilent => ", because many hosts fell silent together",
+        FenceHold::LiftInterrupted => ", because it failed again while lifting its fence",
         FenceHold::UnseenSinceRestore => {
             ", because it has not connected since the control plane was restored"
         }

@@ -17,6 +17,7 @@ fn recovering(remaining: Vec<FailoverItem>) -> FailoverStatus {
         since: None,
         hold: None,
         blocklisted: vec![[192, 0, 2, 1].into()],
+        powering_off: false,
         confirmed_by: Some("olga".to_owned()),
         recovering: true,
         evicted: 0,
