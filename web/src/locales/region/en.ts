@@ -114,10 +114,10 @@ export const region = {
 
   // Failover
   failover: "Failover",
-  failoverActions: { fence: "Fence", recover: "Recover" },
+  failoverActions: { fence: "Fence", "power-off": "Power off", recover: "Recover" },
   fenceStates: {
     unfenced: "The host is unreachable and not fenced. Its guests may still be running.",
-    fencing: "The host is being added to Ceph’s blocklist. Its instances are restarted afterwards.",
+    fencing: "The host is being fenced, by Ceph’s blocklist or through its BMC. Its instances are restarted afterwards.",
     fenced: "The host is fenced. Instances with failover enabled restart on other hosts.",
     lifting: "The host is back. It takes instances again once it has removed its stale guests and left Ceph’s blocklist.",
   },
@@ -125,6 +125,7 @@ export const region = {
     "nothing-to-restart": "It is not fenced automatically, because none of its instances would be restarted.",
     "no-own-address": "It is not fenced automatically, because its addresses in Ceph are unknown or shared with another host.",
     "many-hosts-silent": "It is not fenced automatically, because many hosts fell silent together. Check the network.",
+    "lift-interrupted": "It is not fenced automatically, because it failed again while lifting its fence.",
     "unseen-since-restore": "It is not fenced automatically, because it has not connected since the control plane was restored.",
   },
   blocklisted: "Blocklisted addresses",
@@ -132,6 +133,8 @@ export const region = {
   evictedInstances: "Instances moved",
   failoverItemStates: { blocked: "blocked", recovering: "recovering", automatic: "awaiting fence", manual: "needs recovery" },
   fenceHint: "You confirm that this host is powered off. Instances with failover enabled will restart on other hosts.",
+  powerOffHint:
+    "The host will be powered off through its BMC, and stays off. Any guests that still run on it stop at once. Instances with failover enabled will restart on other hosts.",
   fenceWarning: "Rempart cannot verify this. If the host still runs, its guests can run twice and corrupt their volumes.",
   fenceFirst: "Power the host off and fence it first.",
   recoverHint:

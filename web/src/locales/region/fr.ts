@@ -124,10 +124,10 @@ export const region: typeof en = {
 
   // Failover
   failover: "Basculement",
-  failoverActions: { fence: "Exclure", recover: "Récupérer" },
+  failoverActions: { fence: "Exclure", "power-off": "Mettre hors tension", recover: "Récupérer" },
   fenceStates: {
     unfenced: "L’hôte est injoignable et n’est pas exclu. Ses instances fonctionnent peut-être encore.",
-    fencing: "L’hôte est en cours d’ajout à la liste de blocage de Ceph. Ses instances redémarreront ensuite.",
+    fencing: "L’exclusion de l’hôte est en cours, par la liste de blocage de Ceph ou par son BMC. Ses instances redémarreront ensuite.",
     fenced: "L’hôte est exclu. Les instances dont le basculement est activé redémarrent sur d’autres hôtes.",
     lifting:
       "L’hôte est de retour. Il accueillera des instances après avoir supprimé ses copies obsolètes et quitté la liste de blocage de Ceph.",
@@ -136,6 +136,7 @@ export const region: typeof en = {
     "nothing-to-restart": "Il n’est pas exclu automatiquement, car aucune de ses instances ne serait redémarrée.",
     "no-own-address": "Il n’est pas exclu automatiquement, car ses adresses Ceph sont inconnues ou partagées avec un autre hôte.",
     "many-hosts-silent": "Il n’est pas exclu automatiquement, car plusieurs hôtes ont cessé de répondre. Vérifiez le réseau.",
+    "lift-interrupted": "Il n’est pas exclu automatiquement, car il est retombé en panne pendant la levée de son exclusion.",
     "unseen-since-restore": "Il n’est pas exclu automatiquement, car il ne s’est pas connecté depuis la restauration du cluster.",
   },
   blocklisted: "Adresses bloquées",
@@ -149,6 +150,8 @@ export const region: typeof en = {
   },
   fenceHint:
     "Vous confirmez que cet hôte est hors tension. Les instances dont le basculement est activé redémarreront sur d’autres hôtes.",
+  powerOffHint:
+    "L’hôte sera mis hors tension par son BMC et restera éteint. Les instances qui y fonctionnent encore s’arrêteront immédiatement. Celles dont le basculement est activé redémarreront sur d’autres hôtes.",
   fenceWarning:
     "Rempart ne peut pas le vérifier. Si l’hôte fonctionne encore, ses instances risquent de s’exécuter en double et de corrompre leurs volumes.",
   fenceFirst: "Mettez d’abord l’hôte hors tension, puis excluez-le.",

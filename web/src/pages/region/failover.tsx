@@ -1,4 +1,4 @@
-// The failover of an unreachable host: its fence, the resources that are left on it, and the operator's two actions.
+// The failover of an unreachable host: its fence, the resources that are left on it, and the operator's actions.
 
 import { post } from "../../api/call";
 import { apiPath } from "../../api/path";
@@ -33,11 +33,17 @@ export interface FailoverStatus {
   remaining: FailoverItem[];
 }
 
-/** Both actions require typing the host's name, because a mistake loses data. */
-export function FailoverActions({ host, failover }: { host: { name: string; ref: string }; failover: FailoverStatus }) {
+interface FailoverActionsProps {
+  host: { name: string; ref: string };
+  failover: FailoverStatus;
+  hasBmc: boolean;
+}
+
+/** Each action requires typing the host's name, because a mistake loses data. */
+export function FailoverActions({ host, failover, hasBmc }: FailoverActionsProps) {
   const { state, confirmedBy, recovering, remaining } = failover;
   if (state === "lifting") return null;
-  const dialog = (action: "fence" | "recover") => {
+  const dialog = (action: keyof typeof t.failoverActions) => {
     const path = `${apiPath(host.ref)}/${action}`;
     const label = t.failoverActions[action];
     return {
@@ -52,6 +58,11 @@ export function FailoverActions({ host, failover }: { host: { name: string; ref:
   };
   return (
     <>
+      {!confirmedBy && hasBmc && (
+        <DialogButton {...dialog("power-off")}>
+          <p>{t.powerOffHint}</p>
+        </DialogButton>
+      )}
       {!confirmedBy && (
         <DialogButton {...dialog("fence")}>
           <p>{t.fenceHint}</p>

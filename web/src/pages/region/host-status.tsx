@@ -32,6 +32,7 @@ interface HostStatus extends Status {
   host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
   drain?: DrainStatus;
   failover?: FailoverStatus;
+  bmc?: { trouble?: string };
 }
 export type Host = Resource<HostSpec, HostStatus>;
 

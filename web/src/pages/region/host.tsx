@@ -31,7 +31,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
           <>
             <HostState view={view} />
             <span class="end row">
-              {failover && <FailoverActions host={view.metadata} failover={failover} />}
+              {failover && <FailoverActions host={view.metadata} failover={failover} hasBmc={!!view.status?.bmc} />}
               <DrainButton host={view.metadata} current={drain} />
               <Cordon view={view} />
             </span>
@@ -43,6 +43,11 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
         <>
           <HostExplanation view={view} />
           {view.status && <Capacity status={view.status} />}
+          {view.status?.bmc?.trouble && (
+            <p class="notice bad">
+              <ApiMessage>{view.status.bmc.trouble}</ApiMessage>
+            </p>
+          )}
           {failover && <FailoverProgress failover={failover} />}
           {drain && <DrainProgress drain={drain} />}
           <HostedResources host={name} />
