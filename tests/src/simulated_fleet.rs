@@ -63,12 +63,32 @@ impl SimulatedFleet {
         controllers: &str,
         more: &[&str],
     ) -> anyhow::Result<SimulatedFleet> {
+        SimulatedFleet::start_in(None, dir, layout, hosts, controllers, more).await
+    }
+
+    /// Like [`SimulatedFleet::start`], optionally inside a network namespace.
+    ///
+    /// # Errors
+    /// If the hosts cannot be started, or fail to join.
+    pub async fn start_in(
+        namespace: Option<&Path>,
+        dir: &Path,
+        layout: &Layout,
+        hosts: std::ops::Range<usize>,
+        controllers: &str,
+        more: &[&str],
+    ) -> anyhow::Result<SimulatedFleet> {
         std::fs::create_dir_all(dir)?;
         let tokens = dir.join("tokens");
         write_secret(&tokens, &create_join_tokens(layout, hosts.clone())?)?;
         // Hosts come from the same build as the controllers.
         let released = layout.program.as_ref().map(|controller| controller.with_file_name(PROGRAM));
-        let mut command = Command::new(released.map_or_else(|| binary(PROGRAM), Ok)?);
+        let program = released.map_or_else(|| binary(PROGRAM), Ok)?;
+        let mut command = Command::new(&program);
+        if let Some(namespace) = namespace {
+            command = Command::new("nsenter");
+            command.arg(format!("--net={}", namespace.display())).arg(program);
+        }
         command.args(["--controllers", controllers]).args(more);
         command.arg("--dir").arg(dir).arg("--tokens").arg(&tokens);
         let (daemon, input, output) =

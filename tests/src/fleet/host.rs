@@ -39,6 +39,8 @@ pub(crate) struct Settings {
     pub(crate) dir: PathBuf,
     pub(crate) zone: String,
     pub(crate) capacity: Capacity,
+    pub(crate) pooled_volumes: Option<PathBuf>,
+    pub(crate) system_uuid: Option<Uuid>,
     pub(crate) boot_delay: Duration,
     pub(crate) poll_interval: Duration,
     pub(crate) joins: Semaphore,
@@ -99,7 +101,12 @@ pub(crate) async fn start(
     ));
     tokio::spawn(settings.host_set.clone().track_sessions(controllers.clone()));
     let images = ImageStore::new(data.images_dir(), data.image_records_dir());
-    let disks = Arc::new(SimulatedDisks::new(data.clone(), images.clone()));
+    let (mut disks, mut ceph) = (SimulatedDisks::new(data.clone(), images.clone()), CephPools::default());
+    if let Some(directory) = &settings.pooled_volumes {
+        ceph = CephPools::new(data.pools_dir(), name.clone());
+        disks = disks.with_ceph(ceph.clone(), directory.clone());
+    }
+    let disks = Arc::new(disks);
     let behaviour = GuestBehaviour { boot_delay: settings.boot_delay, ..GuestBehaviour::default() };
     let hypervisor = Arc::new(SimulatedHypervisor::on(disks.clone(), behaviour));
     settings.host_set.add(HostHandle {
@@ -127,6 +134,7 @@ pub(crate) async fn start(
     let (core, notify, observations) = Reconciler::new(executor, settings.poll_interval);
     let introduction = Arc::new(HelloSource {
         migration: None,
+        system_uuid: settings.system_uuid,
         host: name,
         zone: settings.zone.clone(),
         boot_id,
@@ -137,7 +145,7 @@ pub(crate) async fn start(
         ledger: ledger.clone(),
     });
     let context = SessionContext {
-        ceph: CephPools::default(),
+        ceph,
         fencing,
         hello_source: introduction,
         ledger,

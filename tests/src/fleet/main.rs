@@ -59,6 +59,12 @@ struct Arguments {
     /// Disk space that each host offers, in MiB.
     #[arg(long, default_value_t = 1_000_000_000)]
     disk_mib: u64,
+    /// Directory, shared with other fleets, that records the volumes in Ceph. Enables the pools connected in the data directories.
+    #[arg(long)]
+    pooled_volumes: Option<PathBuf>,
+    /// SMBIOS UUID that the hosts report.
+    #[arg(long)]
+    system_uuid: Option<uuid::Uuid>,
     /// Simulated QEMU start-up time, in milliseconds.
     #[arg(long, default_value_t = 0)]
     boot_ms: u64,
@@ -119,6 +125,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
             memory_mib: arguments.memory_mib,
             disk_mib: arguments.disk_mib,
         },
+        pooled_volumes: arguments.pooled_volumes,
+        system_uuid: arguments.system_uuid,
         boot_delay: Duration::from_millis(arguments.boot_ms),
         poll_interval: Duration::from_secs(arguments.look_every_seconds),
         joins: Semaphore::new(usize::try_from(arguments.joins)?),

@@ -256,6 +256,9 @@ impl Model {
                     "cordon" => host(HostAction::Cordon),
                     "uncordon" => host(HostAction::Uncordon),
                     "revoke" => host(HostAction::Revoke),
+                    "fence" => host(HostAction::Fence),
+                    "power-off" => host(HostAction::PowerOff),
+                    "recover" => host(HostAction::Recover),
                     "drain" => host(HostAction::Drain(rempart_api::migration::DrainFallback::None)),
                     "restore" => {
                         Command::Revert(RevertCommand { id: Uuid::now_v7(), urn, if_unmodified_since })

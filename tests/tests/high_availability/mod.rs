@@ -1,7 +1,10 @@
-//! Tests the failover of real guests between two hosts that share a real Ceph cluster, with checks inside the guest.
+//! Tests the failover of real guests between hosts that share a real Ceph cluster, with checks inside the guest.
 
+mod bmc;
+mod figures;
 mod partitions;
 mod recovery;
+mod second_failure;
 mod site;
 
 use std::time::Duration;
@@ -15,7 +18,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn guest_restarts_elsewhere_after_a_power_failure() {
-    let mut site = Site::open(1, CEPH_SKU, None).await;
+    let mut site = Site::open(2, 1, CEPH_SKU, None).await;
     let failed = site.scenario.guest.host;
     site.write_records(5);
     site.scenario.start_writing();
@@ -41,7 +44,7 @@ async fn guest_restarts_elsewhere_after_a_power_failure() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failover_survives_the_loss_of_the_leader_and_spares_ceph_daemons() {
-    let mut site = Site::open(3, CEPH_SKU, None).await;
+    let mut site = Site::open(2, 3, CEPH_SKU, None).await;
     let fixture = &mut site.scenario.fixture;
     let operators: Vec<_> =
         (1..=3).map(|id| fixture.cluster.client(id, "operator").expect("a client")).collect();

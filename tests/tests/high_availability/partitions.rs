@@ -12,7 +12,7 @@ const CONTESTED_SECTOR: u32 = 499_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partial_outages_cause_no_failover() {
-    let mut site = Site::open(1, CEPH_SKU, None).await;
+    let mut site = Site::open(2, 1, CEPH_SKU, None).await;
     let own = site.scenario.guest.host;
 
     site.scenario.start_writing();
@@ -24,6 +24,14 @@ async fn partial_outages_cause_no_failover() {
     site.scenario.fixture.wait_until_connected().await;
     site.scenario.assert_undisturbed().await;
     site.scenario.fixture.log_progress("the guest has outlived its agent");
+
+    site.scenario.start_writing();
+    site.scenario.fixture.cluster.kill(1);
+    site.scenario.fixture.cluster.start_controller(1).expect("it starts");
+    site.scenario.fixture.cluster.ready(1).await.expect("it is ready");
+    site.assert_stays_unfenced(own).await;
+    site.scenario.assert_undisturbed().await;
+    site.scenario.fixture.log_progress("it has outlived the controller");
 
     site.scenario.start_writing();
     site.forwarders[own].set_frozen(true);
@@ -46,7 +54,7 @@ async fn partial_outages_cause_no_failover() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thawed_host_cannot_write_after_a_failover() {
-    let mut site = Site::open(1, CEPH_SKU, None).await;
+    let mut site = Site::open(2, 1, CEPH_SKU, None).await;
     let frozen = site.scenario.guest.host;
     site.run("rbd", "create --size=4M scratch");
     write_with_new_qemu(&site, frozen).expect("a host that is not fenced writes");

@@ -10,7 +10,7 @@ use crate::migration::scenario::{NAME, host, rempart};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_volume_is_recovered_from_its_backup() {
-    let mut site = Site::open(1, "le500", Some(CEPH_SKU)).await;
+    let mut site = Site::open(2, 1, "le500", Some(CEPH_SKU)).await;
     let _backup_dir = create_backup_target(&site.scenario.fixture.operator, "main").await;
     site.write_records(5);
     let fixture = &site.scenario.fixture;

@@ -1,8 +1,9 @@
-//! Two hosts that reach Ceph from addresses of their own, a guest that writes to its disks, and the faults of a host.
+//! Hosts that reach Ceph from addresses of their own, a guest that writes to its disks, and the faults of a host.
 //!
 //! Each agent runs inside its host's network namespace, and reaches the controllers through a forwarder.
 
 use std::cell::RefCell;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rempart_tests::{
@@ -11,7 +12,7 @@ use rempart_tests::{
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::migration::scenario::{Scenario, host};
+use crate::migration::scenario::{Scenario, host, with_pool};
 use crate::traffic::fixture::Fixture;
 
 /// The storage SKU of volumes in Ceph.
@@ -25,41 +26,56 @@ pub(super) struct Site {
     pub(super) scenario: Scenario,
     /// Each host's path to the controllers.
     pub(super) forwarders: Vec<Forwarder>,
+    /// The hosts that have been frozen or have lost power.
+    failed: Vec<usize>,
     ceph: Ceph,
     storage: StorageNetwork,
     _dir: tempfile::TempDir,
 }
 
 fn number(position: usize) -> u8 {
-    u8::try_from(position + 1).expect("two hosts")
+    u8::try_from(position + 1).expect("few hosts")
+}
+
+/// Connects a host's network namespace to Ceph, and returns its path to the controllers at these addresses.
+pub(super) fn plug_in(
+    storage: &StorageNetwork,
+    position: usize,
+    namespace: &Path,
+    controllers: &str,
+) -> Forwarder {
+    storage.plug_in(number(position), namespace).expect("a wire");
+    let forwarder = Forwarder::default();
+    for address in controllers.split(',') {
+        let address: std::net::SocketAddr = address.parse().expect("an address");
+        forwarder.forward(namespace, address.port()).expect("a listener");
+    }
+    forwarder
 }
 
 impl Site {
-    /// Starts `replicas` controllers, and a guest with volumes of these SKUs.
-    pub(super) async fn open(replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
+    /// Starts `hosts` hosts, `replicas` controllers, and a guest with volumes of these SKUs.
+    pub(super) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
         let dir = tempfile::tempdir().expect("a directory");
         let storage = StorageNetwork::create(dir.path()).expect("a network");
         let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
         let forwarders = RefCell::new(Vec::new());
-        let fixture = Fixture::open_with(replicas, |agent, dir| {
-            let (namespace, forwarder) = (dir.join(format!("{}v/netns", agent.host)), Forwarder::default());
-            storage.plug_in(number(forwarders.borrow().len()), &namespace).expect("a wire");
-            for address in agent.controllers.split(',') {
-                let address: std::net::SocketAddr = address.parse().expect("an address");
-                forwarder.forward(&namespace, address.port()).expect("a listener");
-            }
-            forwarders.borrow_mut().push(forwarder);
+        let fixture = Fixture::open_hosts(hosts, replicas, |agent, dir| {
+            let (namespace, position) =
+                (dir.join(format!("{}v/netns", agent.host)), forwarders.borrow().len());
+            forwarders.borrow_mut().push(plug_in(&storage, position, &namespace, &agent.controllers));
+            with_pool(agent, dir);
             ceph.connect(&agent.data_dir, &agent.host).expect("connected");
             agent.namespace = Some(namespace);
         })
         .await;
-        for position in 0..2 {
+        for position in 0..hosts {
             wait_for_pool(&fixture, position).await;
         }
         create_sku(&fixture.operator, CEPH_SKU, &[("pool", "ceph")]).await;
         let scenario = Scenario::open(fixture, boot_sku, data_sku).await;
         scenario.fixture.log_progress("the guest runs");
-        Site { scenario, forwarders: forwarders.into_inner(), ceph, storage, _dir: dir }
+        Site { scenario, forwarders: forwarders.into_inner(), failed: Vec::new(), ceph, storage, _dir: dir }
     }
 
     /// Runs `ceph` or `rbd` as the administrator.
@@ -101,6 +117,7 @@ impl Site {
     /// Stops the guest's host and silences it on every network. Returns the time at which it stopped.
     pub(super) fn freeze(&mut self) -> Instant {
         let (position, began) = (self.scenario.guest.host, Instant::now());
+        self.failed.push(position);
         self.forwarders[position].set_frozen(true);
         self.signal(position, Signal::STOP);
         self.set_links(position, false);
@@ -121,22 +138,32 @@ impl Site {
         self.scenario.fixture.reboot(position);
     }
 
-    /// Waits until the guest runs on the other host with all its records and its address. Returns the time until its QEMU ran.
-    pub(super) async fn wait_for_restart(&mut self, failed_at: Instant) -> Duration {
-        let scenario = &mut self.scenario;
-        let failed = host(scenario.guest.host);
-        scenario.follow_restart();
-        let qemu = scenario.fixture.hosts[scenario.guest.host].hypervisor.qemu(&scenario.guest.uid);
-        until_some("the guest to run on the other host", WAIT_TIMEOUT, || async {
-            if qemu.is_running() {
-                return Ok(());
+    /// Waits until a host that has not failed has the guest in its ledger, and follows the guest there.
+    pub(super) async fn wait_for_new_host(&mut self) {
+        let (scenario, failed) = (&self.scenario, host(self.scenario.guest.host));
+        let position = until_some("another host to take the guest", WAIT_TIMEOUT, || async {
+            let mut alive = (0..self.forwarders.len()).filter(|position| !self.failed.contains(position));
+            let has_guest = |position: &usize| {
+                scenario.fixture.hosts[*position].agent.ledger("instance", &scenario.guest.uid).is_some()
+            };
+            if let Some(position) = alive.find(has_guest) {
+                return Ok(position);
             }
             let view = scenario.fixture.operator.get(&failed).await.map_err(|error| error.to_string())?;
             Err(view.status.unwrap_or_default().to_string())
         })
         .await;
+        self.scenario.follow_restart(position);
+    }
+
+    /// Waits until the guest runs on another host with all its records and its address. Returns the time until its QEMU ran.
+    pub(super) async fn wait_for_restart(&mut self, failed_at: Instant) -> Duration {
+        self.wait_for_new_host().await;
+        let scenario = &mut self.scenario;
+        let qemu = scenario.fixture.hosts[scenario.guest.host].hypervisor.qemu(&scenario.guest.uid);
+        until("the guest to run on its new host", WAIT_TIMEOUT, || qemu.is_running()).await;
         let outage = failed_at.elapsed();
-        scenario.fixture.log_progress(&format!("its QEMU runs on the other host after {outage:.1?}"));
+        scenario.fixture.log_progress(&format!("its QEMU runs on another host after {outage:.1?}"));
         scenario.reconnect().await;
         scenario.fixture.log_progress(&format!("it answers with its {} records", scenario.records));
         outage
@@ -173,8 +200,8 @@ impl Site {
                 Some(_) => Ok(status),
             }
         });
-        fence.await.expect_err("a host that is alive is not fenced");
-        assert_eq!(self.blocklist(), Vec::<String>::new());
+        fence.await.expect_err("the host is not fenced");
+        assert!(!self.blocklist().contains(&StorageNetwork::host_address(number(position))));
     }
 
     /// Lets a fenced host reach the controllers, and waits until it has removed its stale guest and can use Ceph again.
@@ -202,7 +229,7 @@ async fn wait_for_pool(fixture: &Fixture, position: usize) {
     let addresses = json!([StorageNetwork::host_address(number(position))]);
     until_some("the host to report the storage pool", WAIT_TIMEOUT, || async {
         let view = fixture.operator.get(&host(position)).await.map_err(|error| error.to_string())?;
-        let pool = &view.status.unwrap_or_default()["host"]["pools"][0];
+        let pool = &view.status.unwrap_or_default()["host"]["pools"][1];
         let is_ready = pool["clientAddresses"] == addresses && pool["ceph"]["state"] == "ok";
         if is_ready { Ok(()) } else { Err(pool.to_string()) }
     })

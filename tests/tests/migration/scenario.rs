@@ -86,7 +86,7 @@ impl Scenario {
         let guest = fixture
             .start(NAME, json!({ "primaryNicRef": format!("nics/{NAME}"), "dataVolumes": data }))
             .await;
-        let copies = [0, 1].map(|position| fixture.hosts[position].hypervisor.qemu(&guest.uid));
+        let copies: Vec<_> = fixture.hosts.iter().map(|host| host.hypervisor.qemu(&guest.uid)).collect();
         let (stop, stopped) = mpsc::channel();
         let watchdog = Some((stop, std::thread::spawn(move || assert_one_copy(&copies, &stopped))));
         let mut scenario = Scenario {
@@ -164,9 +164,9 @@ impl Scenario {
         }
     }
 
-    /// Notes that the guest restarts on the other host, with a new serial log.
-    pub(crate) fn follow_restart(&mut self) {
-        self.follow();
+    /// Notes that the guest restarts on the host at this index, with a new serial log.
+    pub(crate) fn follow_restart(&mut self, position: usize) {
+        self.guest = self.fixture.moved(&self.guest, position);
         self.boots = 0;
     }
 
@@ -257,9 +257,12 @@ pub(crate) fn files(directory: &Path) -> Vec<String> {
     entries.map(|entry| entry.path().display().to_string()).collect()
 }
 
-/// Panics as soon as both hosts run the guest.
-fn assert_one_copy([one, other]: &[Qemu; 2], stopped: &mpsc::Receiver<()>) {
+/// Panics as soon as two hosts run the guest.
+fn assert_one_copy(copies: &[Qemu], stopped: &mpsc::Receiver<()>) {
     while stopped.recv_timeout(Duration::from_millis(10)) == Err(mpsc::RecvTimeoutError::Timeout) {
-        assert!(!(one.is_running() && other.is_running() && one.is_running()), "two copies of the guest run");
+        let mut running = copies.iter().filter(|copy| copy.is_running());
+        // The first is checked again, because the guest may have moved in between.
+        let pair = running.next().zip(running.next());
+        assert!(!pair.is_some_and(|(first, _)| first.is_running()), "two copies of the guest run");
     }
 }

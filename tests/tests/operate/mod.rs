@@ -4,7 +4,7 @@ mod observability;
 mod recovery;
 mod settings;
 mod shutdown;
-mod status;
+pub(crate) mod status;
 
 /// The directory of the workspace.
 fn repository() -> std::path::PathBuf {

@@ -68,8 +68,6 @@ async fn operator_fences_recovers_and_removes_a_dead_host() {
     // Without another host the recovery is blocked, and completes once one joins.
     assert_contains(&fails("host recover h0 --yes --timeout 60"), &["is blocked", "still on"]);
     assert!(symptoms(&json_of(&cluster, "operator", "status")).contains(&"failover-blocked"));
-    // Simulated hosts report no machine types, so only the volume can move. `high_availability` recovers instances.
-    client("alice").delete(&instance("web")).await.expect("a deletion");
     let spare = SimulatedFleet::start(memory[1].path(), &cluster.layout, 1..2, &addresses, &[]);
     let spare = spare.await.expect("a fleet");
     wait_for(&cluster, "operator", "host show h0", "/status/failover/remaining", json!([])).await;

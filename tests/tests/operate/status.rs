@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::operate::repository;
 
 /// Runs `rempart` as `subject`, and returns its standard output or its error.
-pub(super) fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str) -> Result<String, String> {
+pub(crate) fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str) -> Result<String, String> {
     let mut program = Command::new(binary("rempart").expect("it is built"));
     program.args(command.split(' ')).env_clear().env("HOME", "/nowhere");
     program.env("REMPART_SERVER", cluster.layout.url(id));
@@ -24,12 +24,12 @@ pub(super) fn rempart(cluster: &Cluster, id: usize, subject: &str, command: &str
     if output.status.success() { Ok(out) } else { Err(err) }
 }
 
-pub(super) fn json_of(cluster: &Cluster, subject: &str, command: &str) -> Value {
+pub(crate) fn json_of(cluster: &Cluster, subject: &str, command: &str) -> Value {
     let text = rempart(cluster, 1, subject, &format!("{command} -o json")).expect(command);
     serde_json::from_str(&text).expect(command)
 }
 
-pub(super) fn symptoms(status: &Value) -> Vec<&str> {
+pub(crate) fn symptoms(status: &Value) -> Vec<&str> {
     let findings = status["findings"].as_array().into_iter().flatten();
     findings.filter(|one| one["urgency"] != "note").filter_map(|one| one["symptom"].as_str()).collect()
 }

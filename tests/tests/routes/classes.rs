@@ -126,7 +126,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "rempart.fleet",
             false,
             "hosts",
-            "" | "/cordon" | "/uncordon" | "/revoke" | "/drain" | "/fence" | "/recover",
+            "" | "/cordon" | "/uncordon" | "/revoke" | "/drain" | "/fence" | "/power-off" | "/recover",
         )
         | ("rempart.fleet", false, "migrations", "" | "/cancel") => AccessClass::Operators,
         ("rempart.fleet", false, "orphans", "" | "{id}/{repair}") => AccessClass::Operators,

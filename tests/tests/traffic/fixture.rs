@@ -47,15 +47,24 @@ impl Fixture {
 
     /// Opens the fixture with `replicas` controllers. `configure` gets each agent, and the fixture's directory.
     pub(crate) async fn open_with(replicas: usize, configure: impl Fn(&mut Agent, &Path)) -> Fixture {
+        Fixture::open_hosts(2, replicas, configure).await
+    }
+
+    /// Like [`Fixture::open_with`], with `count` hosts.
+    pub(crate) async fn open_hosts(
+        count: usize,
+        replicas: usize,
+        configure: impl Fn(&mut Agent, &Path),
+    ) -> Fixture {
         let began = Instant::now();
         // The path must be short, because it contains the guests' unix sockets.
         let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a temporary directory");
-        let starting = ["h1v", "h2v"].map(|name| {
-            let dir = dir.path().join(name);
-            std::thread::spawn(move || Hypervisor::start_apart(&dir))
-        });
-        let hypervisors = starting.map(|one| one.join().expect("no panic").expect("a hypervisor"));
-        let networks = hypervisors.each_ref().map(Hypervisor::network);
+        let dirs = (1..=count).map(|number| dir.path().join(format!("h{number}v")));
+        let starting: Vec<_> =
+            dirs.map(|dir| std::thread::spawn(move || Hypervisor::start_apart(&dir))).collect();
+        let hypervisors: Vec<_> =
+            starting.into_iter().map(|one| one.join().expect("no panic").expect("a hypervisor")).collect();
+        let networks = hypervisors.iter().map(Hypervisor::network);
         let external = ExternalNetwork::connect(dir.path(), networks).expect("a wire");
         let layout = Layout::new(&dir.path().join("c"), replicas).expect("ports");
         let cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
@@ -84,9 +93,9 @@ impl Fixture {
         fixture
     }
 
-    /// Waits until both hosts are connected and carry networks.
+    /// Waits until all hosts are connected and carry networks.
     pub(crate) async fn wait_until_connected(&self) {
-        for host in ["h1", "h2"] {
+        for host in self.hosts.iter().map(|host| &host.agent.host) {
             until_some(&format!("{host} to carry networks"), WAIT_TIMEOUT, || async {
                 let view = self
                     .operator
@@ -109,7 +118,7 @@ impl Fixture {
         remove_networks(&host.agent.data_dir).expect("they go");
         host.agent.simulate_reboot().expect("it is written");
         host.hypervisor.power_up().expect("it starts");
-        let number = u8::try_from(position + 1).expect("two hosts");
+        let number = u8::try_from(position + 1).expect("few hosts");
         self.external.plug_in(number, &host.hypervisor.network().display()).expect("a wire");
         host.daemon = Some(host.agent.start().expect("it starts"));
     }
