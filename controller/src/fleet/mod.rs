@@ -17,6 +17,8 @@ mod last_sent;
 mod migrations;
 mod networks;
 mod session;
+#[cfg(test)]
+pub(crate) mod simulated;
 mod wire;
 
 use std::collections::BTreeMap;

@@ -22,6 +22,10 @@ pub(super) const QUICK: [&str; 13] = [
 pub(super) const OF_MIGRATIONS: [&str; 3] =
     ["target-runs-before-the-handover", "aborted-without-the-source", "copy-deleted-before-the-proof"];
 
+/// Bugs of failovers, each with a seed that finds it. Every ordinary test run verifies them.
+pub(super) const OF_FAILOVERS: [(&str, u64); 2] =
+    [("restart-before-the-proof", 6), ("lifted-under-a-stale-guest", 3)];
+
 /// Bugs that take several seeds to find.
 pub(super) const SLOW: [&str; 18] = [
     "log-answers-before-the-fsync",

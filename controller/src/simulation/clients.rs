@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use rempart_api::{Kind, StringMap, Urn};
-use rempart_model::{
-    Command, DesiredObject, MigrationCommand, MigrationReport, PowerAction, ReportCommand, Spec,
-};
+use rempart_model::{Command, MigrationCommand, MigrationReport, PowerAction, ReportCommand, Spec};
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant};
 use uuid::Uuid;
@@ -16,8 +14,9 @@ use crate::raft::{Ballot, Node, ProposeError};
 use crate::replica::{Replica, propose_as_system};
 use crate::service::{Body, Call, Caller, Request, Service, ServiceError};
 
+use super::hosts::{Desired, desired_state};
 use super::ledger::Ledger;
-use super::migrations::{self, protocol::MigrationOffer};
+use super::migrations;
 use super::network::{Address, Content, Network, Packet};
 use super::rng::Rng;
 use super::workflows;
@@ -40,9 +39,6 @@ pub(super) enum ClientRequest {
     /// Get a host's desired state.
     Desired { host: String },
 }
-
-/// A host's desired state, stamped with the incarnation and log index.
-pub(super) type Desired = ((u64, u64), Vec<DesiredObject>, Vec<MigrationOffer>);
 
 /// A controller's response.
 #[derive(Clone)]
@@ -121,10 +117,7 @@ pub(super) async fn answer(
             if !node.is_leader() {
                 return Reply::NotLeader;
             }
-            let state = replica.state();
-            let stamp = (state.core().incarnation, state.applied_index());
-            let desired = state.on_host(&host).filter_map(|object| state.desired(object)).collect();
-            Reply::Desired((stamp, desired, migrations::protocol::offers(&state, &host)))
+            Reply::Desired(desired_state(&replica.state(), &host))
         }
     }
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, advance, sleep_until};
 use tonic::codegen::Service as _;
 use uuid::Uuid;
 
+use crate::fleet::Fleet;
 use crate::pki::{Peers, Sealer};
 use crate::raft::simulated::{self, Pause};
 use crate::raft::{Limits, Node, RaftService, Settings, services};
@@ -22,11 +23,12 @@ use crate::service::{Observations, Service};
 use crate::store::projection::{self, Health, Projection};
 use crate::store::simulated::{Connection, Latency, MemoryDatabase};
 
-use super::clients;
 use super::digest::Digest;
+use super::failover::sessions::Sessions;
 use super::ledger::Ledger;
 use super::machine::InstrumentedApplier;
 use super::network::{BufferedResponse, Content, Network, Packet, request};
+use super::{Scenario, clients};
 
 /// A running simulated controller.
 pub(super) struct Controller {
@@ -36,6 +38,8 @@ pub(super) struct Controller {
     pub(super) node: Node,
     pub(super) replica: Replica,
     service: Service,
+    /// Present in a run with failovers.
+    sessions: Option<Sessions>,
     server: RaftServer<RaftService>,
     projection: Arc<Projection>,
     network: Network,
@@ -63,6 +67,7 @@ pub(super) struct Controller {
 /// State shared by all controllers of a run.
 #[derive(Clone)]
 pub(super) struct SharedSetup {
+    pub(super) scenario: Scenario,
     pub(super) ledger: Ledger,
     pub(super) network: Network,
     pub(super) members: BTreeMap<u64, String>,
@@ -121,12 +126,12 @@ impl Controller {
     ) -> Result<Controller, String> {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.map_err(|error| error.to_string())?;
-        let SharedSetup { ledger, network, members } = common.clone();
+        let SharedSetup { scenario, ledger, network, members } = common.clone();
         let failed = Arc::new(Mutex::new(None));
         let noting = failed.clone();
         let memory = memory.clone();
         let resumed = memory.tables().mark.as_ref().map(|mark| mark.applied_index);
-        let (node, replica, service, projection, started_at) = runtime.block_on(async {
+        let (node, replica, service, fleet, projection, started_at) = runtime.block_on(async {
             let loaded = memory.load();
             let applied = loaded.mark.as_ref().map(|mark| mark.applied_index);
             ledger.data().applied_indexes.insert(id, applied.unwrap_or_default());
@@ -152,7 +157,11 @@ impl Controller {
                 node.initialize_if_empty(members.clone(), true, over);
             }
             let service = serve(&node, &replica, &projection, members, id)?;
-            let reconciling = reconcile::run_without_sessions(node.clone(), replica.clone(), founding(), 100);
+            let sealer = Arc::new(Sealer::new(&[7; 32])?);
+            let fleet =
+                (scenario == Scenario::Failovers).then(|| Fleet::new(node.clone(), replica.clone(), sealer));
+            let reconciling =
+                reconcile::run_simulated(node.clone(), replica.clone(), fleet.clone(), founding(), 100);
             tokio::spawn(reconciling);
             let (watched, mut health) = (node.clone(), projection.health());
             tokio::spawn(async move {
@@ -167,7 +176,7 @@ impl Controller {
                 };
                 *noting.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
             });
-            Ok::<_, String>((node, replica, service, projection, Instant::now()))
+            Ok::<_, String>((node, replica, service, fleet, projection, Instant::now()))
         })?;
         Ok(Controller {
             id,
@@ -176,6 +185,7 @@ impl Controller {
             node,
             replica,
             service,
+            sessions: fleet.map(Sessions::new),
             projection,
             network,
             ledger: common.ledger.clone(),
@@ -204,6 +214,7 @@ impl Controller {
             node,
             replica,
             service,
+            sessions,
             server,
             network,
             ledger,
@@ -213,6 +224,7 @@ impl Controller {
         let id = *id;
         answering.retain(|_, call| !call.is_finished());
         runtime.block_on(async {
+            sessions.iter_mut().for_each(|sessions| sessions.expire(node));
             for Packet { from, content, .. } in arrived {
                 let network = network.clone();
                 match content {
@@ -245,7 +257,17 @@ impl Controller {
                             });
                         });
                     }
-                    Content::Response { .. } => {}
+                    Content::Heartbeat(heartbeat) => {
+                        let due = sessions.as_mut().and_then(|all| all.receive((node, replica), *heartbeat));
+                        if let Some((session, requests)) = due {
+                            network.send(Packet {
+                                from: id,
+                                to: from,
+                                content: Content::Fencing { session, requests },
+                            });
+                        }
+                    }
+                    Content::Response { .. } | Content::Fencing { .. } => {}
                 }
             }
             sleep_until(until).await;

@@ -71,13 +71,26 @@ impl FaultInjector {
         FaultInjector { kinds, every_ms, next_ms: 0, active: Vec::new(), replaced: false }
     }
 
-    /// Ends the expired faults, and injects a new one if it is due.
-    pub(super) fn inject_if_due(&mut self, world: &mut World) {
+    /// Creates an injector of the faults that disturb a leader during a failover. Its caller decides when one is due.
+    pub(super) fn for_failovers() -> FaultInjector {
+        use Fault::{ClockJump, Crash, DegradedNetwork, HandOver, Isolate, OneWay, Pause};
+        let kinds = vec![Crash, HandOver, Isolate, OneWay, DegradedNetwork, Pause, ClockJump];
+        FaultInjector { kinds, every_ms: 0, next_ms: 0, active: Vec::new(), replaced: false }
+    }
+
+    /// Ends the faults whose time is over.
+    pub(super) fn end_expired(&mut self, world: &World) {
         let now_ms = world.now_ms();
         let all = std::mem::take(&mut self.active);
         let (over, passing): (Vec<_>, Vec<_>) = all.into_iter().partition(|(until, _)| *until <= now_ms);
         self.active = passing;
         end(over, world);
+    }
+
+    /// Ends the expired faults, and injects a new one if it is due.
+    pub(super) fn inject_if_due(&mut self, world: &mut World) {
+        self.end_expired(world);
+        let now_ms = world.now_ms();
         if now_ms < self.next_ms {
             return;
         }

@@ -7,13 +7,14 @@ use rempart_api::fleet::{HostReport, HypervisorHealth, Virtualization};
 use rempart_api::migration::MigrationSupport;
 use rempart_model::{
     Command, DesiredInstance, DesiredObject, HostSeen, InstanceReport, ObjectReport, OffCause, ReportCommand,
-    VolumeReport,
+    State, VolumeReport,
 };
 use uuid::Uuid;
 
-use super::clients::{ClientRequest, Desired, Reply};
+use super::clients::{ClientRequest, Reply};
+use super::failover::{Outage, ceph_pool};
 use super::ledger::Ledger;
-use super::migrations::protocol::{MigratingHost, MigrationRecords};
+use super::migrations::protocol::{MigratingHost, MigrationOffer, MigrationRecords, offers};
 use super::network::{Address, Content, Network, Packet};
 use super::rng::Rng;
 
@@ -23,6 +24,16 @@ pub(super) const MEMORY_MIB: u64 = 5 << 10;
 pub(super) const DISK_MIB: u64 = 8 << 10;
 
 const ATTEMPT_MS: u64 = 1_500;
+
+/// A host's desired state: the incarnation and log index, its objects, its migrations, and the epochs of its evicted instances.
+pub(super) type Desired = ((u64, u64), Vec<DesiredObject>, Vec<MigrationOffer>, BTreeMap<Uuid, u64>);
+
+pub(super) fn desired_state(state: &State, host: &str) -> Desired {
+    let stamp = (state.core().incarnation, state.applied_index());
+    let objects = state.on_host(host).filter_map(|object| state.desired(object)).collect();
+    let evicted = state.fence_of(host).map(|fence| fence.evicted.clone()).unwrap_or_default();
+    (stamp, objects, offers(state, host), evicted)
+}
 
 /// The hypervisor's view of a guest.
 #[derive(Debug, Default)]
@@ -58,6 +69,14 @@ pub(super) struct Host {
     pub(super) executed_generations: BTreeMap<Uuid, u64>,
     migrations: MigrationRecords,
     supports_migrations: bool,
+    pub(super) has_ceph: bool,
+    pub(super) outage: Option<Outage>,
+    /// Whether Ceph refuses the host, so that its guests cannot write.
+    pub(super) is_blocklisted: bool,
+    /// Whether it has booted with guests that can fail over, and has not received its desired state since.
+    pub(super) awaits_confirmation: bool,
+    /// The instances that have failed over, with the epoch under which to remove them.
+    evicted: BTreeMap<Uuid, u64>,
     is_known: bool,
     leader_hint: u64,
     call: u64,
@@ -80,6 +99,11 @@ impl Host {
             executed_generations: BTreeMap::new(),
             migrations: MigrationRecords::default(),
             supports_migrations: false,
+            has_ceph: false,
+            outage: None,
+            is_blocklisted: false,
+            awaits_confirmation: false,
+            evicted: BTreeMap::new(),
             is_known: false,
             leader_hint: 1,
             call: 0,
@@ -94,8 +118,35 @@ impl Host {
         (self.supports_migrations, self.is_known, self.waits_until_ms) = (true, false, None);
     }
 
+    /// Returns whether the agent runs, with or without the controllers.
+    pub(super) fn is_working(&self) -> bool {
+        !matches!(self.outage, Some(Outage::PowerCut | Outage::Frozen))
+    }
+
+    /// Returns the host's introduction. `uid` is used if the host is new.
+    pub(super) fn hello(&self, uid: Uuid, now_ms: u64) -> HostSeen {
+        let pools = self.has_ceph.then(|| ceph_pool(&self.name)).into_iter().collect();
+        HostSeen {
+            host: self.name.clone(),
+            uid,
+            zone: "a".to_owned(),
+            report: HostReport { pools, ..observed(self.supports_migrations) },
+            at: Some(rempart_api::Timestamp::from_unix_ms(
+                1_800_000_000_000 + i64::try_from(now_ms).unwrap_or_default(),
+            )),
+            key_sha256: None,
+        }
+    }
+
     pub(super) fn step(&mut self, now_ms: u64, members: &[u64], network: &Network, ledger: &Ledger) {
-        for packet in network.arrived(self.address) {
+        let arrived = network.arrived(self.address);
+        if self.outage.is_some() {
+            if self.is_working() && now_ms.is_multiple_of(500) {
+                self.reconcile(ledger);
+            }
+            return;
+        }
+        for packet in arrived {
             if let Content::Response { call, reply } = packet.content {
                 self.receive(packet.from, call, reply, ledger);
             }
@@ -122,16 +173,8 @@ impl Host {
 
     fn next_request(&mut self, now_ms: u64, ledger: &Ledger) -> Option<ClientRequest> {
         if !self.is_known {
-            let seen = HostSeen {
-                host: self.name.clone(),
-                uid: Uuid::from_u64_pair(self.rng.draw(), self.rng.draw()),
-                zone: "a".to_owned(),
-                report: observed(self.supports_migrations),
-                at: Some(rempart_api::Timestamp::from_unix_ms(
-                    1_800_000_000_000 + i64::try_from(now_ms).unwrap_or_default(),
-                )),
-                key_sha256: None,
-            };
+            let uid = Uuid::from_u64_pair(self.rng.draw(), self.rng.draw());
+            let seen = self.hello(uid, now_ms);
             return Some(ClientRequest::Propose(Box::new(Command::HostSeen(Box::new(seen)))));
         }
         self.turn += 1;
@@ -174,13 +217,20 @@ impl Host {
 
     /// Accepts a desired state like the agent's ledger: rejects all of it if the stamp is older, and an object if its epoch or
     /// generation is.
-    fn accept(&mut self, (stamp, desired, offers): &Desired, ledger: &Ledger) {
+    fn accept(&mut self, (stamp, desired, offers, evicted): &Desired, ledger: &Ledger) {
         if *stamp < self.stamp {
             ledger.count("stale order refused");
             return;
         }
         self.stamp = *stamp;
         self.migrations.accept(offers);
+        (self.evicted, self.awaits_confirmation) = (evicted.clone(), false);
+        if self.has_ceph {
+            // Volumes that have failed over are unlinked. A stale guest keeps them open.
+            let is_listed = |uid: &Uuid| desired.iter().any(|object| identity(object).0 == *uid);
+            self.received.retain(|uid, _| is_listed(uid));
+            self.volumes.retain(is_listed);
+        }
         for new in desired.iter().chain(offers.iter().flat_map(|offer| &offer.incoming)) {
             let (uid, epoch, generation) = identity(new);
             let known = self.received.get(&uid);
@@ -200,6 +250,13 @@ impl Host {
 
     /// Reconciles the whole desired state. Guests are removed before volumes, and volumes are created before guests.
     fn reconcile(&mut self, ledger: &Ledger) {
+        if self.awaits_confirmation {
+            return;
+        }
+        // A guest that waits for Ceph is slow to stop.
+        if !self.evicted.is_empty() && self.rng.permille(80) {
+            self.guests.retain(|uid, _| !self.evicted.contains_key(uid));
+        }
         let mut received = std::mem::take(&mut self.received);
         for pass in ["guests go", "volumes", "guests come"] {
             for ReceivedDesired { desired, reconciled } in received.values_mut() {
@@ -270,6 +327,7 @@ impl Host {
             received.reconciled = false;
         }
         self.migrations.interrupt();
+        self.awaits_confirmation = self.has_ceph;
         ledger.count("host rebooted");
     }
 
@@ -277,6 +335,7 @@ impl Host {
         let reconciled = self.received.iter().filter(|(uid, received)| {
             received.reconciled && !self.migrations.holds(**uid, identity(&received.desired).1)
         });
+        let removed = self.evicted.iter().filter(|(uid, _)| !self.guests.contains_key(uid));
         reconciled
             .map(|(uid, received)| match &received.desired {
                 DesiredObject::Volume(volume) => ObjectReport::Volume(VolumeReport {
@@ -290,6 +349,7 @@ impl Host {
                 }),
                 DesiredObject::Instance(instance) => ObjectReport::Instance(self.instance(instance)),
             })
+            .chain(removed.map(|(uid, epoch)| removal_report(*uid, *epoch)))
             .collect()
     }
 
@@ -347,6 +407,22 @@ impl MigratingHost for Host {
         self.guests.remove(&uid);
         self.volumes.remove(&uid);
     }
+}
+
+/// Returns the report that the stale copy of an evicted instance is gone.
+fn removal_report(uid: Uuid, epoch: u64) -> ObjectReport {
+    ObjectReport::Instance(InstanceReport {
+        uid,
+        generation: 1,
+        epoch,
+        present: false,
+        failure: None,
+        running: false,
+        power_generation: 0,
+        off_cause: None,
+        awaits_restart: None,
+        silent: None,
+    })
 }
 
 fn identity(desired: &DesiredObject) -> (Uuid, u64, u64) {

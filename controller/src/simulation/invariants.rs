@@ -189,7 +189,8 @@ impl InvariantChecker {
         let newest = |uid: Uuid, of: fn(&Host) -> &BTreeMap<Uuid, u64>| {
             hosts.iter().filter_map(|host| of(host).get(&uid).copied()).max().unwrap_or_default()
         };
-        for host in hosts {
+        // The guests of a blocklisted host cannot write. Those of a frozen one may continue at any time.
+        for host in hosts.iter().filter(|host| !host.is_blocklisted) {
             for (uid, _) in host.guests.iter().filter(|(_, guest)| guest.running) {
                 let other = running.insert(*uid, &host.name);
                 ledger

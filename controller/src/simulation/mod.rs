@@ -16,6 +16,7 @@ mod clients;
 mod controller;
 mod digest;
 mod disk;
+mod failover;
 mod faults;
 mod hosts;
 mod invariants;
@@ -34,6 +35,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use ledger::Ledger;
 use world::World;
+
+/// The kind of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scenario {
+    /// Clients send requests while the controllers fail.
+    Requests,
+    /// Hosts with guests in Ceph fail too.
+    Failovers,
+}
 
 /// The result of one seed.
 pub(crate) struct RunResult {
@@ -55,12 +65,12 @@ fn is_loud() -> bool {
 }
 
 /// Runs one seed, with one bug planted or none.
-pub(crate) fn run(seed: u64, bug: Option<&'static str>) -> RunResult {
+pub(crate) fn run(scenario: Scenario, seed: u64, bug: Option<&'static str>) -> RunResult {
     rempart_model::plant(bug);
     rempart_wal::disk::plant(bug);
     let ledger = Ledger::default();
     let lived = catch_unwind(AssertUnwindSafe(|| {
-        World::new(seed, &ledger).map(|mut world| world.run()).map_err(|error| error.to_string())
+        World::new(scenario, seed, &ledger).map(|mut world| world.run()).map_err(|error| error.to_string())
     }));
     rempart_model::plant(None);
     rempart_wal::disk::plant(None);

@@ -11,12 +11,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use rempart_identity::Lane;
+use rempart_proto::agent::v1::FencingRequest;
 use tokio::sync::oneshot;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
+use uuid::Uuid;
 
 use super::clients::{ClientRequest, Reply};
+use super::failover::sessions::Heartbeat;
 use super::ledger::Ledger;
 use super::rng::Rng;
 use crate::raft::simulated::PendingResponse;
@@ -56,6 +59,10 @@ pub(super) enum Content {
     Request { call: u64, request: ClientRequest },
     /// The response to such a request.
     Response { call: u64, reply: Reply },
+    /// An agent's heartbeat, in a run with failovers.
+    Heartbeat(Box<Heartbeat>),
+    /// A leader's requests to an agent.
+    Fencing { session: Uuid, requests: Vec<FencingRequest> },
 }
 
 impl fmt::Display for Content {
@@ -69,6 +76,8 @@ impl fmt::Display for Content {
             Content::CallResponse { answer: Err(status), .. } => write!(f, "{status}"),
             Content::Request { .. } => f.write_str("ask"),
             Content::Response { .. } => f.write_str("told"),
+            Content::Heartbeat(_) => f.write_str("heartbeat"),
+            Content::Fencing { requests, .. } => write!(f, "{requests:?}"),
         }
     }
 }
@@ -350,7 +359,10 @@ impl NetworkState {
                 self.find_out(packet.from, packet.to, CALLEE_BREAKS_MS, Content::HungUp { call })
             }
             // The requester has its own timeout.
-            Content::Request { .. } | Content::Response { .. } => {}
+            Content::Request { .. }
+            | Content::Response { .. }
+            | Content::Heartbeat(_)
+            | Content::Fencing { .. } => {}
         }
     }
 

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::bugs::{OF_MIGRATIONS, QUICK, SLOW};
-use super::{RunResult, run, workflows};
+use super::bugs::{OF_FAILOVERS, OF_MIGRATIONS, QUICK, SLOW};
+use super::{RunResult, Scenario, run, workflows};
 
 /// Seeds of every ordinary run.
 const FIXED: [u64; 5] = [2, 7, 9, 12, 14];
@@ -60,6 +60,10 @@ const EXERCISED: [&str; 33] = [
     "workflow acknowledged",
 ];
 
+/// The seed with failovers of every ordinary run, and the events that it must cover.
+const FAILOVER_SEED: u64 = 1;
+const EXERCISED_OF_FAILOVERS: [&str; 3] = ["blocklisted", "failed over", "blocklist left"];
+
 /// Counter names of the faults (`faults.rs`). Every seed must hit at least one.
 const FAULTS: [&str; 16] = [
     "clock jump",
@@ -87,7 +91,7 @@ fn number(name: &str) -> Option<u64> {
 /// Runs a seed that must not violate any invariant.
 fn must_hold(seed: u64, counts: &mut BTreeMap<&'static str, u64>) -> Result<u64, String> {
     let started_at = Instant::now();
-    let RunResult { violation, counts: more, trace } = run(seed, None);
+    let RunResult { violation, counts: more, trace } = run(Scenario::Requests, seed, None);
     eprintln!(
         "seed {seed}: {} acknowledged, {} ms",
         more.get("acknowledged").unwrap_or(&0),
@@ -140,10 +144,43 @@ fn seeds_uphold_all_invariants() {
     assert!(only.is_some() || missed(&counts).is_empty(), "never exercised: {:?}", missed(&counts));
 }
 
+/// Runs a fixed seed. For every four of `REMPART_SIM_SEEDS`, it runs a fresh one; then also the fixed one again, to compare the traces.
+#[test]
+fn failovers_never_have_two_writers() {
+    let count = number("REMPART_SIM_SEEDS").unwrap_or(FRESH) / 4;
+    let fresh = (0..count).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
+    let seeds: Vec<u64> = match number("REMPART_SIM_SEED") {
+        Some(seed) => vec![seed],
+        None => {
+            [FAILOVER_SEED].into_iter().chain((count > 0).then_some(FAILOVER_SEED)).chain(fresh).collect()
+        }
+    };
+    let mut traces = BTreeMap::new();
+    for seed in seeds {
+        let started_at = Instant::now();
+        let RunResult { violation, counts, trace } = run(Scenario::Failovers, seed, None);
+        eprintln!("seed {seed}: {} ms, {counts:?}", started_at.elapsed().as_millis());
+        if let Some((violation, events)) = violation {
+            panic!(
+                "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test -p \
+                 rempart-controller --lib simulation::tests::failovers -- --nocapture",
+                events.join("\n  ")
+            );
+        }
+        assert_eq!(*traces.entry(seed).or_insert(trace), trace, "seed {seed} gives two different runs");
+        let missed: Vec<_> =
+            EXERCISED_OF_FAILOVERS.iter().filter(|event| !counts.contains_key(*event)).collect();
+        assert!(
+            seed != FAILOVER_SEED || missed.is_empty(),
+            "never exercised: {missed:?}; choose another FAILOVER_SEED"
+        );
+    }
+}
+
 #[test]
 fn same_seed_gives_the_same_run() {
     for seed in FIXED.into_iter().take(1) {
-        let traces = [(); 2].map(|()| run(seed, None).trace);
+        let traces = [(); 2].map(|()| run(Scenario::Requests, seed, None).trace);
         assert_eq!(traces[0], traces[1], "seed {seed}");
     }
 }
@@ -154,8 +191,12 @@ fn find(bug: &'static str) -> Result<String, String> {
     let needs_migrations = OF_MIGRATIONS.contains(&bug);
     let first = if needs_migrations { MIGRATION_BUGS_FOUND_BY } else { FOUND_BY };
     let others = (1..).filter(|seed| !needs_migrations || workflows::are_in_run(*seed));
+    let (scenario, first) = match OF_FAILOVERS.iter().find(|(name, _)| *name == bug) {
+        Some((_, seed)) => (Scenario::Failovers, vec![*seed]),
+        None => (Scenario::Requests, first.to_vec()),
+    };
     for seed in first.into_iter().chain(others.take(SEEDS_PER_BUG)) {
-        if let Some((violation, _)) = run(seed, Some(bug)).violation {
+        if let Some((violation, _)) = run(scenario, seed, Some(bug)).violation {
             let (ms, line) =
                 (started_at.elapsed().as_millis(), violation.lines().next().unwrap_or_default().to_owned());
             return Ok(format!("| `{bug}` | {seed} | {ms} ms | {line} |"));
@@ -183,11 +224,24 @@ fn planted_migration_bugs_are_found() {
     must_find(&OF_MIGRATIONS[..2]);
 }
 
+#[test]
+fn planted_failover_bugs_are_found() {
+    must_find(&OF_FAILOVERS.map(|(bug, _)| bug));
+}
+
 /// Takes several minutes; part of `make sim`. `REMPART_SIM_BUG` selects a single bug.
 #[test]
 #[ignore = "takes minutes: make soak PART=planted-bugs"]
 fn every_planted_bug_is_found() {
     let only = std::env::var("REMPART_SIM_BUG").ok();
     let wanted = |bug: &&str| only.as_deref().is_none_or(|only| only == *bug);
-    must_find(&QUICK.into_iter().chain(OF_MIGRATIONS).chain(SLOW).filter(wanted).collect::<Vec<_>>());
+    must_find(
+        &QUICK
+            .into_iter()
+            .chain(OF_MIGRATIONS)
+            .chain(OF_FAILOVERS.map(|(bug, _)| bug))
+            .chain(SLOW)
+            .filter(wanted)
+            .collect::<Vec<_>>(),
+    );
 }

@@ -21,9 +21,11 @@ use tonic::body::Body;
 use crate::raft::simulated::{self, Environment, Pause, PendingResponse, RandomPurpose};
 use crate::store::simulated::MemoryDatabase;
 
+use super::Scenario;
 use super::clients::{Client, ClientRequest};
 use super::controller::{Controller, SharedSetup};
 use super::disk::Disks;
+use super::failover::{self, FencingAgents};
 use super::faults::FaultInjector;
 use super::hosts::Host;
 use super::invariants::{InvariantChecker, check_history};
@@ -37,7 +39,7 @@ use super::workflows;
 /// Duration of one step.
 pub(super) const STEP_MS: u64 = 10;
 /// Time allowed for bootstrap and setup.
-const SETUP_MS: u64 = 40_000;
+pub(super) const SETUP_MS: u64 = 40_000;
 /// Duration of the fault phase.
 const FAULTS_MS: u64 = 20_000;
 /// Time for which clients keep sending requests after the fault phase.
@@ -130,8 +132,9 @@ pub(super) struct World {
     /// Controllers that were removed, or are being removed.
     pub(super) left: BTreeSet<u64>,
     pub(super) hosts: Vec<Host>,
-    clients: Vec<Client>,
-    invariants: InvariantChecker,
+    pub(super) clients: Vec<Client>,
+    pub(super) fencing: FencingAgents,
+    pub(super) invariants: InvariantChecker,
     setup: SharedSetup,
     under_load: bool,
     /// Controllers whose disk was full, and which may therefore stop by themselves.
@@ -150,7 +153,7 @@ impl Drop for World {
 }
 
 impl World {
-    pub(super) fn new(seed: u64, ledger: &Ledger) -> io::Result<World> {
+    pub(super) fn new(scenario: Scenario, seed: u64, ledger: &Ledger) -> io::Result<World> {
         let network = Network::new(seed, ledger.clone());
         let ground = Rc::new(SimEnvironment {
             network: network.clone(),
@@ -164,10 +167,11 @@ impl World {
         });
         simulated::set_environment(Some(ground.clone()));
         let members: BTreeMap<u64, String> = (1..=3).map(|id| (id, address(id))).collect();
-        let common = SharedSetup { ledger: ledger.clone(), network: network.clone(), members };
+        let common = SharedSetup { scenario, ledger: ledger.clone(), network: network.clone(), members };
         let mut scripts: Vec<_> = (0..CLIENTS).map(|_| Vec::new()).collect();
         scripts[0] = script();
-        for number in 1..=HOSTS {
+        let host_count = if scenario == Scenario::Failovers { failover::HOSTS } else { HOSTS };
+        for number in 1..=host_count {
             let overcommit = json!({"vcpuPercent": 150, "memoryPercent": 100, "diskPercent": 100});
             let host = Urn::global(Kind::Host, format!("h{number}").as_str());
             scripts[0].push((host, json!({"zone": "a", "overcommit": overcommit}), true));
@@ -175,8 +179,9 @@ impl World {
         let clients =
             scripts.into_iter().zip(FIRST_CLIENT_ADDRESS..).map(|(script, at)| Client::new(at, seed, script));
         let clients = clients.chain([Client::reader(FIRST_CLIENT_ADDRESS + CLIENTS, seed)]).collect();
-        let hosts =
-            (1..=HOSTS).map(|at| Host::new(FIRST_CLIENT_ADDRESS + 50 + at, seed, format!("h{at}"))).collect();
+        let hosts = (1..=host_count)
+            .map(|at| Host::new(FIRST_CLIENT_ADDRESS + 50 + at, seed, format!("h{at}")))
+            .collect();
         Ok(World {
             ledger: ledger.clone(),
             network,
@@ -190,6 +195,7 @@ impl World {
             left: BTreeSet::new(),
             hosts,
             clients,
+            fencing: FencingAgents::default(),
             invariants: InvariantChecker::default(),
             setup: common,
             under_load: false,
@@ -201,8 +207,11 @@ impl World {
 
     /// Runs the simulation from bootstrap to convergence. Ends early at the first violation.
     pub(super) fn run(&mut self) {
-        if !self.run_until(SETUP_MS, |world| world.clients.iter().all(Client::is_set_up)) {
+        if !self.run_until(SETUP_MS, World::is_set_up) {
             return self.ledger.violated(|| "no client completed its setup".to_owned());
+        }
+        if self.setup.scenario == Scenario::Failovers {
+            return self.run_failovers(self.environment.seed);
         }
         if workflows::are_in_run(self.environment.seed) {
             self.commands.extend(workflows::upgrades());
@@ -212,7 +221,7 @@ impl World {
             self.clients.iter_mut().for_each(|client| client.sends_workflows = true);
             self.hosts.iter_mut().for_each(Host::enable_migrations);
             self.clients.push(Client::operator(FIRST_CLIENT_ADDRESS + CLIENTS + 1, self.environment.seed));
-            if !self.run_until(SETUP_MS, |world| world.clients.iter().all(Client::is_set_up)) {
+            if !self.run_until(SETUP_MS, World::is_set_up) {
                 return self.ledger.violated(|| "the operator did not complete its setup".to_owned());
             }
         }
@@ -228,6 +237,15 @@ impl World {
         self.log_event("healed");
         self.run_until(AFTER_MS, |_| false);
         self.under_load = false;
+        self.converge();
+    }
+
+    pub(super) fn is_set_up(&self) -> bool {
+        self.clients.iter().all(Client::is_set_up)
+    }
+
+    /// Runs without faults until the desired state is reached, and makes the final checks.
+    pub(super) fn converge(&mut self) {
         let settled = self.run_until(END_MS, |world| world.unconverged().is_none());
         if !settled {
             let why = self.unconverged().unwrap_or_default();
@@ -238,7 +256,7 @@ impl World {
         self.log_event("at rest");
     }
 
-    fn run_until(&mut self, within_ms: u64, reached: impl Fn(&World) -> bool) -> bool {
+    pub(super) fn run_until(&mut self, within_ms: u64, reached: impl Fn(&World) -> bool) -> bool {
         let end_ms = self.now_ms() + within_ms;
         while self.now_ms() < end_ms {
             if self.ledger.violation().is_some() || reached(&*self) {
@@ -262,7 +280,7 @@ impl World {
         self.databases.keys().copied().filter(|id| !self.left.contains(id)).collect()
     }
 
-    fn step(&mut self) {
+    pub(super) fn step(&mut self) {
         let now_ms = self.now_ms() + STEP_MS;
         self.environment.now_ms.set(now_ms);
         self.network.set_now(now_ms);
@@ -294,6 +312,7 @@ impl World {
             host.step(now_ms, &members, &self.network, &self.ledger);
         }
         migrations::step(&mut self.hosts, &mut self.rng, self.under_load, &self.ledger);
+        self.step_fencing(now_ms, &members);
         self.operate(now_ms, &members);
         self.check_invariants();
     }
@@ -439,7 +458,9 @@ impl World {
                 return Some(format!("on {id} the voters are {voters:?}, to be {members:?}"));
             }
         }
-        self.invariants.unconverged(&self.hosts).or_else(|| migrations::unconverged(&self.invariants.newest))
+        self.unlifted_fence()
+            .or_else(|| self.invariants.unconverged(&self.hosts))
+            .or_else(|| migrations::unconverged(&self.invariants.newest))
     }
 }
 
