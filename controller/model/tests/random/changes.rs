@@ -2,10 +2,11 @@
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
+use rempart_api::failover::FailoverPriority;
 use rempart_api::{Kind, Urn, protection};
 use rempart_model::{
-    BatchStep, Command, Detail, HardwareDisk, InstanceDetail, MigrationCommand, Object, ObjectChange,
-    ObjectReport, OffCause, PendingChange, PowerAction, Spec, State,
+    BatchStep, Command, Detail, FailoverStep, HardwareDisk, InstanceDetail, MigrationCommand, Object,
+    ObjectChange, ObjectReport, OffCause, PendingChange, PowerAction, Spec, State,
 };
 
 /// An applied entry, with the states around it.
@@ -43,6 +44,23 @@ impl AppliedEntry<'_> {
     fn steps(&self, urn: &Urn) -> Vec<&BatchStep> {
         let Command::Batch(batch) = self.command else { return Vec::new() };
         batch.steps.iter().filter(|step| step.urn() == urn).collect()
+    }
+
+    /// Returns whether the entry is an evacuation, and if so whether a recovery is its cause.
+    fn evacuation(&self) -> Option<bool> {
+        let Command::Failover(command) = self.command else { return None };
+        if let FailoverStep::Evacuate { recovery, .. } = command.step { Some(recovery) } else { None }
+    }
+
+    /// Returns whether a recovery deletes `urn` because it is a snapshot or an unfinished backup of a local volume.
+    fn loses_snapshot(&self, urn: &Urn) -> bool {
+        let members = match self.before.get(urn).map(|object| &object.detail) {
+            Some(Detail::Snapshot(snapshot)) => &snapshot.volumes,
+            Some(Detail::Backup(backup)) if backup.stored_bytes.is_none() => &backup.kept,
+            _ => return false,
+        };
+        let mut volumes = members.iter().filter_map(|member| self.before.by_uid(member.uid));
+        self.evacuation() == Some(true) && volumes.any(|volume| volume.pool().is_none())
     }
 
     fn requests_deletion(&self, urn: &Urn) -> bool {
@@ -91,7 +109,10 @@ impl AppliedEntry<'_> {
             !is_protected || self.steps(urn).iter().any(unprotects),
             "{urn} is deleted despite its protection"
         );
-        assert!(self.requests_deletion(urn) || self.discards(urn), "{urn} is deleted without a request");
+        assert!(
+            self.requests_deletion(urn) || self.discards(urn) || self.loses_snapshot(urn),
+            "{urn} is deleted without a request"
+        );
         None
     }
 
@@ -125,12 +146,16 @@ impl AppliedEntry<'_> {
             Command::WindDown(_) => (0, 1),
             // A migration or drain stops, resizes and starts its instance, or gives it a volume.
             _ if self.continues_migration(before) => (0, 4),
+            // A volume that an instance waits for may arrive with an evacuation.
+            Command::Failover(_) if urn.kind() == Kind::Instance => (0, 2),
+            // After a restore, an instance waits for its volumes that have moved since the backup.
+            Command::Resume(_) if urn.kind() == Kind::Instance => (0, 1),
             // The change and the start that follows it count as one request each.
             Command::Report(_) if pending(before).is_some() => (0, 2),
             // Unlike a PUT, a start or a deletion may have nothing to do.
             _ => (steps.iter().filter(|step| matches!(step, BatchStep::Put(_))).count(), steps.len()),
         };
-        let most = most + usize::from(self.discards(urn));
+        let most = most + usize::from(self.discards(urn) || self.loses_snapshot(urn));
         let raised = usize::try_from(after.resource_version - before.resource_version).unwrap();
         assert!(
             (least..=most).contains(&raised),
@@ -140,13 +165,25 @@ impl AppliedEntry<'_> {
         assert_eq!(before.created_at, after.created_at, "{urn}");
     }
 
-    /// Checks that an object stays on its host unless a migration hands it over, and a disk in its slot.
+    /// Checks that an object stays on its host unless a migration hands it over or the host is fenced, and a disk in its slot.
     fn check_assignment(&self, before: &Object, after: &Object) {
         let urn = &after.urn;
         if let (Some(old), Some(new)) = (before.placement(), after.placement()) {
             let is_handed_over = matches!(self.command, Command::Migration(_))
                 && before.incoming().is_some_and(|incoming| incoming.placement == *new);
-            assert!(old == new || is_handed_over, "{urn} moved from {old:?} to {new:?}");
+            let is_evacuated = self.evacuation().is_some() && self.before.fence_of(&old.host).is_some();
+            // A migration that a fence cuts short gives its members a new epoch.
+            let is_renewed = matches!(self.command, Command::Migration(_)) && old.host == new.host;
+            // A restored cluster follows the moves since its backup.
+            let is_followed = matches!(self.command, Command::Compare(_));
+            // A pooled volume that no guest uses goes to the host of its next user.
+            let is_user = |user: &Object| {
+                user.urn.kind() == Kind::Instance && user.placement().is_some_and(|at| at.host == old.host)
+            };
+            let is_idle = before.pool().is_some() && !self.before.referrers(urn).any(|user| is_user(user));
+            let is_superseded =
+                (is_evacuated || is_renewed || is_followed || is_idle) && new.epoch > old.epoch;
+            assert!(old == new || is_handed_over || is_superseded, "{urn} moved from {old:?} to {new:?}");
         }
         // One PUT of a batch may detach a volume, and the next attach it again.
         let puts = self.steps(urn).into_iter().filter(|step| matches!(step, BatchStep::Put(_))).count();
@@ -213,6 +250,10 @@ impl AppliedEntry<'_> {
             Command::Instance(command) => command.action == InstanceAction::Stop,
             Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),
             Command::WindDown(_) => true,
+            Command::Failover(_) => {
+                FailoverPriority::of(&object.extensions) == Some(FailoverPriority::Off)
+                    || self.changes.iter().filter_map(|change| change.after.as_deref()).any(is_lost)
+            }
             Command::Migration(command) => {
                 **command == MigrationCommand::ShutDown(object.uid)
                     || self.after.is_suspended(object.urn.tenant())
@@ -240,6 +281,11 @@ fn instance(object: &Object) -> Option<&InstanceDetail> {
         Detail::Instance(instance) => Some(instance),
         _ => None,
     }
+}
+
+/// Returns whether `object` is a volume whose data was missing after a restore, or was lost with its host.
+pub(crate) fn is_lost(object: &Object) -> bool {
+    matches!(&object.detail, Detail::Volume(volume) if volume.gone)
 }
 
 /// Returns the change that waits for an instance's guest to stop.

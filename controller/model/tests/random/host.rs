@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use rempart_api::Timestamp;
 use rempart_model::{
     DesiredInstance, DesiredObject, DesiredVolume, Failure, InstanceReport, InventoryItem, InventoryKind,
-    ObjectReport, OffCause, SnapshotsReport, State, TakenSnapshot, VolumeReport,
+    MovedVolume, ObjectReport, OffCause, SnapshotsReport, State, TakenSnapshot, VolumeReport,
+    is_epoch_of_a_move,
 };
 use uuid::Uuid;
 
@@ -22,6 +23,8 @@ struct Guest {
     ended: Option<OffCause>,
     /// The host has rebooted since the guest was last started.
     rebooted: bool,
+    /// The volumes that it has open while it runs.
+    disks: Vec<Uuid>,
 }
 
 /// The state of a simulated host.
@@ -36,6 +39,15 @@ pub(crate) struct SimulatedHost {
     /// Objects whose desired state predates a restore of the cluster. Their generations may decrease until they are resynchronised.
     of_before: BTreeSet<Uuid>,
     migrations: MigrationRecords,
+    /// The instances that have failed over to other hosts, with the epoch under which to remove them.
+    evicted: BTreeMap<Uuid, u64>,
+    /// The host does not reach the controllers.
+    pub(crate) is_silent: bool,
+    pub(crate) is_off: bool,
+    /// Ceph refuses the host, so its guests cannot write.
+    pub(crate) is_blocklisted: bool,
+    /// The fences for which it has left the blocklist.
+    pub(crate) lifted: BTreeSet<u64>,
 }
 
 fn uid_and_epoch(desired: &DesiredObject) -> (Uuid, u64) {
@@ -43,6 +55,22 @@ fn uid_and_epoch(desired: &DesiredObject) -> (Uuid, u64) {
         DesiredObject::Volume(volume) => (volume.uid, volume.epoch),
         DesiredObject::Instance(instance) => (instance.uid, instance.epoch),
     }
+}
+
+/// Returns the report that the stale copy of an evicted instance is gone.
+fn removal_report(uid: Uuid, epoch: u64) -> ObjectReport {
+    ObjectReport::Instance(InstanceReport {
+        uid,
+        generation: 1,
+        epoch,
+        present: false,
+        failure: None,
+        running: false,
+        power_generation: 0,
+        off_cause: None,
+        awaits_restart: None,
+        silent: None,
+    })
 }
 
 impl MigratingHost for SimulatedHost {
@@ -84,6 +112,11 @@ impl MigratingHost for SimulatedHost {
 impl SimulatedHost {
     /// Receives the desired state of the objects that `heard` selects.
     pub(crate) fn receive(&mut self, state: &State, host: &str, selected: impl Fn(usize) -> bool) {
+        self.evicted = state.fence_of(host).map(|fence| fence.evicted.clone()).unwrap_or_default();
+        for (uid, epoch) in &self.evicted {
+            let last = self.ledger.remove(uid).map(|(desired, _)| uid_and_epoch(&desired).1);
+            assert!(last < Some(*epoch), "the agent would ignore the eviction of {uid} as outdated");
+        }
         // The migrations arrive in one message with their members.
         let offers = offers(state, host);
         self.migrations.accept(&offers);
@@ -108,8 +141,29 @@ impl SimulatedHost {
         }
     }
 
+    /// Forgets the objects that have left the host, and removes their volumes, as an operator does with orphans. Guests stay.
+    pub(crate) fn drop_moved_objects(&mut self, state: &State, host: &str) {
+        let is_own = |uid: &Uuid| {
+            state.on_host(host).any(|object| object.uid == *uid) || state.is_in_unfinished_migration(*uid)
+        };
+        self.ledger.retain(|uid, _| is_own(uid));
+        self.volumes.retain(is_own);
+    }
+
+    /// Checks that no finished migration holds an object that is placed on the host. The agent would never run it.
+    pub(crate) fn check_nothing_is_stranded(&self, state: &State, host: &str) {
+        for object in state.on_host(host).filter(|object| !state.is_in_unfinished_migration(object.uid)) {
+            let is_held = state.desired(object).is_some_and(|desired| self.is_held(&desired));
+            assert!(!is_held, "{} is held on {host} by a migration that has finished", object.urn);
+        }
+    }
+
     /// Realises the desired state as far as possible.
     pub(crate) fn work(&mut self) {
+        if self.is_off {
+            return;
+        }
+        self.guests.retain(|uid, _| !self.evicted.contains_key(uid));
         let mut ledger = std::mem::take(&mut self.ledger);
         // Remove guests before volumes, and create volumes before guests.
         for pass in ["remove guests", "volumes", "guests"] {
@@ -150,6 +204,10 @@ impl SimulatedHost {
         self.guests.iter().filter(|(_, guest)| guest.running).map(|(uid, _)| *uid)
     }
 
+    pub(crate) fn open_volumes(&self) -> impl Iterator<Item = Uuid> {
+        self.guests.values().filter(|guest| guest.running).flat_map(|guest| guest.disks.iter().copied())
+    }
+
     fn run(&mut self, instance: &DesiredInstance) {
         assert!(instance.hardware.disks.iter().all(|disk| disk.serial().len() == 20));
         let guest = self.guests.entry(instance.uid).or_default();
@@ -163,11 +221,13 @@ impl SimulatedHost {
         } else if instance.power.on && guest.rebooted {
             (guest.running, guest.rebooted) = (true, false);
         }
+        guest.disks = instance.hardware.disks.iter().map(|disk| disk.volume).collect();
     }
 
     /// Records that the cluster was restored from a backup.
     pub(crate) fn outlive(&mut self) {
         self.of_before = self.ledger.keys().copied().collect();
+        self.evicted.clear();
     }
 
     /// Returns whether an instance's guest is running, or `None` if there is no such guest.
@@ -209,6 +269,10 @@ impl SimulatedHost {
                 }
             };
             let mut known = item(*uid, kind, here, !present);
+            if let DesiredObject::Volume(volume) = desired {
+                known.moved =
+                    is_epoch_of_a_move(volume.epoch).then(|| MovedVolume { pool: volume.pool.clone() });
+            }
             if let (DesiredObject::Instance(instance), Some(guest)) = (desired, self.guests.get(uid))
                 && !guest.running
             {
@@ -234,9 +298,14 @@ impl SimulatedHost {
         let mut any = false;
         for guest in self.guests.values_mut() {
             any |= guest.running;
-            *guest = Guest { running: false, executed: guest.executed, ended: None, rebooted: true };
+            *guest = Guest { executed: guest.executed, rebooted: true, ..Guest::default() };
         }
         any
+    }
+
+    pub(crate) fn power_off(&mut self) {
+        self.reboot();
+        (self.is_off, self.is_silent) = (true, true);
     }
 
     /// Returns reports for the processed objects that `said` selects.
@@ -246,6 +315,7 @@ impl SimulatedHost {
             .iter()
             .filter(|(_, (desired, reconciled))| *reconciled && !self.is_held(desired))
             .enumerate();
+        let removed = self.evicted.iter().filter(|(uid, _)| !self.guests.contains_key(uid));
         reconciled
             .filter(|(position, _)| selected(*position))
             .map(|(_, (uid, (desired, _)))| match desired {
@@ -260,6 +330,7 @@ impl SimulatedHost {
                 }),
                 DesiredObject::Instance(instance) => ObjectReport::Instance(self.instance(instance)),
             })
+            .chain(removed.map(|(uid, epoch)| removal_report(*uid, *epoch)))
             .collect()
     }
 

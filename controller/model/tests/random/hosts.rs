@@ -5,7 +5,7 @@ use rempart_api::{Kind, Urn};
 use rempart_model::{Allocation, Detail, Object, ObjectChange, Spec, State};
 
 /// Checks the placements that an entry made. A host that has shrunk may be over capacity, but then nothing may be added to it.
-pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectChange]) {
+pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectChange], is_evacuation: bool) {
     for change in changes {
         let Some(object) = &change.after else { continue };
         let Some(placement) = object.placement() else { continue };
@@ -14,7 +14,9 @@ pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectC
             check_limits(host, before.allocated(target), after.allocated(target));
         }
         let host = before.get(&Urn::global(Kind::Host, &placement.host)).expect("it was there before");
-        let placed = change.before.as_ref().and_then(|before| before.placement()).is_none();
+        let old = change.before.as_ref().and_then(|before| before.placement());
+        let is_evacuated = old.is_some_and(|old| old.host != placement.host) && is_evacuation;
+        let placed = old.is_none() || is_evacuated;
         if placed && object.urn.kind() == Kind::Instance {
             check_schedulable(host, &object.urn);
         }
@@ -26,7 +28,11 @@ fn check_schedulable(host: &Object, instance: &Urn) {
     let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail) else { panic!("no host") };
     let revoked = detail.identity.as_ref().is_some_and(|identity| identity.revoked_at.is_some());
     let schedulable = !spec.cordoned && !revoked && detail.reachable && detail.report.hypervisor.available;
-    assert!(schedulable, "{instance} was placed on {}: {spec:?} {detail:?}", host.urn);
+    assert!(
+        schedulable && detail.fence.is_none(),
+        "{instance} was placed on {}: {spec:?} {detail:?}",
+        host.urn
+    );
 }
 
 fn check_limits(host: &Object, before: Allocation, after: Allocation) {

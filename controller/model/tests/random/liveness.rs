@@ -18,7 +18,7 @@ const ROUNDS: usize = 3;
 const ROUNDS_WITH_COPIES: usize = 12;
 
 /// The maximum with migrations, which take about six rounds each and may be queued.
-const ROUNDS_WITH_MIGRATIONS: usize = 60;
+pub(crate) const ROUNDS_WITH_MIGRATIONS: usize = 60;
 
 /// Makes all hosts reachable, healthy and large, and checks that the system converges.
 pub(crate) fn recover(world: &mut World) {
@@ -51,6 +51,7 @@ pub(crate) fn recover(world: &mut World) {
     let rounds = if world.has_migrations { ROUNDS_WITH_MIGRATIONS } else { rounds };
     for _ in 0..rounds {
         let before = world.log.state.clone();
+        world.lead_failovers();
         world.lead_migrations();
         while world.wind_down() {}
         for _ in 0..world.log.state.waiting().count() {
@@ -69,6 +70,9 @@ pub(crate) fn recover(world: &mut World) {
     assert!(world.log.state.objects().eq(settled.iter()), "it never comes to rest");
     if world.has_migrations {
         world.check_migrations_ended();
+    }
+    if world.has_failovers {
+        world.check_fences_lifted();
     }
     check_converged(world);
 }

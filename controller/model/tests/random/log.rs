@@ -7,13 +7,13 @@ use rempart_api::action::InstanceAction;
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 use rempart_model::{
     Answer, ApplyResult, Command, CoreState, DesiredInstance, DesiredObject, DesiredVolume, ENVELOPE_FORMAT,
-    Envelope, Object, ObjectChange, Outcome, PowerAction, RecordedAnswer, State, ViewOptions, view,
-    view_context,
+    Envelope, HostAction, Object, ObjectChange, Outcome, PowerAction, RecordedAnswer, State, ViewOptions,
+    view, view_context,
 };
 use uuid::Uuid;
 
 use crate::changes::AppliedEntry;
-use crate::hosts;
+use crate::{failover, hosts};
 
 /// Views are compared only once in this many entries, because rendering all of them is expensive.
 const VIEW_CHECK_INTERVAL: usize = 16;
@@ -152,7 +152,10 @@ impl Log {
         self.entries.push(Some(bytes));
         self.outcomes.push(answered);
         assert_eq!(admitted, applied.outcome, "admission and apply returned different outcomes");
-        self.state.check();
+        // This is the most expensive check. Without changes, only the rollback of a batch is likely to damage an index.
+        if !applied.changes.is_empty() || matches!(envelope.command, Command::Batch(_)) || crate::is_soak() {
+            self.state.check();
+        }
         if applied.outcome.is_err() || applied.repeated {
             assert!(applied.changes.is_empty());
             assert!(self.state.objects().zip(&before).all(|(after, before)| Arc::ptr_eq(after, before)));
@@ -167,7 +170,8 @@ impl Log {
         self.check_tokens(envelope, &applied);
         // These commands record objects that already exist on a host, regardless of its capacity.
         if !matches!(envelope.command, Command::Compare(_) | Command::Adopt(_)) {
-            hosts::check_placements(&state_before, &self.state, &applied.changes);
+            let is_evacuation = matches!(envelope.command, Command::Failover(_));
+            hosts::check_placements(&state_before, &self.state, &applied.changes, is_evacuation);
         }
         self.projection.take(index, envelope.request_id, &applied);
         assert!(
@@ -263,7 +267,8 @@ impl Log {
                 (false, _) => note("put updated"),
             },
             (Ok(_), Command::Found(_)) => note("found"),
-            (Ok(_), Command::Put(_) | Command::Create(_) | Command::Failover(_)) => {}
+            (Ok(_), Command::Put(_) | Command::Create(_)) => {}
+            (Ok(_), Command::Failover(command)) => note(failover::event(&command.step, &applied.changes)),
             (Ok(_), Command::Delete(delete)) if delete.urn.kind() == Kind::Host => note("host removed"),
             (Ok(_), Command::Delete(_)) => note("delete"),
             (Ok(_), Command::Power(power)) => note(match power.action {
@@ -288,7 +293,11 @@ impl Log {
             (Ok(_), Command::Enrol(_)) => note("enrol"),
             (Ok(_), Command::Redeem(_)) => note("redeem"),
             (Ok(_), Command::Capture(_)) => note("capture"),
-            (Ok(_), Command::Host(_)) => note("host action"),
+            (Ok(_), Command::Host(command)) => note(match command.action {
+                HostAction::Fence => "confirmed off",
+                HostAction::Recover => "recovery requested",
+                _ => "host action",
+            }),
             (Ok(_), Command::WindDown(_)) => note("wind down"),
             (Ok(_), Command::Replica(_)) => note("replica"),
             (Ok(_), Command::Upgrade(_)) => note("upgrade"),
@@ -396,7 +405,7 @@ const REFUSALS: [(&str, &str); 10] = [
 ];
 
 /// Returns whether an object's generation or epoch was raised, and whether the host's work is unchanged. The comparison ignores power (which
-/// has its own generation), fields used only for logs or adoption, and volumes that are being deleted.
+/// has its own generation), fields used only for logs, adoption or after a boot, and volumes that are being deleted.
 fn compared(before: &DesiredObject, after: &DesiredObject) -> (bool, bool) {
     match (before, after) {
         (DesiredObject::Volume(before), DesiredObject::Volume(after)) => {
@@ -405,9 +414,10 @@ fn compared(before: &DesiredObject, after: &DesiredObject) -> (bool, bool) {
             (after.generation > generation || after.epoch > before.epoch, work == *before || !after.present)
         }
         (DesiredObject::Instance(before), DesiredObject::Instance(after)) => {
-            let DesiredInstance { generation, request_id, ref origin, ref power, .. } = **before;
+            let DesiredInstance { generation, request_id, ref origin, ref power, fails_over, .. } = **before;
             let (origin, power) = (origin.clone(), power.clone());
-            let work = DesiredInstance { generation, request_id, origin, power, ..(**after).clone() };
+            let work =
+                DesiredInstance { generation, request_id, origin, power, fails_over, ..(**after).clone() };
             (after.generation > generation || after.epoch > before.epoch, work == **before)
         }
         _ => (false, false),

@@ -4,6 +4,7 @@
 
 mod adoption;
 mod changes;
+mod failover;
 mod host;
 mod hosts;
 mod liveness;
@@ -17,11 +18,13 @@ mod world;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::iter::once;
 
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy};
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 
+use crate::failover::failover_operation;
 use crate::migration::migration_operation;
 use crate::operation::{Operation, network_operation, operation};
 use crate::workflow::workflow_operation;
@@ -29,20 +32,26 @@ use crate::world::World;
 
 /// Random logs of all operations in an ordinary run. The other tests run a fraction of that; `PROPTEST_CASES` overrides all.
 const CASES: u32 = 128;
-/// Maximum number of runs to try until all expected events have been covered.
-const RUNS_MAX: usize = 8;
+/// Random logs in each additional run, while an expected event has not occurred.
+const EXTRA_CASES: u32 = 4;
+/// Maximum number of additional random logs, as a multiple of the ordinary number.
+const EXTRA_FACTOR: u32 = 8;
 /// Longest random log.
 const LENGTH: usize = 150;
 /// Longest random log with workflows, whose entries create several resources each.
 const LENGTH_WITH_WORKFLOWS: usize = 100;
 
+/// Returns whether `PROPTEST_CASES` is set, as in `make soak PART=model`. Such a run skips no check.
+fn is_soak() -> bool {
+    std::env::var_os("PROPTEST_CASES").is_some()
+}
+
 fn config(cases: u32) -> ProptestConfig {
-    let default = ProptestConfig::default();
     ProptestConfig {
-        cases: if std::env::var_os("PROPTEST_CASES").is_some() { default.cases } else { cases },
+        cases,
         max_shrink_iters: 4_000,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/random/regressions.txt"))),
-        ..default
+        ..ProptestConfig::default()
     }
 }
 
@@ -55,6 +64,9 @@ fn run_scenario(mut world: World, operations: &[Operation]) -> World {
         }
         world.perform(operation);
         world.check_copies();
+    }
+    if world.has_failovers {
+        world.check_recovery();
     }
     liveness::recover(&mut world);
     world.log.check_replay();
@@ -72,8 +84,9 @@ fn run<L: std::fmt::Debug>(
 ) {
     let accepted = RefCell::new(BTreeMap::<&'static str, usize>::new());
     let mut missed = Vec::new();
-    for _ in 0..RUNS_MAX {
-        let result = TestRunner::new(config(cases)).run(&lives, |one| {
+    let first = if is_soak() { ProptestConfig::default().cases } else { cases };
+    for count in once(first).chain((0..cases * EXTRA_FACTOR / EXTRA_CASES).map(|_| EXTRA_CASES)) {
+        let result = TestRunner::new(config(count)).run(&lives, |one| {
             for (label, count) in live(one) {
                 *accepted.borrow_mut().entry(label).or_default() += count;
             }
@@ -86,7 +99,8 @@ fn run<L: std::fmt::Debug>(
         missed =
             expected.iter().filter(|label| accepted.get(*label).is_none_or(|count| *count == 0)).collect();
         // A shortened run is for debugging one failure, so skip the coverage check.
-        if missed.is_empty() || config(cases).cases < cases {
+        if missed.is_empty() || first < cases {
+            eprintln!("{accepted:?}");
             return;
         }
     }
@@ -120,6 +134,22 @@ fn random_workflow_logs_keep_invariants() {
 fn random_migration_logs_keep_invariants() {
     let logs = vec(migration_operation(), 1..=LENGTH_WITH_WORKFLOWS);
     run(CASES / 10, logs, |log| count_events(World::with_migrations(), &log), &migration::EXERCISED);
+}
+
+#[test]
+fn random_failover_logs_keep_invariants() {
+    let logs = vec(failover_operation(), 1..=LENGTH_WITH_WORKFLOWS);
+    run(CASES / 10, logs, |log| count_events(World::with_failovers(), &log), &failover::EXERCISED);
+}
+
+#[test]
+fn random_restores_survive_failovers() {
+    let length = LENGTH_WITH_WORKFLOWS;
+    let lives = (vec(failover_operation(), 1..=length), 0..length / 2, 0..length / 2);
+    let scenario = |(operations, backup, restore): (Vec<Operation>, usize, usize)| {
+        restore::run_scenario(World::with_failovers(), &operations, backup, restore)
+    };
+    run(CASES / 20, lives, scenario, &failover::EXERCISED_OF_RESTORES);
 }
 
 #[test]

@@ -15,6 +15,7 @@ use rempart_model::{
 use serde_json::json;
 
 use self::protocol::{MigratingHost as _, PeerLink};
+use crate::changes::is_lost;
 use crate::operation::Operation;
 use crate::spec::name_of_host;
 use crate::workflow::{WorkflowOperation, existing, workflow_operation};
@@ -213,8 +214,10 @@ impl World {
 
     pub(crate) fn step_migrations(&mut self, name: &str, link: PeerLink) {
         let mut host = self.hosts.remove(name).unwrap_or_default();
-        for (uid, peer) in host.records().peers() {
-            let event = protocol::step(&mut host, self.hosts.entry(peer).or_default(), uid, link).unwrap();
+        for (uid, peer) in if host.is_off { Vec::new() } else { host.records().peers() } {
+            let peer = self.hosts.entry(peer).or_default();
+            let link = if peer.is_off { PeerLink::Broken } else { link };
+            let event = protocol::step(&mut host, peer, uid, link).unwrap();
             event.into_iter().for_each(|event| self.log.note(event));
         }
         self.hosts.insert(name.to_owned(), host);
@@ -233,11 +236,16 @@ impl World {
         assert!(before.would_change(&command) || self.log.state.objects().eq(before.objects()));
     }
 
-    /// Checks that no guest runs twice.
+    /// Checks that no guest runs twice. Those of a blocklisted host are paused.
     pub(crate) fn check_copies(&self) {
         let mut running = BTreeSet::new();
-        for uid in self.hosts.values().flat_map(|host| host.running_guests()) {
+        for uid in
+            self.hosts.values().filter(|host| !host.is_blocklisted).flat_map(|host| host.running_guests())
+        {
             assert!(running.insert(uid), "guest {uid} runs on two hosts");
+        }
+        if self.has_failovers {
+            self.check_writers();
         }
     }
 
@@ -249,7 +257,7 @@ impl World {
             if let Detail::Migration(detail) = &object.detail {
                 assert_eq!(detail.progress.phase, MigrationPhase::Finished, "{detail:?}");
             }
-            let Some(placement) = object.placement() else { continue };
+            let Some(placement) = object.placement().filter(|_| !is_lost(object)) else { continue };
             assert_eq!(drain_status(state, &placement.host), None);
             let holders = self.hosts.iter().filter(|(_, host)| host.has_copy(object.uid));
             let holders: Vec<_> = holders.map(|(name, _)| name.as_str()).collect();

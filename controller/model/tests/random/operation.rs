@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 
+use crate::failover::FailoverOperation;
 use crate::migration::MigrationOperation;
 use crate::workflow::WorkflowOperation;
 
@@ -212,6 +213,8 @@ pub(crate) enum Operation {
     Workflow(WorkflowOperation),
     /// An event of a migration or drain.
     Migration(MigrationOperation),
+    /// An event of a failover or recovery.
+    Failover(FailoverOperation),
     /// A new leader's first entry.
     Blank,
     /// Time passes, or a new leader's clock is behind.

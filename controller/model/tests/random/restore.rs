@@ -9,6 +9,8 @@ use rempart_model::{
 };
 use uuid::Uuid;
 
+use crate::failover::FailoverOperation;
+use crate::migration::protocol::MigratingHost as _;
 use crate::operation::Operation;
 use crate::world::World;
 use crate::{adoption, liveness};
@@ -49,6 +51,9 @@ pub(crate) fn run_scenario(
         world.log.note("refused while read-only");
     }
     compare(&mut world);
+    if world.has_failovers {
+        remove_stale_copies(&mut world);
+    }
     open(&mut world);
     adoption::adopt_all(&mut world);
     liveness::recover(&mut world);
@@ -66,6 +71,11 @@ fn restart_from(world: &mut World, snapshot: &State) {
         opened_at: None,
         hosts: BTreeMap::new(),
     };
+    if snapshot.hosts().any(|(_, host)| host.fence.is_some()) {
+        world.log.note("restored with a fence");
+    }
+    // The old leader's proposals end with its cluster.
+    world.delayed.clear();
     let state = snapshot.restored(from, snapshot.core().incarnation + 1);
     world.log.restart_from(state);
     world.hosts.values_mut().for_each(|host| host.outlive());
@@ -81,6 +91,7 @@ fn is_request(operation: &Operation) -> bool {
             | Operation::Power { .. }
             | Operation::InstanceAction { .. }
             | Operation::Workflow(_)
+            | Operation::Failover(FailoverOperation::Stale { .. } | FailoverOperation::Prioritise { .. })
             | Operation::Fill { .. }
             | Operation::PlaceAnything { .. }
             | Operation::Report { .. }
@@ -161,6 +172,13 @@ fn check_comparison(world: &mut World, before: &State, host: &str) {
         }
     }
     notes.into_iter().for_each(|label| world.log.note(label));
+}
+
+/// Resolves conflicts as an operator does, by removing each copy that is not on the host of its resource.
+fn remove_stale_copies(world: &mut World) {
+    for (host, conflict) in world.log.state.resume_blockers(&[]).unwrap().conflicts {
+        world.hosts.entry(host).or_default().discard(conflict.uid);
+    }
 }
 
 fn open(world: &mut World) {

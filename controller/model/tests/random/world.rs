@@ -18,6 +18,7 @@ use rempart_model::{
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::failover::{FailoverMessage, ceph_pool};
 use crate::host::SimulatedHost;
 use crate::log::Log;
 use crate::migration::protocol::PeerLink;
@@ -36,6 +37,10 @@ pub(crate) struct World {
     pub(crate) has_migrations: bool,
     /// The leader's entries for migrations that were due, but not proposed yet.
     pub(crate) due: Vec<DueMigration>,
+    /// Whether the hosts have a Ceph pool, and can lose their sessions.
+    pub(crate) has_failovers: bool,
+    /// The messages of failovers that are under way, each with the host that it concerns.
+    pub(crate) delayed: Vec<(u8, FailoverMessage)>,
     /// Expiry time of each token.
     tokens: BTreeMap<u8, Timestamp>,
     /// Overdue objects, as they were when the leader noticed them.
@@ -52,6 +57,8 @@ impl World {
             deferred: Vec::new(),
             has_migrations: false,
             due: Vec::new(),
+            has_failovers: false,
+            delayed: Vec::new(),
             tokens: BTreeMap::new(),
             overdue: Vec::new(),
         };
@@ -314,21 +321,31 @@ impl World {
             }
             Operation::Workflow(ref operation) => self.perform_workflow(operation),
             Operation::Migration(ref operation) => self.perform_migration(operation),
+            Operation::Failover(ref operation) => self.perform_failover(operation),
             Operation::Blank => self.log.skip(),
             Operation::Clock { milliseconds } => self.log.pass(i64::from(milliseconds)),
         }
     }
 
-    fn host(&mut self, host: u8) -> &mut SimulatedHost {
+    pub(crate) fn host(&mut self, host: u8) -> &mut SimulatedHost {
         self.hosts.entry(name_of_host(host)).or_default()
     }
 
     fn receive(&mut self, host: u8, selected: impl Fn(usize) -> bool) {
-        let state = self.log.state.clone();
-        self.host(host).receive(&state, &name_of_host(host), selected);
+        let (state, name) = (self.log.state.clone(), name_of_host(host));
+        if !self.has_session(&name) {
+            return;
+        }
+        self.host(host).receive(&state, &name, selected);
+        if self.has_failovers {
+            self.host(host).drop_moved_objects(&state, &name);
+        }
     }
 
     fn report(&mut self, host: u8, selected: impl Fn(usize) -> bool) {
+        if !self.has_session(&name_of_host(host)) {
+            return;
+        }
         self.report_migrations(&name_of_host(host));
         let objects = self.host(host).report(selected);
         if objects.is_empty() {
@@ -386,8 +403,10 @@ impl World {
         self.step_migrations(&name_of_host(host), PeerLink::Working);
         self.host(host).work();
         self.report(host, selected);
-        self.deposit(host);
-        self.run_backup_tasks(&name_of_host(host));
+        if self.has_session(&name_of_host(host)) {
+            self.deposit(host);
+            self.run_backup_tasks(&name_of_host(host));
+        }
     }
 
     /// Reports that a host has stored or removed the backups that wait for it.
@@ -397,6 +416,8 @@ impl World {
             let event = match backup_task(&state, backup).filter(|(_, on)| on.is_none_or(|on| on == host)) {
                 Some((BackupTask::Store, _)) => BackupEvent::Stored(1),
                 Some((BackupTask::Remove, _)) => BackupEvent::Removed,
+                // A recovery restores only verified backups.
+                Some((BackupTask::Check, _)) if self.has_failovers => BackupEvent::Checked(true),
                 Some((BackupTask::Check, _)) | None => continue,
             };
             let _ = self.propose(Command::Backup(BackupCommand {
@@ -460,6 +481,7 @@ impl World {
             hypervisor: HypervisorHealth { available: healthy, ..HypervisorHealth::default() },
             leftovers: leftovers(size),
             migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
+            pools: self.has_failovers.then(|| ceph_pool(host)).into_iter().collect(),
             ..HostReport::default()
         };
         let uid = self.mint();
@@ -471,7 +493,9 @@ impl World {
             at: Some(self.log.now()),
             key_sha256: foreign.or(own),
         };
-        let _ = self.propose(Command::HostSeen(Box::new(seen)));
+        if self.propose(Command::HostSeen(Box::new(seen))).is_ok() && self.has_failovers {
+            self.connect(host);
+        }
     }
 
     fn release(&mut self, pick: u8) {

@@ -21,7 +21,7 @@ pub(crate) struct MigrationOffer {
     live: Option<u64>,
     /// The desired state of the members on a target that is to receive them.
     pub(crate) incoming: Vec<DesiredObject>,
-    /// Whether the members were deleted, so that no copy of them is needed. Only the checks use it.
+    /// Whether this copy is not needed, because the members were deleted or the source is fenced. Only the checks use it.
     is_abandoned: bool,
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn offers(state: &State, host: &str) -> Vec<MigrationOffer> {
             incoming: incoming.filter_map(|object| state.desired_on_target(object)).collect(),
             is_abandoned: match is_source {
                 true => objects().all(|object| object.is_deleting()),
-                false => state.by_uid(detail.subject()).is_none(),
+                false => state.by_uid(detail.subject()).is_none() || detail.source_fenced,
             },
         }
     };
