@@ -30,8 +30,16 @@ impl Ceph {
 
     pub(crate) fn start_at(dir: &Path, namespace: Option<PathBuf>, address: &str) -> anyhow::Result<Ceph> {
         let ceph = Ceph { dir: dir.to_owned(), namespace };
-        checked(ceph.on_network(|| ceph.script("up").arg(address).output())?, "scripts/ceph up")?;
+        checked(ceph.on_network(|| script("up", dir).arg(address).output())?, "scripts/ceph up")?;
         Ok(ceph)
+    }
+
+    /// Kills the daemons of the cluster in `dir`, if there is one.
+    ///
+    /// # Errors
+    /// If a daemon survives.
+    pub fn stop(dir: &Path) -> anyhow::Result<()> {
+        checked(script("down", dir).output()?, "scripts/ceph down").map(drop)
     }
 
     /// Returns the arguments with which the administrator connects the Ceph pool `pool` as the storage pool `name`.
@@ -76,18 +84,18 @@ impl Ceph {
             None => work(),
         }
     }
+}
 
-    fn script(&self, verb: &str) -> Command {
-        let mut command = Command::new(repository().join("scripts/ceph"));
-        command.arg(verb).arg(&self.dir);
-        command
-    }
+fn script(verb: &str, dir: &Path) -> Command {
+    let mut command = Command::new(repository().join("scripts/ceph"));
+    command.arg(verb).arg(dir);
+    command
 }
 
 impl Drop for Ceph {
     fn drop(&mut self) {
-        if !self.script("down").status().is_ok_and(|status| status.success()) {
-            eprintln!("the Ceph cluster in {} was not stopped", self.dir.display());
+        if let Err(error) = Ceph::stop(&self.dir) {
+            eprintln!("stopping the Ceph cluster in {}: {error:#}", self.dir.display());
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The network around two local hosts: an underlay link between them, and an external provider network with a peer on it.
+//! The network around local hosts: an underlay bridge between them, and an external provider network with a peer on it.
 //!
 //! ```text
 //!   host 1 (its network namespace) ── under ── host 2         tunnels of tenants' networks
@@ -6,6 +6,7 @@
 //!                  external bridge: 203.0.113.1, 2001:db8::1, both router and external peer
 //! ```
 
+use std::mem::ManuallyDrop;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,22 +26,36 @@ pub struct ExternalNetwork {
 }
 
 impl ExternalNetwork {
-    /// Connects two hosts, given by their network namespaces, to each other and to a new external network in `dir`.
+    /// Connects hosts, given by their network namespaces, to each other and to a new external network in `dir`.
     ///
     /// # Errors
     /// If the kernel refuses an operation.
-    pub fn connect(dir: &Path, hosts: [PathBuf; 2]) -> anyhow::Result<ExternalNetwork> {
+    pub fn connect(dir: &Path, hosts: impl IntoIterator<Item = PathBuf>) -> anyhow::Result<ExternalNetwork> {
         let outside = ExternalNetwork { namespace: dir.join("outside") };
         create_bridged_namespace(&outside.namespace, &[format!("{ROUTER}/24"), "2001:db8::1/64".to_owned()])?;
-        let [one, two] = hosts.each_ref().map(|host| host.display());
-        ip(&one, &format!("link add under type veth peer name under netns {two}"))?;
-        for (number, host) in (1..).zip(&hosts) {
+        let world = outside.namespace.display();
+        ip(&world, "link add underlay up type bridge")?;
+        for (number, host) in (1..).zip(hosts) {
             let host = host.display();
+            ip(&host, &format!("link add under type veth peer name under{number} netns {world}"))?;
+            ip(&world, &format!("link set under{number} master underlay up"))?;
             ip(&host, &format!("addr add {}/24 dev under", tunnel_address(number)))?;
             ip(&host, "link set under up")?;
             outside.plug_in(number, &host)?;
         }
         Ok(outside)
+    }
+
+    /// Returns a handle for the network that another process created in `dir`. Dropping the handle leaves it in place.
+    pub fn attach(dir: &Path) -> ManuallyDrop<ExternalNetwork> {
+        ManuallyDrop::new(ExternalNetwork { namespace: dir.join("outside") })
+    }
+
+    /// Removes a host's provider interface, if it has one. The kernel does so too when the interface's namespace is deleted, but
+    /// asynchronously.
+    pub fn unplug(&self, number: u8) {
+        // If it stays, `plug_in` reports that.
+        let _ = ip(&self.namespace.display(), &format!("link delete host{number}"));
     }
 
     /// Adds the provider interface to a host's network namespace. Call it again after a reboot, because a veth interface is
@@ -65,7 +80,7 @@ impl ExternalNetwork {
         ip(&self.namespace.display(), &format!("link set host{number} {state}")).map(drop)
     }
 
-    /// Returns the environment variables for the agent of host 1 or 2.
+    /// Returns the environment variables for the agent of host 1 to 9.
     pub fn settings(number: u8, host: &Path) -> Vec<(&'static str, String)> {
         vec![
             ("REMPART_AGENT_TUNNEL_ADDRESS", tunnel_address(number)),

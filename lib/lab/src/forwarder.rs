@@ -1,4 +1,4 @@
-//! Forwards a loopback port of a network namespace to the same port of the test's own namespace.
+//! Forwards a loopback port of a network namespace to the same port of the caller's own namespace.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};

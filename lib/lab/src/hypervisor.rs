@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write as _;
+use std::mem::ManuallyDrop;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -42,6 +43,11 @@ impl Hypervisor {
         let hypervisor = Hypervisor { dir: dir.to_owned() };
         hypervisor.script("start --netns")?;
         Ok(hypervisor)
+    }
+
+    /// Returns a handle for the hypervisor that another process started in `dir`. Dropping the handle leaves it running.
+    pub fn attach(dir: &Path) -> ManuallyDrop<Hypervisor> {
+        ManuallyDrop::new(Hypervisor { dir: dir.to_owned() })
     }
 
     /// Returns the path of the hypervisor's network namespace, which exists only if it has its own.
@@ -319,10 +325,17 @@ impl Agent {
     /// # Errors
     /// If the boot id file cannot be written.
     pub fn simulate_reboot(&mut self) -> std::io::Result<()> {
-        let file = self.data_dir.with_extension("boot-id");
-        fs::write(&file, Uuid::now_v7().to_string())?;
-        self.environment.push(("REMPART_AGENT_BOOT_ID_FILE", file.display().to_string()));
+        fs::write(self.data_dir.with_extension("boot-id"), Uuid::now_v7().to_string())?;
+        self.keep_boot_id();
         Ok(())
+    }
+
+    /// Uses the boot id of the last [`Agent::simulate_reboot`], if any, even if another process called that.
+    pub fn keep_boot_id(&mut self) {
+        let file = self.data_dir.with_extension("boot-id");
+        if file.exists() {
+            self.environment.push(("REMPART_AGENT_BOOT_ID_FILE", file.display().to_string()));
+        }
     }
 
     /// Returns the command that runs the agent.
@@ -344,8 +357,11 @@ impl Agent {
         command.arg("--join-token-file").arg(&self.join_token_file);
         command.arg("--data-dir").arg(&self.data_dir);
         command.args(["--metrics-listen", "127.0.0.1:0"]);
-        // Released agents ignore variables that they do not know, but not flags.
-        command.env("REMPART_AGENT_MIGRATION_ADDRESS", "127.0.0.1:0");
+        // Other hosts cannot reach a namespace's loopback, so an agent there keeps the default: its tunnel address.
+        if self.namespace.is_none() {
+            // Released agents ignore variables that they do not know, but not flags.
+            command.env("REMPART_AGENT_MIGRATION_ADDRESS", "127.0.0.1:0");
+        }
         if let Some((_, socket)) = self.libvirt_uri.split_once("socket=") {
             command.env("REMPART_AGENT_LIBVIRT_LOG_DIR", socket.replace("/run/libvirt-sock", "/log"));
         }

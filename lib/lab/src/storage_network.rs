@@ -5,6 +5,7 @@
 //!                                     bridge: 192.168.71.100, with Ceph's daemons
 //! ```
 
+use std::mem::ManuallyDrop;
 use std::path::{Path, PathBuf};
 
 use crate::ceph::Ceph;
@@ -29,6 +30,20 @@ impl StorageNetwork {
         // A bridge without an address of its own takes that of a port.
         ip(&network.namespace.display(), "link set lan address 02:00:00:00:71:64")?;
         Ok(network)
+    }
+
+    /// Returns a handle for the network that another process created in `dir`, if any. Dropping the handle leaves it in place.
+    pub fn attach(dir: &Path) -> Option<ManuallyDrop<StorageNetwork>> {
+        let namespace = dir.join("storage");
+        namespace.exists().then(|| ManuallyDrop::new(StorageNetwork { namespace }))
+    }
+
+    /// Removes the network in `dir`, if there is one.
+    ///
+    /// # Errors
+    /// If removal fails.
+    pub fn remove(dir: &Path) -> anyhow::Result<()> {
+        remove_namespace(&dir.join("storage"))
     }
 
     /// Starts a Ceph cluster on this network.
