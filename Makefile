@@ -119,10 +119,18 @@ build: setup ## Build everything
 
 # IMAGE=debian: guests with cloud-init, built in two minutes the first time.
 IMAGE ?= tiny
+# STORAGE=ceph: volumes in a single-node Ceph, and a host's power failure instead of a migration.
+STORAGE ?= local
 
 .PHONY: demo
-demo: as-root build ## Start a local Rempart cluster and create two instances for a tenant (IMAGE=debian)
-	@$(TARGET)/debug/rempart-demo up --image $(IMAGE)
+demo: known-storage as-root build ## Start a local Rempart cluster and create two instances for a tenant (IMAGE=debian; STORAGE=ceph shows a failover)
+	@$(TARGET)/debug/rempart-demo up --image $(IMAGE) --storage $(STORAGE)
+
+# Checked before the build, which takes minutes.
+.PHONY: known-storage
+known-storage:
+	@[[ "$(STORAGE)" =~ ^(local|ceph)$$ ]] || { \
+	    echo "STORAGE=$(STORAGE) is not supported. Use STORAGE=local (the default) or STORAGE=ceph." >&2; exit 1; }
 
 .PHONY: demo-down
 demo-down: as-root ## Stop the demo and remove its files

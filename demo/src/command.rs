@@ -2,8 +2,18 @@
 
 use rempart_lab::is_packaged;
 
+use crate::storage::Storage;
+
 pub(crate) fn up() -> &'static str {
     if is_packaged() { "rempart-demo up" } else { "make demo" }
+}
+
+pub(crate) fn up_with(storage: Storage) -> &'static str {
+    match storage {
+        Storage::Local => up(),
+        Storage::Ceph if is_packaged() => "rempart-demo up --storage ceph",
+        Storage::Ceph => "make demo STORAGE=ceph",
+    }
 }
 
 pub(crate) fn down() -> &'static str {

@@ -1,4 +1,4 @@
-//! Starts the demo's infrastructure: controllers, hypervisors and agents.
+//! Starts the demo's infrastructure: controllers, hypervisors and agents, and optionally Ceph.
 
 use std::fs;
 use std::mem::ManuallyDrop;
@@ -14,6 +14,7 @@ use rempart_lab::{Agent, ExternalNetwork, Hypervisor, Layout, try_until_some, wr
 use crate::command;
 use crate::processes;
 use crate::screen::{Screen, print_line};
+use crate::storage::{self, Storage};
 
 /// Names of the hosts.
 pub(crate) const HOSTS: [&str; 2] = ["host-1", "host-2"];
@@ -39,9 +40,17 @@ impl Infrastructure {
         Ok(fs::write(self.layout.dir.join(STATE_FILE), text)?)
     }
 
-    fn read(dir: &Path) -> anyhow::Result<Infrastructure> {
+    /// Reads the state that `bring_up` saved.
+    ///
+    /// # Errors
+    /// If the demo did not finish starting.
+    pub(crate) fn read(dir: &Path) -> anyhow::Result<Infrastructure> {
         let incomplete = || {
-            format!("the demo in {} did not finish starting; start over: {}", dir.display(), command::up())
+            format!(
+                "the demo in {} did not finish starting; start over: {}",
+                dir.display(),
+                command::up_with(Storage::of(dir))
+            )
         };
         let text = fs::read(dir.join(STATE_FILE)).with_context(incomplete)?;
         let (ports, libvirt_uris): (Vec<(u16, u16)>, _) =
@@ -50,6 +59,20 @@ impl Infrastructure {
             layout: Layout { dir: dir.to_owned(), founders: ports.len(), ports, first: 1, program: None },
             libvirt_uris,
         })
+    }
+
+    /// Returns the operator's client for a running controller.
+    ///
+    /// # Errors
+    /// If no controller is running.
+    pub(crate) fn operator(&self) -> anyhow::Result<Client> {
+        let id = (1..=3).find(|id| processes::pid(&self.layout.dir, NAMES[id - 1]).is_some());
+        self.operator_at(id.context("an agent needs running controllers: rempart-demo start c1, then c2")?)
+    }
+
+    fn operator_at(&self, id: usize) -> anyhow::Result<Client> {
+        let token = fs::read_to_string(token_file(&self.layout.dir, "operator"))?;
+        Ok(Client::new(&self.layout.url(id), token.trim())?)
     }
 }
 
@@ -71,7 +94,12 @@ fn layout(dir: &Path, first: u16) -> anyhow::Result<Layout> {
 }
 
 /// Waits for `fact`, and fails early if one of the processes in `from` exits.
-async fn wait<T, F, Fut>(dir: &Path, description: &str, from: &[&str], fact: F) -> anyhow::Result<T>
+pub(crate) async fn wait<T, F, Fut>(
+    dir: &Path,
+    description: &str,
+    from: &[&str],
+    fact: F,
+) -> anyhow::Result<T>
 where
     F: FnMut() -> Fut,
     Fut: Future<Output = Result<T, String>>,
@@ -86,14 +114,20 @@ where
 ///
 /// # Errors
 /// If a process fails to start; the error names its log.
-pub(crate) async fn bring_up(dir: &Path, first_port: u16, screen: &Screen) -> anyhow::Result<Infrastructure> {
+pub(crate) async fn bring_up(
+    dir: &Path,
+    storage: Storage,
+    first_port: u16,
+    screen: &Screen,
+) -> anyhow::Result<Infrastructure> {
     let layout = layout(dir, first_port)?;
+    let ceph = (storage == Storage::Ceph).then(|| storage::start_ceph(dir)).transpose()?;
     layout.init()?;
     // libvirt takes seconds to probe QEMU's capabilities, so start the hypervisors in parallel with the controllers.
     let hypervisors: Vec<_> = HOSTS
         .iter()
         .map(|name| {
-            let dir = dir.join(hypervisor_dir(name));
+            let dir = hypervisor_dir(dir, name);
             std::thread::spawn(move || Hypervisor::start_apart(&dir))
         })
         .collect();
@@ -129,6 +163,10 @@ pub(crate) async fn bring_up(dir: &Path, first_port: u16, screen: &Screen) -> an
         started.push(ManuallyDrop::new(hypervisor));
     }
     let _external = ManuallyDrop::new(ExternalNetwork::connect(dir, HOSTS.map(|name| network(dir, name)))?);
+    if let Some(ceph) = ceph {
+        storage::connect_hosts(ceph, &layout).await?;
+        screen.done("Ceph is running (a monitor, a manager and one OSD), and each host has its own address and key in it");
+    }
     let mut libvirt_uris = Vec::new();
     for (name, hypervisor) in HOSTS.iter().zip(started) {
         let agent = agent(dir, name, &layout, &hypervisor.uri())?;
@@ -149,14 +187,15 @@ pub(crate) async fn bring_up(dir: &Path, first_port: u16, screen: &Screen) -> an
     Ok(infrastructure)
 }
 
-/// Waits until a host can take guests.
-async fn wait_until_joined(dir: &Path, operator: &Client, name: &str) -> anyhow::Result<()> {
+/// Waits until a host can take guests. With Ceph, it must also be unfenced, and have reported the address by which to fence it.
+pub(crate) async fn wait_until_joined(dir: &Path, operator: &Client, name: &str) -> anyhow::Result<()> {
     let host = Urn::global(Kind::Host, name);
     wait(dir, &format!("{name} to join; see its log"), &[name], || async {
         let view = operator.get(&host).await.map_err(|error| error.to_string())?;
         let status = view.status.unwrap_or_default();
         let carries_networks = status["host"]["network"].is_object();
-        if status["state"] == "active" && status["reachable"] == true && carries_networks {
+        let has_storage = Storage::of(dir) == Storage::Local || storage::is_usable(name, &status);
+        if status["state"] == "active" && status["reachable"] == true && carries_networks && has_storage {
             Ok(())
         } else {
             Err(status.to_string())
@@ -174,16 +213,13 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
         print_line(&format!("{name} is already running (pid {pid})."));
         return Ok(());
     }
-    let Infrastructure { layout, libvirt_uris } = Infrastructure::read(dir)?;
-    let operator = |id: usize| -> anyhow::Result<Client> {
-        Ok(Client::new(&layout.url(id), fs::read_to_string(token_file(dir, "operator"))?.trim())?)
-    };
+    let infrastructure = Infrastructure::read(dir)?;
+    let Infrastructure { layout, libvirt_uris } = &infrastructure;
     if let Some(at) = HOSTS.iter().position(|host| *host == name) {
-        let id = (1..=3).find(|id| processes::pid(dir, NAMES[id - 1]).is_some());
-        let id = id.context("an agent needs running controllers: rempart-demo start c1, then c2")?;
-        let agent = agent(dir, name, &layout, &libvirt_uris[at])?;
+        let operator = infrastructure.operator()?;
+        let agent = agent(dir, name, layout, &libvirt_uris[at])?;
         let pid = processes::start(dir, name, agent.command()?)?;
-        wait_until_joined(dir, &operator(id)?, name).await?;
+        wait_until_joined(dir, &operator, name).await?;
         print_line(&format!("The agent of {name} is running again (pid {pid})."));
         return Ok(());
     }
@@ -195,7 +231,7 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
         ));
         return Ok(());
     }
-    let (region, operator) = (Urn::global(Kind::Region, "local"), operator(id)?);
+    let (region, operator) = (Urn::global(Kind::Region, "local"), infrastructure.operator_at(id)?);
     let description = "the controller to respond, which requires two of the three controllers";
     wait(dir, description, &[name], || async {
         operator.get(&region).await.map_err(|error| error.to_string())
@@ -206,20 +242,26 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
 }
 
 /// Returns the agent of a host that is connected to the other host and to the external network.
-fn agent(dir: &Path, host: &str, layout: &Layout, libvirt_uri: &str) -> anyhow::Result<Agent> {
+pub(crate) fn agent(dir: &Path, host: &str, layout: &Layout, libvirt_uri: &str) -> anyhow::Result<Agent> {
     let mut agent = Agent::new(dir, host, layout, libvirt_uri)?;
-    let number = if host == HOSTS[0] { 1 } else { 2 };
-    agent.environment = ExternalNetwork::settings(number, &network(dir, host));
+    agent.environment = ExternalNetwork::settings(host_number(host), &network(dir, host));
+    agent.namespace = (Storage::of(dir) == Storage::Ceph).then(|| network(dir, host));
+    agent.keep_boot_id();
     Ok(agent)
 }
 
-/// Returns the path of a host's network namespace.
-fn network(dir: &Path, host: &str) -> PathBuf {
-    dir.join(hypervisor_dir(host)).join("netns")
+/// Returns the number that determines a host's addresses and links.
+pub(crate) fn host_number(host: &str) -> u8 {
+    if host == HOSTS[0] { 1 } else { 2 }
 }
 
-fn hypervisor_dir(host: &str) -> PathBuf {
-    PathBuf::from(host.replace("host-", "hv"))
+/// Returns the path of a host's network namespace.
+pub(crate) fn network(dir: &Path, host: &str) -> PathBuf {
+    hypervisor_dir(dir, host).join("netns")
+}
+
+pub(crate) fn hypervisor_dir(dir: &Path, host: &str) -> PathBuf {
+    dir.join(host.replace("host-", "hv"))
 }
 
 fn token_file(dir: &Path, subject: &str) -> PathBuf {

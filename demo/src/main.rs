@@ -1,4 +1,5 @@
-//! The demo: three controllers and two hosts on one computer, and a tenant that creates two instances with the CLI.
+//! The demo: three controllers and two hosts on one computer, and a tenant that creates two instances with the CLI. With
+//! `--storage ceph`, it also runs Ceph and shows a failover, which `power-off` and `power-on` repeat.
 //!
 //! `up` leaves everything running; `start` restarts a killed process; `down` stops exactly the processes that `up` started and
 //! removes its files. Everything is under one directory, identified by a marker file. A lock on it prevents concurrent commands. `up`
@@ -6,11 +7,14 @@
 
 mod command;
 mod directory;
+mod failover;
 mod infrastructure;
 mod migration;
+mod power;
 mod processes;
 mod scenario;
 mod screen;
+mod storage;
 
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -20,6 +24,8 @@ use anyhow::{Context as _, bail};
 use clap::{Parser, Subcommand, ValueEnum};
 
 use directory::DemoDirectory;
+use infrastructure::Infrastructure;
+use storage::Storage;
 
 /// Default data directory.
 const DEFAULT_DIR: &str = "/var/lib/rempart-demo";
@@ -43,6 +49,9 @@ enum DemoCommand {
         /// Guest image of the instances.
         #[arg(long, value_enum, default_value = "tiny")]
         image: Image,
+        /// Storage of the volumes.
+        #[arg(long, value_enum, default_value = "local")]
+        storage: Storage,
         /// REST port of the first controller. The others use the next ports, and internal ports are 1000 lower. Free ports are chosen
         /// if this is 0 or a port is in use.
         #[arg(long, env = "REMPART_DEMO_PORT", default_value_t = 8081)]
@@ -54,6 +63,21 @@ enum DemoCommand {
         #[arg(value_parser = infrastructure::NAMES)]
         name: String,
     },
+    /// Cut the power of a host, so that its instances fail over. Requires a demo with Ceph.
+    PowerOff {
+        /// The host.
+        #[arg(value_parser = infrastructure::HOSTS)]
+        host: String,
+    },
+    /// Boot a host after a power cut, and wait until it has rejoined.
+    PowerOn {
+        /// The host.
+        #[arg(value_parser = infrastructure::HOSTS)]
+        host: String,
+    },
+    /// Forward the controllers' internal ports into the hosts' network namespaces. Started by `up`.
+    #[command(hide = true)]
+    Forward { ports: Vec<u16> },
     /// Open a shell or run a command on the external network, where public addresses are reachable.
     Shell {
         /// Command to run instead of a shell.
@@ -102,15 +126,23 @@ fn dispatch(cli: &Cli) -> anyhow::Result<()> {
         );
     }
     match &cli.command {
-        DemoCommand::Up { image, port } => up(&cli.dir, *image, *port),
+        DemoCommand::Up { image, storage, port } => up(&cli.dir, *image, *storage, *port),
         DemoCommand::Start { name } => {
-            let directory = DemoDirectory::find(&cli.dir)?.filter(DemoDirectory::is_in_use);
-            let directory = directory.with_context(|| no_demo(&cli.dir))?;
-            if !processes::is_marked(directory.path()) {
-                return Err(processes::reexec_marked(directory.path())).context(REEXEC_CONTEXT);
+            let directory = enter(&cli.dir)?;
+            if power::is_off(directory.path(), name) {
+                bail!("{name} is powered off; boot it: rempart-demo power-on {name}");
             }
             runtime()?.block_on(infrastructure::restart(directory.path(), name))
         }
+        DemoCommand::PowerOff { host } => {
+            let directory = enter(&cli.dir)?;
+            power::off(&Infrastructure::read(directory.path())?, host)
+        }
+        DemoCommand::PowerOn { host } => {
+            let directory = enter(&cli.dir)?;
+            runtime()?.block_on(power::on(&Infrastructure::read(directory.path())?, host))
+        }
+        DemoCommand::Forward { ports } => storage::forward(&cli.dir, ports),
         DemoCommand::Shell { command } => {
             let namespace_path = cli.dir.join("outside");
             if !namespace_path.exists() {
@@ -139,32 +171,50 @@ fn dispatch(cli: &Cli) -> anyhow::Result<()> {
     }
 }
 
+/// Locks an existing demo, and re-executes this command as one of its processes.
+fn enter(dir: &Path) -> anyhow::Result<DemoDirectory> {
+    let directory = DemoDirectory::find(dir)?.filter(DemoDirectory::is_in_use);
+    let directory = directory.with_context(|| no_demo(dir))?;
+    if !processes::is_marked(directory.path()) {
+        return Err(processes::reexec_marked(directory.path())).context(REEXEC_CONTEXT);
+    }
+    Ok(directory)
+}
+
 fn no_demo(dir: &Path) -> String {
     format!("no demo found in {}; start one: {}", dir.display(), command::up())
 }
 
-fn up(dir: &Path, image: Image, port: u16) -> anyhow::Result<()> {
+fn up(dir: &Path, image: Image, storage: Storage, port: u16) -> anyhow::Result<()> {
     let directory = DemoDirectory::claim(dir)?;
     if !processes::is_marked(directory.path()) {
         if directory.is_in_use() {
-            screen::print_line("A demo already exists; removing it first.");
+            screen::print_line(match (Storage::of(directory.path()), storage) {
+                (Storage::Local, Storage::Ceph) => {
+                    "A demo already exists, with local storage instead of Ceph; removing it first."
+                }
+                (Storage::Ceph, Storage::Local) => {
+                    "A demo already exists, with Ceph instead of local storage; removing it first."
+                }
+                _ => "A demo already exists; removing it first.",
+            });
             processes::down(directory.path())?;
         }
         directory.write_marker().with_context(|| format!("writing to {}", directory.path().display()))?;
         // Not yet marked: a build of an image that this command's end does not stop may go on, for the next to use.
-        scenario::prepare(image)?;
+        scenario::prepare(image, storage)?;
         return Err(processes::reexec_marked(directory.path())).context(REEXEC_CONTEXT);
     }
     if !directory.is_in_use() {
         bail!("the demo was removed while it was starting; try again");
     }
-    let outcome = runtime()?.block_on(scenario::play(directory.path(), image, port));
+    let outcome = runtime()?.block_on(scenario::play(directory.path(), image, storage, port));
     outcome.with_context(|| {
         format!(
             "the demo failed to start. Its processes are left running for inspection; see {}/*.log. `{}` starts over, `{}` \
              removes it. Cause",
             directory.path().display(),
-            command::up(),
+            command::up_with(storage),
             command::down()
         )
     })

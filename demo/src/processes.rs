@@ -14,10 +14,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use rempart_lab::ExternalNetwork;
+use rempart_lab::{ExternalNetwork, StorageNetwork};
 
 use crate::directory;
 use crate::infrastructure::HOSTS;
+use crate::storage;
 
 /// The marker variable. Its value is `DIRECTORY:NAME`.
 const MARKER_VARIABLE: &str = "REMPART_DEMO_PROCESS";
@@ -110,9 +111,9 @@ fn has_word(process: &Path, value: &str) -> bool {
     environment.split(|byte| *byte == 0).any(|word| word.starts_with(start.as_bytes()))
 }
 
-/// Returns the pids of the demo in `dir`, excluding this process.
-fn running(dir: &Path) -> Vec<i32> {
-    let value = marker_value(dir, "");
+/// Returns the pids of the demo in `dir` whose names start with `prefix`, excluding this process.
+fn running(dir: &Path, prefix: &str) -> Vec<i32> {
+    let value = marker_value(dir, prefix);
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let matching = processes.filter(|entry| has_word(&entry.path(), &value));
     let pids = matching.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -124,6 +125,7 @@ fn running(dir: &Path) -> Vec<i32> {
 /// # Errors
 /// If a process does not exit or a removal fails.
 pub(crate) fn down(dir: &Path) -> anyhow::Result<()> {
+    storage::stop(dir)?;
     terminate_all(dir)?;
     let hypervisors: Vec<PathBuf> = fs::read_dir(dir)?
         .flatten()
@@ -147,15 +149,29 @@ pub(crate) fn down(dir: &Path) -> anyhow::Result<()> {
         rempart_lab::remove_networks(&dir.join(host))?;
     }
     ExternalNetwork::remove(dir)?;
+    StorageNetwork::remove(dir)?;
     directory::clear(dir).with_context(|| format!("emptying {}", dir.display()))
 }
 
-/// Sends SIGTERM, then SIGKILL to processes that ignore it. Rescans in each round to catch newly spawned children.
+/// Kills the process started as `name`, and its children.
+///
+/// # Errors
+/// If one of them does not exit.
+pub(crate) fn kill(dir: &Path, name: &str) -> anyhow::Result<()> {
+    end(dir, name, Signal::KILL)
+}
+
 fn terminate_all(dir: &Path) -> anyhow::Result<()> {
+    end(dir, "", Signal::TERM)
+}
+
+/// Sends `first` to the processes whose names start with `prefix`, then SIGKILL to those that ignore it. Rescans in each round to
+/// catch newly spawned children.
+fn end(dir: &Path, prefix: &str, first: Signal) -> anyhow::Result<()> {
     let begin = Instant::now();
     let mut signalled = Vec::new();
     loop {
-        let running = running(dir);
+        let running = running(dir, prefix);
         if running.is_empty() {
             return Ok(());
         }
@@ -167,7 +183,7 @@ fn terminate_all(dir: &Path) -> anyhow::Result<()> {
         }
         for pid in running {
             if overdue || !signalled.contains(&pid) {
-                let signal = if overdue { Signal::KILL } else { Signal::TERM };
+                let signal = if overdue { Signal::KILL } else { first };
                 let _ = Pid::from_raw(pid).map(|pid| kill_process(pid, signal));
                 signalled.push(pid);
             }

@@ -1,4 +1,5 @@
-//! The demo's script: an operator sets up a cloud with two hosts, a tenant creates two instances, and one of them migrates.
+//! The demo's script: an operator sets up a cloud with two hosts, a tenant creates two instances, and one of them migrates. With
+//! Ceph, it fails over instead.
 //!
 //! Every step uses the CLI, as a user would. After a failure everything is left in place for inspection.
 
@@ -13,9 +14,11 @@ use serde_json::Value;
 
 use crate::Image;
 use crate::command;
+use crate::failover;
 use crate::infrastructure::{self, Infrastructure};
 use crate::migration;
 use crate::screen::{Screen, print_line};
+use crate::storage::{self, Storage};
 
 /// Sets a password, which is the only way to log in on Debian's console.
 const DEBIAN_USER_DATA: &str = "#cloud-config\npassword: demo\nchpasswd: { expire: false }\n";
@@ -28,8 +31,9 @@ const GUESTS: [&str; 2] = ["web-1", "web-2"];
 ///
 /// # Errors
 /// If the build fails.
-pub(crate) fn prepare(image: Image) -> anyhow::Result<()> {
-    print_line("Rempart demo: three controllers, two hosts, one tenant, two instances.\n");
+pub(crate) fn prepare(image: Image, storage: Storage) -> anyhow::Result<()> {
+    let ceph = if storage == Storage::Ceph { " Ceph," } else { "" };
+    print_line(&format!("Rempart demo: three controllers, two hosts,{ceph} one tenant, two instances.\n"));
     if image == Image::Debian {
         print_line("  Preparing the guest image 'debian'. The first build takes about two minutes.\n");
     }
@@ -40,10 +44,10 @@ pub(crate) fn prepare(image: Image) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// When a step fails.
-pub(crate) async fn play(dir: &Path, image: Image, first_port: u16) -> anyhow::Result<()> {
+pub(crate) async fn play(dir: &Path, image: Image, storage: Storage, first_port: u16) -> anyhow::Result<()> {
     let file = built_image(image.name())?;
     let screen = Screen::new(&dir.join("cli.toml"))?;
-    let infrastructure = infrastructure::bring_up(dir, first_port, &screen).await?;
+    let infrastructure = infrastructure::bring_up(dir, storage, first_port, &screen).await?;
     write_inputs(dir, image)?;
     add_contexts(dir, &infrastructure, &screen)?;
 
@@ -67,6 +71,9 @@ pub(crate) async fn play(dir: &Path, image: Image, first_port: u16) -> anyhow::R
         boot,
     ])?;
     screen.done("the image is stored on a majority of the controllers");
+    if storage == Storage::Ceph {
+        storage::offer(dir, &screen)?;
+    }
 
     print_line("\nAlice creates two instances. Each goes to the host with the most free memory.");
     let (key, user_data) = (path("alice.pub"), path("user-data"));
@@ -102,9 +109,15 @@ pub(crate) async fn play(dir: &Path, image: Image, first_port: u16) -> anyhow::R
     }
     show_console(&screen, image)?;
     let public = show_network(dir, &screen, image)?;
-    let login = if image == Image::Debian { "debian" } else { "root" };
-    migration::show(dir, &screen, GUESTS[0], &format!("{login}@{public}"))?;
-    next_steps(dir, &infrastructure, image);
+    let host = match storage {
+        Storage::Local => {
+            let login = if image == Image::Debian { "debian" } else { "root" };
+            migration::show(dir, &screen, GUESTS[0], &format!("{login}@{public}"))?;
+            None
+        }
+        Storage::Ceph => Some(failover::show(&infrastructure, &screen, image, GUESTS[0], &public).await?),
+    };
+    next_steps(dir, &infrastructure, image, host);
     show_web_console(&screen)
 }
 
@@ -232,7 +245,8 @@ fn show_network(dir: &Path, screen: &Screen, image: Image) -> anyhow::Result<Str
     Ok(public.to_owned())
 }
 
-fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image) {
+/// Prints commands to try. `failover_host` is the host whose power cut would cause a failover, if the demo has Ceph.
+fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image, failover_host: Option<&str>) {
     let enter = match image {
         Image::Tiny => "open the serial console; Ctrl-] exits",
         Image::Debian => "log in as debian, password demo; Ctrl-] exits",
@@ -245,7 +259,7 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image) {
     };
     let (name, size) = (image.name(), if image == Image::Debian { " --size-gb 4" } else { "" });
     let (dir, libvirt) = (dir.display(), &infrastructure.libvirt_uris[0]);
-    let steps = [
+    let mut steps = vec![
         (format!(". {dir}/env"), "put rempart on the PATH, as alice"),
         (format!("rempart ssh web-1 --via-controllers -i {dir}/alice"), "log in"),
         ("rempart console web-1".to_owned(), enter),
@@ -262,6 +276,15 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image) {
         (format!("virsh -c '{libvirt}' list"), "inspect the libvirt domains"),
         (format!("{env_prefix}{}", command::down()), "stop and remove the demo"),
     ];
+    if let Some(host) = failover_host {
+        let power_cut = [
+            (format!("rempart-demo power-off {host}"), "cut the power of web-1's host"),
+            (format!("rempart --context operator host show {host}"), "repeat until it is fenced"),
+            ("rempart --context operator fleet instances".to_owned(), "they run on the other host"),
+            (format!("rempart-demo power-on {host}"), "boot it; it rejoins"),
+        ];
+        steps.splice(1..1, power_cut);
+    }
     print_line("\nThe demo keeps running. Try these next, in this shell or another:\n");
     for (command, meaning) in steps {
         let comment = if meaning.is_empty() { String::new() } else { format!("  # {meaning}") };

@@ -3,6 +3,8 @@
 //!
 //! The test runs the same program as `make demo`, in its own directory and on any free ports.
 
+mod ceph;
+
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
@@ -16,9 +18,16 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// A demo's directory, taken down also when the test fails.
 struct Demo {
     dir: PathBuf,
+    _parent: tempfile::TempDir,
 }
 
 impl Demo {
+    fn new() -> Demo {
+        let parent = tempfile::Builder::new().prefix("rd").tempdir_in("/tmp").expect("a temporary directory");
+        fs::set_permissions(parent.path(), std::os::unix::fs::PermissionsExt::from_mode(0o711)).expect("set");
+        Demo { dir: parent.path().join("d"), _parent: parent }
+    }
+
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(binary("rempart-demo").expect("it is built"));
         command.args(arguments).env("REMPART_DEMO_DIR", &self.dir).env("REMPART_DEMO_PORT", "0");
@@ -32,8 +41,9 @@ impl Demo {
         self.command(arguments).output().expect("it runs")
     }
 
-    fn spawn_up(&self) -> UpProcess {
-        let mut child = self.command(&["up"]).stderr(Stdio::inherit()).spawn().expect("it starts");
+    fn spawn_up(&self, options: &[&str]) -> UpProcess {
+        let mut child =
+            self.command(&["up"]).args(options).stderr(Stdio::inherit()).spawn().expect("it starts");
         let lines = BufReader::new(child.stdout.take().expect("a pipe"));
         UpProcess { child, lines }
     }
@@ -79,6 +89,14 @@ impl UpProcess {
         panic!("the demo exited without printing {expected:?}:\n{printed}");
     }
 
+    /// Returns the rest of the output, once the command has succeeded.
+    fn finish(mut self) -> String {
+        let mut screen = self.read_until("Try these next");
+        self.lines.read_to_string(&mut screen).expect("text");
+        assert!(self.child.wait().expect("it ends").success(), "{screen}");
+        screen
+    }
+
     fn kill(mut self) {
         self.child.kill().expect("a signal");
         self.child.wait().expect("it ends");
@@ -111,11 +129,18 @@ fn repository() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
+/// Runs a script that must succeed, and returns its output.
+fn shell(script: &str) -> String {
+    let mut shell = Command::new("bash");
+    shell.args(["-c", script]).current_dir(repository()).env_remove("REMPART_CONFIG");
+    let output = shell.stdin(Stdio::null()).output().expect("a shell");
+    assert!(output.status.success(), "{}\n{}", text(&output.stdout), text(&output.stderr));
+    text(&output.stdout)
+}
+
 #[tokio::test]
 async fn demo_survives_interruption_and_cleans_up() {
-    let outer = tempfile::Builder::new().prefix("rd").tempdir_in("/tmp").expect("a temporary directory");
-    fs::set_permissions(outer.path(), std::os::unix::fs::PermissionsExt::from_mode(0o711)).expect("set");
-    let demo = Demo { dir: outer.path().join("d") };
+    let demo = Demo::new();
 
     let nothing = demo.run(&["down"]);
     assert!(text(&nothing.stdout).contains("nothing to remove"), "{nothing:?}");
@@ -123,7 +148,7 @@ async fn demo_survives_interruption_and_cleans_up() {
     assert!(text(&early.stderr).contains("no demo found in"), "{early:?}");
 
     // Try two concurrent commands, then kill the demo while its long-running hypervisor scripts are starting.
-    let mut first = demo.spawn_up();
+    let mut first = demo.spawn_up(&[]);
     first.read_until("controller 1");
     for command in ["up", "down"] {
         let second = demo.run(&[command]);
@@ -136,13 +161,10 @@ async fn demo_survives_interruption_and_cleans_up() {
     assert!(!demo.leftovers().is_empty(), "the processes that the demo started must still be running");
 
     // Kill it again once a guest runs, then restart on top of the remains.
-    let mut second = demo.spawn_up();
+    let mut second = demo.spawn_up(&[]);
     assert!(second.read_until("$ rempart run web-2").contains("removing it first"));
     second.kill();
-    let mut third = demo.spawn_up();
-    let mut screen = third.read_until("Try these next");
-    third.lines.read_to_string(&mut screen).expect("text");
-    assert!(third.child.wait().expect("it ends").success(), "{screen}");
+    let screen = demo.spawn_up(&[]).finish();
     assert!(screen.contains("removing it first") && screen.contains("tiny: user-data | message: bonjour"));
     assert!(screen.contains("the SSH session stayed open"), "{screen}");
     assert!(screen.lines().any(|line| line.contains(" live ") && line.contains(" succeeded ")), "{screen}");
@@ -154,13 +176,6 @@ async fn demo_survives_interruption_and_cleans_up() {
     let commands = suggested_commands(&screen);
     let (down, others) = commands.split_last().expect("commands");
     assert!(down.ends_with("make demo-down") && others.len() > 10, "{commands:?}");
-    let shell = |script: &str| {
-        let mut shell = Command::new("bash");
-        shell.args(["-c", script]).current_dir(repository()).env_remove("REMPART_CONFIG");
-        let output = shell.stdin(Stdio::null()).output().expect("a shell");
-        assert!(output.status.success(), "{}\n{}", text(&output.stdout), text(&output.stderr));
-        text(&output.stdout)
-    };
     let printed = shell(&script(others));
     assert!(
         printed.contains("serial console of instance") && printed.contains("the guest keeps running"),
@@ -175,6 +190,8 @@ async fn demo_survives_interruption_and_cleans_up() {
         printed.contains("host-1 is running again") && printed.contains("is already running"),
         "{printed}"
     );
+    let refused = demo.run(&["power-off", "host-1"]);
+    assert!(text(&refused.stderr).contains("make demo STORAGE=ceph"), "{refused:?}");
 
     assert!(shell(&script(&[down])).contains("Removed the demo's processes"));
     assert_eq!(demo.leftovers(), Vec::<String>::new(), "processes and mounts");
