@@ -200,8 +200,10 @@ impl State {
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
                 .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
             // The source's copy may be the only one left, so it stays, as an orphan.
-            // A target that keeps the resource needs the order when it returns.
-            MigrationPhase::Confirming if is_revoked(target) || evacuation().is_some() => {
+            // A fenced target needs the order if it returns before its resources have left; their failover ends the migration.
+            MigrationPhase::Confirming
+                if is_revoked(target) || self.fence_of(target).is_some_and(|fence| fence.recovering) =>
+            {
                 Some(MigrationStep::Finish)
             }
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
 use rempart_api::failover::FailoverPriority;
+use rempart_api::migration::MigrationPhase;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
@@ -34,6 +35,15 @@ impl Tx {
         let evacuation = evacuation.filter(|due| due.is_recovery == recovery).ok_or_else(stale_step)?;
         evacuation.verify(target).map_err(Refusal::conflict)?;
         let subject = evacuation.subject;
+        let moves =
+            |uid: Uuid| uid == subject.uid || evacuation.volumes.iter().any(|volume| volume.uid == uid);
+        for (migration, detail) in state.migrations_of(host) {
+            let is_unconfirmed =
+                detail.progress.phase == MigrationPhase::Confirming && detail.progress.target == host;
+            if is_unconfirmed && detail.members.iter().any(|member| moves(member.uid)) {
+                self.finish_migration(migration.uid);
+            }
+        }
         if let (Kind::Instance, Some(placement)) = (urn.kind(), subject.placement()) {
             self.change_fence(host, |fence| _ = fence.evicted.insert(subject.uid, placement.epoch + 1));
         }

@@ -294,7 +294,7 @@ impl Tx {
         }
     }
 
-    fn finish_migration(&mut self, uid: Uuid) {
+    pub(super) fn finish_migration(&mut self, uid: Uuid) {
         self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::Finished);
         let finished =
             self.state.of_kind(Kind::Migration).filter(|object| object.status.state != Phase::Creating);

@@ -138,10 +138,16 @@ pub(super) fn explain(state: &State, object: &Object, host: &HostDetail) -> Opti
                 "{name} has enrolled, but its agent has not connected yet; check that rempart-agent is running on it."
             ),
         ),
+        HostState::Unreachable if host.fence.is_some() && state.on_host(name).next().is_none() => both(
+            "Fenced",
+            format!(
+                "{name} has failed, and its resources have left it. Repair it, or remove it: rempart host remove {name}"
+            ),
+        ),
         HostState::Unreachable if host.fence.is_some() => both(
             "Fenced",
             format!(
-                "{name} has failed, and its resources move to other hosts once it is fenced. For the resources that are left on it: rempart host show {name}"
+                "{name} has failed. Instances with failover enabled restart on other hosts once its fence covers their volumes."
             ),
         ),
         HostState::Cordoned if host.fence.is_some() => both(

@@ -109,7 +109,7 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
     if url.strip_prefix("https://").is_none_or(|rest| rest.is_empty() || rest.contains(is_forbidden)) {
         faults.push(FieldError::new(
             "/spec/bmcUrl",
-            "must be an HTTPS URL without credentials, such as https://10.0.9.1",
+            "must be an HTTPS URL without credentials, query or fragment",
         ));
     }
     match bmc_username {

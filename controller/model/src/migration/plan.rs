@@ -198,7 +198,10 @@ impl<'a> MigrationPlan<'a> {
         let is_in_the_way = |detail: &crate::MigrationDetail| {
             // Until the resource is proven on its new host, the copy that it left behind must stay usable.
             let is_unproven = detail.progress.phase == rempart_api::migration::MigrationPhase::Confirming;
-            (is_unproven || detail.loser() == Some(host))
+            let ends_with_failover =
+                is_unproven && self.cause.is_none() && detail.progress.target == self.source;
+            !ends_with_failover
+                && (is_unproven || detail.loser() == Some(host))
                 && detail.members.iter().any(|member| is_member(member.uid))
         };
         if let Some((migration, _)) = earlier.find(|(_, detail)| is_in_the_way(detail)) {

@@ -4,6 +4,7 @@ use rempart_api::migration::MigrationPhase;
 use rempart_api::snapshot::COPIED_FROM;
 
 use super::*;
+use crate::command::MigrationEvent;
 
 #[test]
 fn recovery_deletes_backups_that_can_never_complete() {
@@ -31,6 +32,27 @@ fn fenced_target_keeps_the_order_for_an_instance_that_stays() {
     world.come_back("h2");
     world.settle();
     assert_eq!((world.host_of(&vm()), world.progress("m").phase), ("h2", MigrationPhase::Finished));
+}
+
+#[test]
+fn instance_leaves_the_host_that_its_new_volume_has_just_reached() {
+    let mut world = World::for_failover(3);
+    world.run_in_ceph("data", "h2");
+    world.deleted(&instance("data"));
+    world.settle();
+    world.updated(&vm(), instance_with("vm", json!({"dataVolumes": [{"deviceRef": "block-storages/data"}]})));
+    world.lead();
+    let name = world.state.of_kind(Kind::Migration).next().unwrap().urn.name().to_owned();
+    world.migration_event("h1", &name, MigrationEvent::Ready("10.0.0.1:7445".into()));
+    world.migration_event("h2", &name, MigrationEvent::HandedOver);
+    world.blocklist("h1");
+    world.lead();
+    assert_eq!(world.progress(&name).phase, MigrationPhase::Confirming, "h1 may still return");
+    world.evacuate("h1");
+    assert_eq!(
+        (world.state.on_host("h1").count(), world.progress(&name).phase),
+        (0, MigrationPhase::Finished)
+    );
 }
 
 #[test]

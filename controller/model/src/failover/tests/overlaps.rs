@@ -6,6 +6,8 @@ use super::*;
 use crate::command::MigrationEvent;
 use crate::migration::MigrationOrder;
 
+type Operation<'a> = &'a dyn Fn(&mut World);
+
 fn fail_over(world: &mut World) {
     world.blocklist("h1");
     world.evacuate("h1");
@@ -16,7 +18,7 @@ fn fail_over(world: &mut World) {
 #[test]
 fn pending_changes_complete_on_the_new_host() {
     let snapshot = in_workspace(Kind::Snapshot, "s");
-    let operations: [(&str, &dyn Fn(&mut World)); 7] = [
+    let operations: [(&str, Operation<'_>); 7] = [
         ("off", &|world| drop(world.stop(&vm()).unwrap())),
         ("on", &|world| drop(world.restart(&vm()).unwrap())),
         ("on", &|world| world.updated(&volume("vm"), json!({"sizeGB": 2, "skuRef": "skus/ceph"}))),
