@@ -15,7 +15,6 @@ pub mod http;
 pub mod pki;
 pub mod raft;
 pub mod reconcile;
-mod redfish;
 pub mod replica;
 pub mod service;
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Checks the BMCs of running hosts, so that a wrong setting is reported before a failover needs it, and powers failed hosts off.
 
+mod pinning;
+mod redfish;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +18,8 @@ use super::failover::propose;
 use super::liveness::Liveness;
 use crate::fleet::Fleet;
 use crate::raft::Node;
-use crate::redfish::Bmc;
 use crate::replica::Replica;
+use redfish::Bmc;
 
 const TICK: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3600);

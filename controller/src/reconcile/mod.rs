@@ -128,7 +128,8 @@ pub(crate) async fn run_simulated(
         let term = leadership.borrow().term;
         let watch_hosts = async {
             let Some(fleet) = &fleet else { return std::future::pending().await };
-            futures::future::join(failover::run(&node, &replica, fleet), hosts::run(&node, &replica, fleet)).await;
+            futures::future::join(failover::run(&node, &replica, fleet), hosts::run(&node, &replica, fleet))
+                .await;
         };
         tokio::select! {
             biased;

@@ -3,8 +3,6 @@
 //! Invariants: the password goes only to the holder of the pinned certificate; a server whose UUID is not the host's is never
 //! powered off; a power-off succeeds only once the BMC reports `Off`.
 
-mod pinning;
-
 use std::time::Duration;
 
 use rempart_api::fleet::HostSpec;
@@ -14,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use pinning::PinnedCertificate;
+use super::pinning::PinnedCertificate;
 
 const SYSTEMS_PATH: &str = "/redfish/v1/Systems";
 /// BMCs are slow.
@@ -26,7 +24,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 const MAX_TROUBLE_CHARACTERS: usize = 400;
 
 /// The BMC of one host. Errors are reasons for operators.
-pub(crate) struct Bmc {
+pub(super) struct Bmc {
     http: Client,
     pin: PinnedCertificate,
     url: Url,
@@ -37,7 +35,7 @@ pub(crate) struct Bmc {
 
 impl Bmc {
     /// Creates a client from a spec whose password is in the clear.
-    pub(crate) fn new(spec: &HostSpec, system_uuid: Option<Uuid>) -> Result<Bmc, String> {
+    pub(super) fn new(spec: &HostSpec, system_uuid: Option<Uuid>) -> Result<Bmc, String> {
         let url = Url::parse(spec.bmc_url.as_deref().unwrap_or_default())
             .map_err(|error| format!("bmcUrl is invalid: {error}"))?;
         let (pin, origin) = (PinnedCertificate::new(spec.bmc_certificate_sha256.as_deref()), url.origin());
@@ -54,7 +52,7 @@ impl Bmc {
     }
 
     /// Checks that the BMC could power off this host, which is running.
-    pub(crate) async fn check(&self) -> Result<(), String> {
+    pub(super) async fn check(&self) -> Result<(), String> {
         let (_, system) = self.system().await?;
         self.reset_url(&system)?;
         if is_off(&system) {
@@ -67,7 +65,7 @@ impl Bmc {
     }
 
     /// Cuts the host's power, and returns once the BMC reports that it is off.
-    pub(crate) async fn power_off(&self) -> Result<(), String> {
+    pub(super) async fn power_off(&self) -> Result<(), String> {
         let (url, system) = self.system().await?;
         let request = self.http.post(self.reset_url(&system)?).json(&json!({ "ResetType": "ForceOff" }));
         // Many BMCs refuse the order for a server that is off already.
