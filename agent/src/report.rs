@@ -25,6 +25,7 @@ use uuid::Uuid;
 pub mod failure;
 mod inventory;
 pub mod migrations;
+mod paused;
 #[cfg(test)]
 mod tests;
 
@@ -254,7 +255,7 @@ fn failure_of_instance<'a>(
     volume_failure: impl Fn(&Uuid) -> Option<&'a wire::Failure>,
 ) -> Option<wire::Failure> {
     let object = Object::Instance(uid);
-    if let Some(failure) = paused_for_space(uid, sources) {
+    if let Some(failure) = paused::by_storage(uid, sources) {
         return Some(failure);
     }
     if let Some(failure) = sources.failures.get(&object) {
@@ -280,22 +281,6 @@ fn after_lock(last: Option<&wire::Failure>, desired: Presence, progress: &Progre
     let was_locked = failure::is_about_key(last?);
     let is_at_work = matches!(progress, Progress::Working | Progress::Blocked(_));
     (was_locked && desired == Presence::Present && is_at_work).then(failure::in_progress)
-}
-
-/// Returns the failure of a guest that should be running but is paused by a full disk. A guest that is being stopped needs no space.
-fn paused_for_space(uid: Uuid, sources: ReportSources<'_>) -> Option<wire::Failure> {
-    let domain = sources.world.domains.as_ref()?.get(&uid).filter(|domain| !domain.full_disks.is_empty())?;
-    let instance = &sources.ledger.instances.get(&uid)?.instance;
-    let stopping = sources.ledger.power.get(&uid).is_some_and(|power| power.step == PowerStep::Stopping);
-    let is_to_run = instance.presence == Presence::Present && instance.power.on && !stopping;
-    let is_failed = |disk: &&crate::desired::Disk| {
-        domain.full_disks.contains(&crate::vm::definition::target_name(disk.slot))
-    };
-    let mut failed = instance.hardware.iter().flat_map(|hardware| &hardware.disks).filter(is_failed);
-    is_to_run.then(|| match failed.any(|disk| sources.world.in_ceph.contains_key(&disk.volume)) {
-        true => failure::paused_by_ceph(&domain.full_disks),
-        false => failure::paused_for_space(&domain.full_disks, sources.world.disk.as_ref()),
-    })
 }
 
 fn instance(
