@@ -30,7 +30,7 @@ test: as-root setup lint deny-if-present test-programs ## Run format checks, lin
 # The parts are defined in tests/suites.toml. A part named release-COMMIT first builds that release.
 .PHONY: soak
 soak: as-root setup test-programs ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
-	$(if $(filter terraform,$(PART)),scripts/test-tools)
+	$(if $(filter terraform high-availability,$(PART)),scripts/test-tools)
 	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
 	@$(RUNNER) $(PART:%=soak.%)
 

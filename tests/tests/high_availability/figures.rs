@@ -53,7 +53,9 @@ async fn many_simulated_guests() {
     };
     let client = |subject| cluster.client(1, subject).expect("a client").patient(WAIT_TIMEOUT);
     let (operator, alice) = (client("operator"), client("alice"));
-    let wait_for_pool = async |host: &str| {
+    let prepare = async |host: &str| {
+        let spec = json!({ "spec": { "zone": "a", "overcommit": { "diskPercent": 10_000 } } });
+        operator.put(&Urn::global(Kind::Host, host), &spec).await.expect("settings");
         until_some("the host to report the storage pool", WAIT_TIMEOUT, || async {
             let view =
                 operator.get(&Urn::global(Kind::Host, host)).await.map_err(|error| error.to_string())?;
@@ -64,7 +66,7 @@ async fn many_simulated_guests() {
     };
 
     let mut doomed = start(0, 0..1).await;
-    wait_for_pool("h0").await;
+    prepare("h0").await;
     create_sku(&operator, CEPH_SKU, &[("pool", "ceph")]).await;
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
@@ -85,7 +87,7 @@ async fn many_simulated_guests() {
     wait_until_running(&mut doomed, SIMULATED_GUESTS).await;
     let mut spares = start(1, 1..5).await;
     for host in ["h1", "h2", "h3", "h4"] {
-        wait_for_pool(host).await;
+        prepare(host).await;
     }
 
     let cut = Instant::now();
