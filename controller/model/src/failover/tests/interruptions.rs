@@ -37,7 +37,8 @@ fn fenced_target_keeps_the_order_for_an_instance_that_stays() {
 #[test]
 fn instance_leaves_the_host_that_its_new_volume_has_just_reached() {
     let mut world = World::for_failover(3);
-    world.run_in_ceph("data", "h2");
+    world.created(&volume("data"), volume_spec(1));
+    world.run_from_volume("data", "h2");
     world.deleted(&instance("data"));
     world.settle();
     world.updated(&vm(), instance_with("vm", json!({"dataVolumes": [{"deviceRef": "block-storages/data"}]})));
@@ -48,6 +49,9 @@ fn instance_leaves_the_host_that_its_new_volume_has_just_reached() {
     world.blocklist("h1");
     world.lead();
     assert_eq!(world.progress(&name).phase, MigrationPhase::Confirming, "h1 may still return");
+    world.host_action("h1", HostAction::Fence).unwrap();
+    world.host_action("h1", HostAction::Recover).unwrap();
+    world.lead();
     world.evacuate("h1");
     assert_eq!(
         (world.state.on_host("h1").count(), world.progress(&name).phase),
