@@ -54,6 +54,9 @@ pub(crate) fn reexec_marked(dir: &Path) -> io::Error {
     command.args(std::env::args_os().skip(1)).env(MARKER_VARIABLE, marker_value(dir, OWN_NAME)).exec()
 }
 
+/// The time for which a live process may lack its marker: its environment is empty during an `exec`, such as that of `nsenter`.
+const EXEC_GRACE: Duration = Duration::from_secs(2);
+
 fn marker_value(dir: &Path, name: &str) -> String {
     format!("{}:{name}", dir.display())
 }
@@ -67,13 +70,8 @@ pub(crate) fn start(dir: &Path, name: &str, mut command: Command) -> anyhow::Res
     command.env(MARKER_VARIABLE, marker_value(dir, name));
     // A separate process group shields the child from Ctrl-C in the demo's terminal.
     command.process_group(0).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-    let mut child = command.spawn().with_context(|| format!("starting {name}"))?;
+    let child = command.spawn().with_context(|| format!("starting {name}"))?;
     fs::write(dir.join(format!("{name}.pid")), format!("{}\n", child.id()))?;
-    // `spawn` returns once the kernel has closed the old descriptors, slightly before it exposes the new environment (fs/exec.c,
-    // `begin_new_exec`). A marker lookup in that window would conclude that the process has exited.
-    while pid(dir, name).is_none() && child.try_wait()?.is_none() {
-        std::thread::yield_now();
-    }
     Ok(child.id())
 }
 
@@ -85,8 +83,19 @@ pub(crate) fn log(dir: &Path, name: &str) -> PathBuf {
 /// Returns the pid of the process started as `name`, if it is still running.
 pub(crate) fn pid(dir: &Path, name: &str) -> Option<u32> {
     let pid = fs::read_to_string(dir.join(format!("{name}.pid"))).ok()?.trim().parse().ok()?;
+    let (process, began) = (PathBuf::from(format!("/proc/{pid}")), std::time::Instant::now());
     // The pid may have been reused, so check the marker.
-    has_word(Path::new(&format!("/proc/{pid}")), &marker_value(dir, name)).then_some(pid)
+    while !has_word(&process, &marker_value(dir, name)) {
+        if !is_alive(&process) || began.elapsed() > EXEC_GRACE {
+            return None;
+        }
+        std::thread::yield_now();
+    }
+    Some(pid)
+}
+
+fn is_alive(process: &Path) -> bool {
+    fs::read_to_string(process.join("status")).is_ok_and(|status| !status.contains("State:\tZ"))
 }
 
 /// Waits until one of the named processes exits, and returns a message with its last log line. Callers use this to abandon a wait
