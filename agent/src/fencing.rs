@@ -104,6 +104,9 @@ fn unblock(context: &SessionContext, pool: &CephPool, fence: u64) -> Result<(), 
     pool.leave_blocklist().map_err(|error| error.to_string())?;
     tracing::info!(pool = pool.pool, "left Ceph's blocklist");
     lifted.insert((fence, pool.id));
+    // The host would otherwise still report the entry once its fence is gone.
+    context.ceph.recheck();
+    context.notify.notify_one();
     Ok(())
 }
 

@@ -1,6 +1,6 @@
 //! This host's connections to storage pools in Ceph, as `rempart-agent ceph` has written them.
 //!
-//! Invariant: no caller waits for Ceph. Each pool is checked by a thread of its own, and callers get the last result.
+//! Invariant: the reconciler never waits for Ceph. Each pool is checked by a thread of its own, and callers get the last result.
 
 use super::volume::VolumeMetadata;
 use super::{DiskError, usage};
@@ -83,6 +83,11 @@ impl CephPools {
                 *entry = CacheEntry { epoch: volume.epoch, loaded: None };
             }
         }
+    }
+
+    /// Checks every pool now. Unlike the other methods, it waits for Ceph.
+    pub fn recheck(&self) {
+        self.names().for_each(|name| self.check(&name, None));
     }
 
     /// Returns the connection to the pool with this id.
