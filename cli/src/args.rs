@@ -142,8 +142,9 @@ you run rempart unprotect.")]
 Examples: rempart set-failover db-1 --priority high
           rempart set-failover test-1 test-2 --priority off
 
-The default is normal if all volumes of the instance are in Ceph, and off otherwise. An instance with a local
-volume is never restarted automatically, whatever its priority.")]
+The default is normal if all volumes of the instance are in Ceph; otherwise it waits for its host, or for an
+operator's recovery. With off, a recovery leaves it stopped. An instance with a local volume is never
+restarted automatically, whatever its priority.")]
     SetFailover(failover::SetFailover),
     /// Delete resources and wait for completion
     #[command(visible_alias = "rm")]
