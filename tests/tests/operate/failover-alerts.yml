@@ -68,5 +68,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations:
-              summary: The instances of 2 hosts would not all fit on the others after a failure
+              summary: The instances of 2 hosts would not all be restarted after a failure
               symptom: docs/operating/symptoms.md#no-failover-capacity
