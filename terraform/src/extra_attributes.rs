@@ -24,6 +24,7 @@ pub const WRITE_ONLY: &[u8] = b"untraced";
 /// Adds the provider-only attributes to the spec of a kind.
 pub fn add_to(kind: Kind, spec: &mut Vec<Attribute>) {
     let own = Attribute::provider_only;
+    spec.retain(|one| kind != Kind::Host || !crate::hosts::is_bmc_field(&one.member));
     let secrets: Vec<String> =
         spec.iter().filter(|one| one.sensitive).map(|secret| secret.name.clone()).collect();
     for name in secrets {

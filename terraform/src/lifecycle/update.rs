@@ -67,6 +67,9 @@ impl Lifecycle<'_> {
             if urn.kind() == Kind::Instance {
                 body["spec"]["skuRef"] = stored.spec["skuRef"].clone();
             }
+            if urn.kind() == Kind::Host {
+                crate::hosts::keep_bmc(&stored.spec, &mut body["spec"]);
+            }
             let written = self.write(run, timeout(planned, "update"), || self.client.put(&urn, &body)).await;
             written.map_err(|failure| refused("change", failure))?;
         }
