@@ -186,7 +186,7 @@ fn changes_work(new: &InstanceSpec, old: &InstanceSpec) -> bool {
 
 /// Returns whether an instance is settled and waits for no migration.
 pub(crate) fn is_converged(instance: &InstanceDetail) -> bool {
-    is_settled(instance) && instance.awaited.is_none() && !instance.is_stopped_for_migration()
+    is_settled(instance) && instance.awaited.is_none() && instance.pending.is_none()
 }
 
 /// Returns whether the host has realised the newest host generation and power generation. A guest that was turned on out of band

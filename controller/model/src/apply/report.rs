@@ -173,7 +173,7 @@ impl Tx {
                 return;
             }
         }
-        let is_ready = !deleting && instance.pending.is_none() && is_converged(instance);
+        let is_ready = !deleting && is_converged(instance);
         let replaced = if is_ready { std::mem::take(&mut instance.replaced) } else { Default::default() };
         if !deleting {
             self.transition(&mut object);

@@ -82,11 +82,28 @@ fn run<L: std::fmt::Debug>(
     live: impl Fn(L) -> BTreeMap<&'static str, usize>,
     expected: &[&str],
 ) {
+    run_from(None, cases, lives, live, expected);
+}
+
+/// Like [`run`], with a fixed `seed` unless this is a soak.
+fn run_from<L: std::fmt::Debug>(
+    seed: Option<u64>,
+    cases: u32,
+    lives: impl Strategy<Value = L>,
+    live: impl Fn(L) -> BTreeMap<&'static str, usize>,
+    expected: &[&str],
+) {
     let accepted = RefCell::new(BTreeMap::<&'static str, usize>::new());
     let mut missed = Vec::new();
     let first = if is_soak() { ProptestConfig::default().cases } else { cases };
-    for count in once(first).chain((0..cases * EXTRA_FACTOR / EXTRA_CASES).map(|_| EXTRA_CASES)) {
-        let result = TestRunner::new(config(count)).run(&lives, |one| {
+    for (round, count) in
+        (0..).zip(once(first).chain((0..cases * EXTRA_FACTOR / EXTRA_CASES).map(|_| EXTRA_CASES)))
+    {
+        let mut config = config(count);
+        if let Some(seed) = seed.filter(|_| !is_soak()) {
+            config.rng_seed = proptest::test_runner::RngSeed::Fixed(seed + round);
+        }
+        let result = TestRunner::new(config).run(&lives, |one| {
             for (label, count) in live(one) {
                 *accepted.borrow_mut().entry(label).or_default() += count;
             }
@@ -139,7 +156,13 @@ fn random_migration_logs_keep_invariants() {
 #[test]
 fn random_failover_logs_keep_invariants() {
     let logs = vec(failover_operation(), 1..=LENGTH_WITH_WORKFLOWS);
-    run(CASES / 10, logs, |log| count_events(World::with_failovers(), &log), &failover::EXERCISED);
+    run_from(
+        Some(1),
+        CASES / 10,
+        logs,
+        |log| count_events(World::with_failovers(), &log),
+        &failover::EXERCISED,
+    );
 }
 
 #[test]
@@ -149,7 +172,7 @@ fn random_restores_survive_failovers() {
     let scenario = |(operations, backup, restore): (Vec<Operation>, usize, usize)| {
         restore::run_scenario(World::with_failovers(), &operations, backup, restore)
     };
-    run(CASES / 20, lives, scenario, &failover::EXERCISED_OF_RESTORES);
+    run_from(Some(1), CASES / 20, lives, scenario, &failover::EXERCISED_OF_RESTORES);
 }
 
 #[test]

@@ -88,6 +88,16 @@ fn unfinished_copy_follows_its_source() {
 }
 
 #[test]
+fn guest_stopped_for_a_migration_still_has_a_step_after_a_restore() {
+    let mut world = World::for_failover(2);
+    world.migrate("m", &vm(), json!({"host": "h2", "cold": true})).unwrap();
+    world.advance_to(MigrationPhase::Stopping);
+    world.report("h1");
+    world.restore(&world.state.clone());
+    assert!(crate::transition::current_step(&world.state, world.get(&vm())).is_some());
+}
+
+#[test]
 fn failure_during_a_lift_is_explained() {
     let mut world = World::for_failover(2);
     world.blocklist("h1");
