@@ -64,7 +64,7 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
                     .map_err(|error| error.to_string())
             }
             (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence),
-            // The server was installed anew, without the pool.
+            // The server was reinstalled without the storage pool.
             (FencingAction::Unblock, None) => Ok(()),
             _ => Err("this host does not have the storage pool, or does not know the request".to_owned()),
         }

@@ -100,13 +100,13 @@ pub struct BmcStatus {
 pub enum FenceHold {
     /// None of its running instances would be restarted.
     NothingToRestart,
-    /// Its addresses in Ceph are unknown or shared with another host, and it has no verified BMC.
+    /// The host's Ceph client addresses are unknown or shared, and the host has no verified BMC.
     NoOwnAddress,
     /// Many hosts fell silent together, which suggests a network failure.
     ManyHostsSilent,
-    /// It has not connected since the control plane was restored, so its instances may run elsewhere.
+    /// The host has not connected since the control plane was restored, so its instances may run elsewhere.
     UnseenSinceRestore,
-    /// It failed again while it was leaving Ceph's blocklist, so a new entry would prove nothing.
+    /// The host failed again while lifting its fence, so a new blocklist entry would be no proof.
     LiftInterrupted,
 }
 
@@ -121,7 +121,7 @@ pub struct FailoverItem {
     /// The reason why no host can take it, once it is due to move.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub blocked: Option<String>,
-    /// Its volumes on the host's own disk, which a recovery restores from backups.
+    /// The resource's local volumes, which a recovery restores from backups.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub local_volumes: Vec<LocalVolume>,
 }

@@ -33,11 +33,11 @@ const MAX_OUTAGE_MS: u64 = 35_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outage {
     PowerCut,
-    /// It does nothing, and its guests continue afterwards.
+    /// A pause of the host; its guests resume afterwards.
     Frozen,
-    /// It reaches only Ceph, and its guests keep writing.
+    /// A partition from everything but Ceph; the guests keep writing.
     Isolated,
-    /// Its peers still reach it.
+    /// A fault during which the host still responds to probes.
     ControllersUnreachable,
 }
 

@@ -15,7 +15,7 @@ pub(crate) struct Evacuation<'a> {
     host: &'a str,
     pub(crate) subject: &'a Object,
     pub(crate) volumes: Vec<&'a Object>,
-    /// It moves only because an operator has asked for a recovery.
+    /// Whether an operator's recovery is the only cause of the move.
     pub(crate) is_recovery: bool,
 }
 
