@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A wake-up only identifies objects. Every round observes those afresh (`round_scope`), and the whole ledger and host every
-//! `look_every`, so a lost or duplicate wake-up costs at most one such interval. Steps of one object run in order, steps of
+//! `poll_interval`, so a lost or duplicate wake-up costs at most one such interval. Steps of one object run in order, steps of
 //! different objects concurrently; an instance's steps are chained after those of the volumes that it waits for. Claims keep the
 //! steps of two objects off the same volume or image. Steps that finish while a round observes the host keep their claims until the
 //! next round, so that no step is planned from a stale observation.
@@ -89,7 +89,7 @@ pub struct Reconciler {
 
 impl Reconciler {
     /// Returns the core, a notifier for ledger changes, and a receiver of its observations. The core observes the whole host every
-    /// `look_every` even without wake-ups.
+    /// `poll_interval` even without wake-ups.
     pub fn new(executor: Executor, poll_interval: Duration) -> (Self, Arc<Notify>, Observations) {
         let notify = Arc::new(Notify::new());
         let (published, observations) = watch::channel(None);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ledger changed, domain event, step ended, wait is over ──> objects ──> with all objects connected to them
-//!   start, every `look_every`, hypervisor came back, ────────> everything
+//!   start, every `poll_interval`, hypervisor came back, ─────> everything
 //!   whole message, unknown domain, a failed observation
 //! ```
 //!

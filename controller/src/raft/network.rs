@@ -175,7 +175,7 @@ impl Network {
         Self { replica_id, append_timeout, pool, peers: lines, members, sent_commit_index }
     }
 
-    /// See [`Node::told_committed`](super::Node::told_committed).
+    /// See [`Node::sent_commit_index`](super::Node::sent_commit_index).
     pub(super) fn sent_commit_index(&self) -> u64 {
         self.sent_commit_index.load(Ordering::Acquire)
     }

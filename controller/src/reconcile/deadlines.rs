@@ -1,6 +1,6 @@
 //! Detects steps that exceed their deadline.
 //!
-//! The leader measures on its monotonic clock, from when it first saw an object in its current step (`rempart_model::stand`) during
+//! The leader measures on its monotonic clock, from when it first saw an object in its current step ([`current_step`]) during
 //! its leadership. So a clock jump expires nothing, and a new leader restarts all deadlines. An expiry is logged with the observed
 //! state, and takes effect only if that still holds when it is applied.
 

@@ -1,13 +1,13 @@
 //! Deterministic simulator: three to four controllers with their disks and databases, plus clients and hosts, on one thread from one
 //! seed.
 //!
-//! Simulated: the network, the disks below the log's files, Postgres below [`Keeper`], agents, clients, clocks. Production code: all
+//! Simulated: the network, the disks below the log's files, Postgres below [`BatchStore`], agents, clients, clocks. Production code: all
 //! of `raft` including openraft (with seeded randomness), the log's files, the state machine, projection and queue, service,
 //! reconcilers, model. For the rationale and the remaining nondeterminism, see `docs/design/0009-simulation.md`.
 //!
 //! `make sim SEEDS=n` runs fresh seeds. `REMPART_SIM_SEED=x` reruns a failing one; `REMPART_SIM_VERBOSE=1` prints its events.
 //!
-//! [`Keeper`]: crate::store::projection::Keeper
+//! [`BatchStore`]: crate::store::projection::BatchStore
 
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it
 

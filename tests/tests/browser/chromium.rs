@@ -232,7 +232,7 @@ impl Browser {
         }
     }
 
-    /// Injects a script at the start of every page that is opened during `story`.
+    /// Injects a script at the start of every page that is opened during `scenario`.
     pub(crate) async fn with_script(&self, script: &str, scenario: impl Future<Output = ()>) {
         let command = async |name: &str, parameters: Value| {
             let name = format!("Page.{name}ScriptToEvaluateOnNewDocument");

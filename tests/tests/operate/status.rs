@@ -184,8 +184,10 @@ fn alerts_and_dashboard_use_only_documented_metrics() {
     let symptoms = read("docs/operating/symptoms.md").to_lowercase();
     let leads: Vec<&str> = alerts.lines().filter_map(|line| line.split("symptoms.md#").nth(1)).collect();
     assert_eq!(leads.len(), alerts.matches("- alert:").count(), "an alert leads nowhere");
-    for heading in leads {
-        assert!(symptoms.contains(&format!("\n## {}\n", heading.replace('-', " "))), "{heading}");
+    for symptom in leads {
+        let heading = format!("\n## {}\n", symptom.replace('-', " "));
+        let anchor = format!("<a id=\"{symptom}\"></a>");
+        assert!(symptoms.contains(&heading) || symptoms.contains(&anchor), "{symptom}");
     }
 }
 

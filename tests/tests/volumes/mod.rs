@@ -257,7 +257,7 @@ fn snapshot(name: &str) -> Urn {
     Urn::in_workspace(Kind::Snapshot, "acme", "w", name)
 }
 
-/// Takes a snapshot. With `who_dies`, kills the agent meanwhile, and restarts libvirtd too if it is true.
+/// Takes a snapshot. With `kill`, kills the agent meanwhile, and restarts libvirtd too if it is true.
 async fn take_snapshot(lab: &mut Lab, name: &str, spec: Value, kill: Option<bool>) {
     lab.alice.put(&snapshot(name), &json!({ "spec": spec })).await.expect("accepted");
     if let Some(libvirtd_too) = kill {

@@ -248,7 +248,7 @@ impl Tx {
         }
     }
 
-    /// Runs the entry at `index` on `state`. The returned state may be partially updated if the command is refused or `only_asked`
+    /// Runs the entry at `index` on `state`. The returned state may be partially updated if the command is refused or `dry_run`
     /// is set.
     fn decide(state: State, index: u64, envelope: &Envelope, dry_run: bool) -> (Tx, Outcome) {
         let now =

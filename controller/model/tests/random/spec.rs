@@ -73,7 +73,7 @@ pub(crate) fn urn(resource: ResourceId) -> Urn {
     }
 }
 
-/// Generates a spec for `place.thing`. Most choices are valid.
+/// Generates a spec for `resource.kind`. Most choices are valid.
 pub(crate) fn spec(resource: ResourceId, choice: u16) -> Value {
     let bits = |position: u16, count: u16| choice >> position & ((1 << count) - 1);
     let volume = |number: u16| format!("v{}", number % 5);

@@ -1,6 +1,6 @@
 //! Findings: problems that need an operator, each with a message and a next step.
 //!
-//! Each finding has a heading of the same name in docs/operating/symptoms.md; a test enforces that. Deliberately absent:
+//! Each finding has a heading or anchor of the same name in docs/operating/symptoms.md; a test enforces that. Deliberately absent:
 //! configurable thresholds. Findings cover only problems that every operator needs to know about; finer conditions are alerts on
 //! metrics.
 

@@ -31,7 +31,7 @@ fn loopback(state: &str) {
     assert!(status.success(), "ip link set lo {state}");
 }
 
-/// Returns both ends of a connection, configured by `tend`.
+/// Returns both ends of a connection, configured by `configure_socket`.
 async fn connection(listener: &TcpListener) -> (TcpStream, TcpStream) {
     let dialled = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let (accepted, _) = listener.accept().await.unwrap();

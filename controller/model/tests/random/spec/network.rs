@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::operation::{ResourceId, ResourceKind};
 
-/// Generates a spec for `place.thing`. Most choices are valid.
+/// Generates a spec for `resource.kind`. Most choices are valid.
 pub(crate) fn spec(resource: ResourceId, choice: u16) -> Value {
     let bits = |position: u16, count: u16| choice >> position & ((1 << count) - 1);
     let one_of = |position: u16, choices: [&'static str; 4]| choices[usize::from(bits(position, 2))];

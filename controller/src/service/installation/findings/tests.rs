@@ -116,7 +116,9 @@ impl Fixture {
         let findings = self.findings();
         for finding in &findings {
             let heading = format!("\n## {}\n", finding.symptom.replace('-', " "));
-            assert!(manual.contains(&heading), "docs/operating/symptoms.md lacks a heading: {heading}");
+            let anchor = format!("<a id=\"{}\"></a>", finding.symptom);
+            let has_section = manual.contains(&heading) || manual.contains(&anchor);
+            assert!(has_section, "docs/operating/symptoms.md lacks a section for {}", finding.symptom);
             assert!(!finding.next.is_empty());
         }
         findings.into_iter().map(|finding| finding.symptom).collect()
