@@ -60,7 +60,7 @@ pub enum Urgency {
 pub struct Finding {
     /// Urgency.
     pub urgency: Urgency,
-    /// Stable identifier: the heading in docs/operating/symptoms.md.
+    /// Stable identifier: the anchor of a section in docs/operating/symptoms.md.
     pub symptom: String,
     /// The problem and its impact.
     pub message: String,

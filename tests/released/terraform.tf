@@ -185,6 +185,12 @@ resource "rempart_block_storage" "disks" {
   sku_ref   = rempart_storage_sku.limited.id
 }
 
+resource "rempart_ssh_key" "laptop" {
+  tenant     = rempart_tenant.acme.name
+  name       = "laptop"
+  public_key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAINdamAGCsQq31Uv+08lkBzoO4XLz2qYjJa8CGmj3B1Ea alice"
+}
+
 resource "rempart_instance" "web" {
   workspace       = local.workspace
   name            = "web"
@@ -193,6 +199,7 @@ resource "rempart_instance" "web" {
   boot_volume     = { device_ref = rempart_block_storage.disks["system"].id }
   data_volumes    = [{ device_ref = rempart_block_storage.disks["data"].id }]
   primary_nic_ref = rempart_nic.web.id
+  ssh_key_names   = [rempart_ssh_key.laptop.name]
   user_data       = "#cloud-config\n"
   timeouts        = { create = "2m" }
 }
@@ -220,6 +227,9 @@ resource "rempart_backup_schedule" "nightly" {
   name               = "nightly"
   every_hours        = 24
   keep               = 7
+  keep_weekly        = 4
+  at                 = "02:30"
+  time_zone          = "Europe/Paris"
   target             = rempart_backup_target.offsite.name
   block_storage_refs = [rempart_block_storage.unused.id]
 }

@@ -5,6 +5,8 @@
 //! and the log after it, and from a backup. Expired certificates do not matter: a controller signs its own at each start, and the
 //! agent joins again.
 
+mod ceph;
+
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -14,8 +16,8 @@ use rempart_api::Urn;
 use rempart_api::client::Client;
 use rempart_model::ClusterVersion;
 use rempart_tests::{
-    Agent, Cluster, Hypervisor, Layout, ReleaseData, WAIT_TIMEOUT, binary, console, database, lab_host, run,
-    until_some,
+    Agent, Cluster, Daemon, Hypervisor, Layout, ReleaseData, WAIT_TIMEOUT, binary, console, database,
+    lab_host, run, until_some,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -145,7 +147,12 @@ async fn resources_and_hosts_of_earlier_releases_are_loaded() {
         compare(&stored, &cluster.layout, 1, &["/status/reachable"]).await;
         compare_audit(&stored, &cluster.layout, 1, None).await;
         upgraded(&cluster.client(1, "operator").expect("a client")).await;
-        check_guests_resume(&stored, &cluster).await;
+        let ceph = ceph::start(&stored);
+        let (_hypervisor, agent) = rebooted_host(&stored, &cluster);
+        let _daemon = check_guests_resume(&stored, &cluster, &agent).await;
+        if let Some(ceph) = &ceph {
+            ceph::check_snapshots_and_deletion(&stored, &cluster, ceph).await;
+        }
     }
 }
 
@@ -177,7 +184,7 @@ fn files(stored: &ReleaseData, directory: &str) -> impl Iterator<Item = fs::DirE
 
 /// Returns the stored host after a reboot: its hypervisor, and its agent, which is not started yet.
 fn rebooted_host(stored: &ReleaseData, cluster: &Cluster) -> (Hypervisor, Agent) {
-    for volume in files(stored, "h1/volumes") {
+    for volume in files(stored, "h1/volumes").filter(|volume| !volume.path().is_symlink()) {
         move_backing_file(&volume.path(), &stored.path("h1/images")).expect("a qcow2 header");
     }
     let hypervisor = Hypervisor::start(&stored.path("hv")).expect("a hypervisor");
@@ -189,9 +196,8 @@ fn rebooted_host(stored: &ReleaseData, cluster: &Cluster) -> (Hypervisor, Agent)
 }
 
 /// The agent resumes from its ledger: guests that were on when their host stopped boot again from their existing disks.
-async fn check_guests_resume(stored: &ReleaseData, cluster: &Cluster) {
-    let (_hypervisor, agent) = rebooted_host(stored, cluster);
-    let boots = |uid: &str| console(&agent, uid).matches("released: boot ").count();
+async fn check_guests_resume(stored: &ReleaseData, cluster: &Cluster, agent: &Agent) -> Daemon {
+    let boots = |uid: &str| console(agent, uid).matches("released: boot ").count();
     let guests: Vec<String> =
         files(stored, "h1/guests").map(|entry| entry.file_name().into_string().expect("a uid")).collect();
     let before: Vec<usize> = guests.iter().map(|uid| boots(uid)).collect();
@@ -205,7 +211,7 @@ async fn check_guests_resume(stored: &ReleaseData, cluster: &Cluster) {
     until_some("the guests that were on to boot once more", WAIT_TIMEOUT, || async {
         let restarted = guests.iter().zip(&before).filter(|(uid, before)| {
             // Guests keep a boot counter on their disks.
-            console(&agent, uid).contains(&format!("released: boot {}", **before + 1))
+            console(agent, uid).contains(&format!("released: boot {}", **before + 1))
         });
         let restarted = restarted.count();
         if restarted == on { Ok(()) } else { Err(format!("{restarted} of {on}; {}", daemon.log())) }
@@ -223,6 +229,16 @@ async fn check_guests_resume(stored: &ReleaseData, cluster: &Cluster) {
         Ok(())
     })
     .await;
+    daemon
+}
+
+/// Runs the CLI as the owner of the tenant `acme`, and returns its output.
+fn cli(stored: &ReleaseData, cluster: &Cluster, line: &str) -> String {
+    let mut command = Command::new(binary("rempart").expect("it is built"));
+    command.args(line.split(' ')).args(["-t", "acme"]).current_dir(stored.path(""));
+    command.env("HOME", stored.path("home")).env("REMPART_SERVER", cluster.layout.url(1));
+    command.env("REMPART_TOKEN", cluster.layout.token("alice").expect("a token"));
+    String::from_utf8_lossy(&run(&mut command).expect(line).stdout).into_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -287,14 +303,7 @@ async fn volume_backups_and_exports_of_earlier_releases_boot() {
         cluster.wait_for_version(ClusterVersion::NEWEST.0).await;
         let (_hypervisor, agent) = rebooted_host(stored, &cluster);
         let _daemon = agent.start().expect("it starts");
-        let token = cluster.layout.token("alice").expect("a token");
-        let rempart = |line: &str| {
-            let mut command = Command::new(binary("rempart").expect("it is built"));
-            command.args(line.split(' ')).args(["-t", "acme"]).current_dir(stored.path(""));
-            command.env("HOME", stored.path("home")).env("REMPART_SERVER", cluster.layout.url(1));
-            let output = run(command.env("REMPART_TOKEN", &token)).expect(line);
-            String::from_utf8_lossy(&output.stdout).into_owned()
-        };
+        let rempart = |line: &str| cli(stored, &cluster, line);
         // The release's own controller last saw the host long ago.
         let operator = cluster.client(1, "operator").expect("a client");
         until_some("the host to connect", WAIT_TIMEOUT, || async {

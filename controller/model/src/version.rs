@@ -20,9 +20,10 @@
 //! | 1 | everything that predates versioning |
 //! | 2 | `Command::Digest`: replicas compare their state; `Command::Compare`, `Command::Resume`: a restored cluster is compared with its hosts; `Command::Put` of the region: its zones change; start times of host failures |
 //! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
-//! | 4 | not released yet: every constant below that is 4 |
+//! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
+//! | 5 | not released yet: every constant below that is 5 |
 //!
-//! Versions 1 and 2 were released in `be371ab`, and 3 in `7a0139e`. Their entries and meanings are frozen.
+//! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, and 4 in `d22dd728`. Their entries and meanings are frozen.
 
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +41,7 @@ impl ClusterVersion {
     /// The oldest version that this program can run. Always the first, so that stored data of every release opens.
     pub const OLDEST: ClusterVersion = Self::FIRST;
     /// The newest version that this program knows.
-    pub const NEWEST: ClusterVersion = ClusterVersion(4);
+    pub const NEWEST: ClusterVersion = ClusterVersion(5);
 
     /// The first version that records when a host's failure began.
     pub(crate) const WITH_FAILURE_TIMES: ClusterVersion = ClusterVersion(2);

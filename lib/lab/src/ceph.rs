@@ -34,6 +34,15 @@ impl Ceph {
         Ok(ceph)
     }
 
+    /// Starts the daemons of the existing cluster in `dir`.
+    ///
+    /// # Errors
+    /// If it does not start; the error includes the script's output.
+    pub fn start_existing(dir: &Path) -> anyhow::Result<Ceph> {
+        checked(script("start", dir).output()?, "scripts/ceph start")?;
+        Ok(Ceph { dir: dir.to_owned(), namespace: None })
+    }
+
     /// Kills the daemons of the cluster in `dir`, if there is one.
     ///
     /// # Errors

@@ -214,3 +214,93 @@ mod second_release {
         let _: Option<&str> = ssh_key::public_keys("").next();
     }
 }
+
+/// The additions of `d22dd728`.
+mod third_release {
+    use std::borrow::Cow;
+    use std::net::IpAddr;
+
+    use rempart_api::action::InstanceAction;
+    use rempart_api::backup::{BackupScheduleSpec, ScheduleSpec};
+    use rempart_api::failover::FailoverPriority;
+    use rempart_api::migration::{self, DrainFallback, MigrationOutcome, MigrationPhase};
+    use rempart_api::portability::{self, GuestIdentity};
+    use rempart_api::ssh_key::{InvalidPublicKey, SshKeySpec};
+    use rempart_api::trace::{self, Trace, TraceStep};
+    use rempart_api::workflow::{Batch, Change, ChangeAction, KeepReason, Mode, Plan, Workflow};
+    use rempart_api::{ErrorCode, Export, Problem, StringMap, abridge, fields, login, protection, sku};
+
+    use super::*;
+
+    async fn resources(client: &Client, urn: &Urn, action: &InstanceAction) -> Called<()> {
+        let () = client.request_action(urn, action).await?;
+        let _: GuestIdentity = client.guest_identity(urn).await?;
+        let _: Vec<Option<Problem>> = client.check_delete_permissions(std::slice::from_ref(urn)).await?;
+        client.drain(urn, DrainFallback::Cold).await
+    }
+
+    async fn workflows(
+        client: &Client,
+        urn: &Urn,
+        workflow: &Workflow,
+        batch: &Batch,
+        mode: &Mode,
+    ) -> Called<()> {
+        let _: (&'static str, Value) = (workflow.name(), workflow.body());
+        let _: Plan = client.workflow(urn, workflow, mode).await?;
+        let plan: Plan = client.batch(batch, mode).await?;
+        let _: Option<&Urn> = plan.resources(ChangeAction::Create).next();
+        Ok(())
+    }
+
+    fn clients(ca_pem: Option<&[u8]>) -> Result<Client, reqwest::Error> {
+        Ok(Client::with_ca("http://localhost", "token", ca_pem)?
+            .with_retries(Duration::ZERO)
+            .with_error_codes())
+    }
+
+    #[test]
+    fn released_functions_keep_their_signatures() {
+        let _ = (resources, workflows, clients, fields::status_schema);
+        let _: fn(&ClientError) -> Option<ErrorCode> = ClientError::code;
+        let _: fn(&ClientError) -> bool = ClientError::is_unsupported;
+        let _: fn(Problem, ErrorCode, &[Urn]) -> Problem = Problem::with_code;
+        let _: fn(Problem, &Value) -> Problem = Problem::with_code_of;
+        let _: fn(&Problem) -> Option<ErrorCode> = Problem::code;
+        let _: fn(&Problem) -> Vec<Urn> = Problem::resources;
+        let _: fn(ErrorCode) -> &'static str = ErrorCode::name;
+        let _: fn(&str) -> Option<ErrorCode> = ErrorCode::from_name;
+        let _: fn(u16) -> bool = CloseCode::is_retryable;
+        let _: fn(&str) -> Cow<'_, str> = abridge::value;
+        let _: [fn(&str) -> String; 3] = [abridge::echoes, abridge::message, trace::name_in_path];
+
+        let _: fn(Kind) -> u32 = Kind::since;
+        let _: fn(Kind) -> &'static str = Kind::noun;
+        let _: fn(Kind) -> Export = Kind::export;
+        let _: fn() -> Vec<Kind> = Kind::exported;
+        let _: [fn(Kind) -> bool; 2] = [Kind::has_short_name, Kind::is_readable_by_members];
+        let _: fn(Export) -> Option<u16> = Export::order;
+        let _: fn(Kind) -> Option<&'static Value> = fields::inlined_schema;
+
+        let _: fn(BackupScheduleSpec) -> ScheduleSpec = ScheduleSpec::from;
+        let _: fn(&ScheduleSpec) -> bool = ScheduleSpec::uses_calendar;
+        let _: fn(&ScheduleSpec) -> Option<u32> = ScheduleSpec::minute_of_day;
+        let _: fn(&StringMap) -> Option<FailoverPriority> = FailoverPriority::of;
+        let _: fn(&StringMap) -> bool = protection::is_protected;
+        let _: [fn(&str) -> bool; 2] = [login::is_valid, portability::is_serial];
+        let _: fn(&StringMap) -> Option<&str> = login::annotated;
+        let _: for<'a> fn(&'a str, &'a StringMap) -> &'a str = login::of_image;
+        let _: fn(&str, uuid::Uuid) -> String = migration::name_for;
+        let _: fn(MigrationPhase) -> &'static str = MigrationPhase::name;
+        let _: fn(MigrationOutcome) -> &'static str = MigrationOutcome::name;
+        let _: fn(&ResourceView) -> bool = sku::is_default;
+        let _: fn(Kind, &[ResourceView]) -> Option<&ResourceView> = sku::default_of;
+        let _: fn(&SshKeySpec) -> &str = SshKeySpec::line;
+        let _: fn(&SshKeySpec) -> Result<String, InvalidPublicKey> = SshKeySpec::fingerprint;
+        let _: fn(&str) -> Option<IpAddr> = trace::address_in_path;
+        let _: fn(&Trace) -> bool = Trace::is_unknown;
+        let _: fn(&TraceStep) -> bool = TraceStep::is_unknown;
+        let _: fn(ChangeAction, Urn, Option<KeepReason>) -> Change = Change::new;
+        let _: fn(KeepReason) -> &'static str = KeepReason::describe;
+    }
+}

@@ -44,7 +44,7 @@ struct Recorder {
 pub(crate) async fn current() -> Lines {
     let mut lines = Lines::new();
     for name in ReleaseData::names().expect("data of releases") {
-        if name.ends_with("/newest-version") {
+        if !name.ends_with("/version-1") {
             lines.extend(record_with_data(ReleaseData::unpack(&name).expect("it is there")).await);
         }
     }
