@@ -9,6 +9,10 @@ DENY := $(CARGO) deny --locked
 # Cargo's target directory.
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 RUNNER := $(TARGET)/debug/rempart-test-runner
+# Selecting an example makes cargo enable the dependency features of the tests, so the demo and the tests share one build.
+BUILD := $(CARGO) build --locked --workspace --example append_latency
+# Runs end-to-end tests that are marked #[ignore], on that same build.
+IGNORED_E2E := $(CARGO) test --locked --workspace --test e2e -- --ignored --nocapture --test-threads=1
 # Populated by scripts/test-tools.
 export PATH := $(PATH):$(abspath $(TARGET))/test-tools/bin
 
@@ -20,26 +24,24 @@ help: ## Show this list
 	@sed -nE 's/^([a-z-]+):.*## (.*)$$/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
 
 .PHONY: check
-check: setup lint test-programs ## Run format checks, lints, unit and model tests and one cluster test (under 5 minutes with a warm cache)
+check: setup $(if $(ONLY),,lint) test-runner ## Run format checks, lints, unit and model tests, and the quick API tests (about 5 minutes once built)
 	@$(RUNNER) check $(ONLY)
 
 .PHONY: test
-test: as-root setup lint deny-if-present test-programs ## Run format checks, lints, licence checks and all tests (ONLY=e2e::volumes:: selects a subset)
+test: as-root setup $(if $(ONLY),,lint deny-if-present) test-runner ## Run format checks, lints, licence checks and the tests of CI (ONLY=e2e::volumes:: builds and runs just those tests)
 	@$(RUNNER) test $(ONLY)
 
 # The parts are defined in tests/suites.toml. A part named release-COMMIT first builds that release.
 .PHONY: soak
-soak: as-root setup test-programs ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
+soak: as-root setup test-runner ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
 	$(if $(filter terraform high-availability,$(PART)),scripts/test-tools)
 	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
-	@$(RUNNER) $(PART:%=soak.%)
+	@$(RUNNER) $(if $(PART),soak.$(PART) $(ONLY))
 
-# Build binaries and tests together, because tests enable more features of the shared dependencies.
-.PHONY: test-programs
-test-programs:
-	scripts/web
-	scripts/manual
-	$(CARGO) build --workspace --all-targets --locked
+# The runner builds the test programs that it needs.
+.PHONY: test-runner
+test-runner: web
+	$(BUILD) --bin rempart-test-runner
 
 .PHONY: release
 release: ## Build with PGO and BOLT, and print the directory of the binaries (an hour the first time; PROFILE=DIRECTORY: see scripts/release)
@@ -83,7 +85,7 @@ schemathesis: setup build ## Fuzz a live server with schemathesis for SCHEMATHES
 	    python3 -m venv $(TARGET)/schemathesis && $(TARGET)/schemathesis/bin/pip install -q schemathesis==4.32.5; \
 	}
 	SCHEMATHESIS=$(abspath $(TARGET)/schemathesis/bin/schemathesis) SCHEMATHESIS_SECONDS=$(SCHEMATHESIS_SECONDS) \
-	    $(CARGO) test --locked -p rempart-tests --test e2e schemathesis:: -- --ignored --nocapture
+	    $(IGNORED_E2E) schemathesis::
 
 # Not part of `make test`: Debian 12's Go is too old, and the client is downloaded as a Go module.
 GO ?= $(or $(shell command -v go),$(wildcard /usr/local/go/bin/go),go)
@@ -93,14 +95,14 @@ go-client: new-enough-go as-root setup build ## Test SECA's released Go client a
 	cd tests/go-client && GOTOOLCHAIN=local $(GO) vet ./...
 	@cd tests/go-client && others=$$("$$($(GO) env GOROOT)/bin/gofmt" -l .) && [[ -z $$others ]] || { \
 	    echo "tests/go-client: these files need gofmt:" $$others >&2; exit 1; }
-	GO=$(GO) GOTOOLCHAIN=local $(CARGO) test --locked -p rempart-tests --test e2e go_client:: -- --ignored --nocapture --test-threads=1
+	GO=$(GO) GOTOOLCHAIN=local $(IGNORED_E2E) go_client::
 
 # Not part of `make test`: guests in emulated servers take half an hour.
 .PHONY: installed
 installed: as-root setup build ## Install the packages on emulated stock Debian servers, and start a guest there (half an hour)
 	scripts/packages $(TARGET)/debug $(TARGET)/packages-debug
 	REMPART_PACKAGES=$(abspath $(TARGET)/packages-debug) \
-	    $(CARGO) test --locked -p rempart-tests --test e2e installed:: -- --ignored --nocapture --test-threads=1
+	    $(IGNORED_E2E) installed::
 
 .PHONY: new-enough-go
 new-enough-go:
@@ -115,7 +117,7 @@ new-enough-go:
 build: setup ## Build everything
 	@scripts/web || echo "The web console was not built; everything else works without it."
 	@scripts/manual || echo "The controllers will not serve the manual; read it in docs/."
-	$(CARGO) build --workspace --locked
+	$(BUILD) --bins
 
 # IMAGE=debian: guests with cloud-init, built in two minutes the first time.
 IMAGE ?= tiny
@@ -140,7 +142,7 @@ demo-down: as-root ## Stop the demo and remove its files
 	else \
 	    if [[ ! -x $(TARGET)/debug/rempart-demo ]]; then \
 	        echo "rempart-demo is not in $(TARGET)/debug; building it first (a few minutes)."; \
-	        $(CARGO) build --workspace --locked; \
+	        $(BUILD) --bins; \
 	    fi; \
 	    $(TARGET)/debug/rempart-demo down; \
 	fi

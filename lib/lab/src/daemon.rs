@@ -22,7 +22,7 @@ pub async fn metrics(log: &str) -> String {
     http.get(url).send().await.expect("a response").text().await.expect("text")
 }
 
-/// Returns the path of a workspace binary, which `cargo build --workspace` puts beside this executable. `REMPART_PROGRAMS` overrides
+/// Returns the path of a workspace binary, which `make build` puts beside this executable. `REMPART_PROGRAMS` overrides
 /// the directory, so that release artifacts can be tested and measured unchanged.
 ///
 /// # Errors
@@ -34,13 +34,10 @@ pub fn binary(name: &str) -> anyhow::Result<PathBuf> {
     }
     .join(name);
     if !path.exists() {
-        bail!("{} is not built; run `cargo build --workspace` (or `make build`) first", path.display());
+        bail!("{} is not built; run `make build` first", path.display());
     }
     if let Some(changed) = newer_source(&path)? {
-        bail!(
-            "{} is older than {changed}; run `cargo build --workspace` (or `make build`) first",
-            path.display()
-        );
+        bail!("{} is older than {changed}; run `make build` first", path.display());
     }
     Ok(path)
 }

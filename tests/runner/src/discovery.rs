@@ -1,10 +1,9 @@
 //! Finds the tests of the workspace: cargo names the test programs, and each program lists its tests.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context as _, ensure};
-use serde::Deserialize;
+use crate::cargo::{self, stdout};
 
 /// One test function.
 #[derive(Debug, Clone, Default)]
@@ -20,34 +19,10 @@ pub(crate) struct Test {
     pub(crate) directory: PathBuf,
 }
 
-/// The fields that we need of cargo's `compiler-artifact` message.
-#[derive(Deserialize)]
-struct Artifact {
-    manifest_path: PathBuf,
-    executable: PathBuf,
-    target: Target,
-    profile: Profile,
-}
-
-#[derive(Deserialize)]
-struct Target {
-    name: String,
-}
-
-#[derive(Deserialize)]
-struct Profile {
-    test: bool,
-}
-
-/// Builds the workspace if necessary, and returns all its tests.
-pub(crate) fn all_tests() -> anyhow::Result<Vec<Test>> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--workspace", "--all-targets", "--locked"]);
-    cargo.arg("--message-format=json-render-diagnostics").current_dir(env!("CARGO_MANIFEST_DIR"));
-    let messages = stdout(&mut cargo)?;
-    let artifacts = messages.lines().filter_map(|line| serde_json::from_str::<Artifact>(line).ok());
+/// Builds the test programs that `prefixes` name, or all if there are none, and returns all their tests.
+pub(crate) fn tests(prefixes: &[String]) -> anyhow::Result<Vec<Test>> {
     let mut tests = Vec::new();
-    for artifact in artifacts.filter(|artifact| artifact.profile.test) {
+    for artifact in cargo::build_test_programs(prefixes)? {
         let ignored = list(&artifact.executable, &["--ignored"])?;
         tests.extend(list(&artifact.executable, &[])?.into_iter().map(|name| Test {
             id: format!("{}::{name}", artifact.target.name),
@@ -64,11 +39,4 @@ pub(crate) fn all_tests() -> anyhow::Result<Vec<Test>> {
 fn list(program: &Path, filter: &[&str]) -> anyhow::Result<Vec<String>> {
     let output = stdout(Command::new(program).args(["--list", "--format=terse"]).args(filter))?;
     Ok(output.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
-}
-
-fn stdout(command: &mut Command) -> anyhow::Result<String> {
-    let output =
-        command.stderr(Stdio::inherit()).output().with_context(|| format!("starting {command:?}"))?;
-    ensure!(output.status.success(), "{command:?} failed: {}", output.status);
-    Ok(String::from_utf8(output.stdout)?)
 }

@@ -5,6 +5,7 @@
 
 #![allow(clippy::print_stdout)] // The report is this program's output.
 
+mod cargo;
 mod discovery;
 mod execution;
 mod report;
@@ -29,7 +30,8 @@ use crate::suite::Suites;
 struct Arguments {
     /// Name of a suite in tests/suites.toml; lists the soak parts if omitted
     suite: Option<String>,
-    /// Run only the suite's tests whose names start with one of these, such as e2e::volumes::
+    /// Build and run only the suite's tests whose names start with one of these, such as e2e::volumes::. A prefix that
+    /// matches none of them selects tests of other suites
     prefixes: Vec<String>,
     /// Number of tests that run at once [default: two per core, since tests spend half their time waiting]
     #[arg(long, env = "TEST_JOBS")]
@@ -55,7 +57,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         return Ok(true);
     };
     let mut suite = suites.get(name)?.clone();
-    let tests = suite::narrow(suites.select(&suite, discovery::all_tests()?)?, &arguments.prefixes)?;
+    let tests = suites.select(&suite, discovery::tests(&arguments.prefixes)?, &arguments.prefixes)?;
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = arguments.jobs.map_or(2 * cores, NonZero::get);
     println!("{name}: {} tests, {jobs} at a time", tests.len());

@@ -20,6 +20,18 @@ const CRATES: &[(&str, &[&str])] = &[
     // For its tests only: they simulate the garbage collector against the real state machine.
     ("rempart-vault", &["rempart-api", "rempart-model"]),
     ("rempart-test-runner", &[]),
+    // It uses no code of these crates, and only enables their features.
+    (
+        "rempart-test-features",
+        &[
+            "rempart-controller",
+            "rempart-dependence",
+            "rempart-lab",
+            "rempart-model",
+            "rempart-terraform",
+            "rempart-wal",
+        ],
+    ),
     // Our replacement for a third-party crate: `controller/no-histograms`.
     ("base2histogram", &[]),
     ("rempart-model", &["rempart-api"]),
