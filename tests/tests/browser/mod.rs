@@ -33,6 +33,18 @@ struct Fixture {
 }
 
 impl Fixture {
+    /// Starts three controllers and a French browser, and also returns the leader.
+    async fn open_at_follower() -> (Fixture, usize) {
+        run_web_script(&[]);
+        let lab = Lab::open(3).await;
+        let operators: Vec<Client> =
+            (1..=3).map(|id| lab.cluster.client(id, "operator").expect("a client")).collect();
+        let leader = lab.cluster.leader(&operators).await;
+        lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
+        let replica = (1..=3).find(|id| *id != leader).expect("there are three");
+        (Fixture { lab, browser: Browser::open("fr").await, replica }, leader)
+    }
+
     fn url(&self, path: &str) -> String {
         format!("{}{path}", self.lab.cluster.layout.url(self.replica))
     }
@@ -80,19 +92,21 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_user_signs_in_and_reaches_a_new_guest() {
+    let (fixture, _) = Fixture::open_at_follower().await;
+    sign_in_link_is_single_use(&fixture).await;
+    initial_download_is_small(&fixture).await;
+    api_errors_are_translated(&fixture).await;
+    instance_is_created_and_serial_console_works(&fixture).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_web_console_works_end_to_end() {
-    run_web_script(&[]);
     let axe = format!("{}/axe.min.js", run_web_script(&["library", "axe-core"]));
     let axe = std::fs::read_to_string(axe).expect("axe-core");
     let start = Instant::now();
     let log_step = |name: &str| eprintln!("{:>6.1} s  {name}", start.elapsed().as_secs_f64());
-    let lab = Lab::open(3).await;
-    let operators: Vec<Client> =
-        (1..=3).map(|id| lab.cluster.client(id, "operator").expect("a client")).collect();
-    let leader = lab.cluster.leader(&operators).await;
-    lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
-    let replica = (1..=3).find(|id| *id != leader).expect("there are three");
-    let mut fixture = Fixture { lab, browser: Browser::open("fr").await, replica };
+    let (mut fixture, leader) = Fixture::open_at_follower().await;
     log_step("open");
     sign_in_link_is_single_use(&fixture).await;
     log_step("signed in");
