@@ -9,7 +9,7 @@ use crate::nouns::equivalent;
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
 
 const INTRODUCTION: &str = "\
-<!-- Generated from the program's help. To update it: WRITE_DOCS=1 cargo test -p rempart-cli reference -->
+<!-- Generated from the program's help. To update it: WRITE_DOCS=1 cargo test --workspace --bin rempart reference -->
 
 # CLI reference
 
@@ -157,7 +157,7 @@ fn reference_page_is_current() {
     let is_current = std::fs::read_to_string(PAGE).is_ok_and(|file| file == page);
     assert!(
         is_current,
-        "docs/reference/cli.md is outdated: WRITE_DOCS=1 cargo test -p rempart-cli reference"
+        "docs/reference/cli.md is outdated: WRITE_DOCS=1 cargo test --workspace --bin rempart reference"
     );
 }
 

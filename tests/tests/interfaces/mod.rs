@@ -1,7 +1,7 @@
 //! Checks backward compatibility with released versions: routes, flags, settings, exit codes and CLI output.
 //! `tests/released/interfaces` records them as text; additions are always allowed.
 //!
-//! At a release, `INTERFACES_WRITE=1 cargo test -p rempart-tests --test e2e interfaces::` records the additions.
+//! At a release, `INTERFACES_WRITE=1 cargo test --workspace --test e2e interfaces::` records the additions.
 
 mod client;
 mod commands;

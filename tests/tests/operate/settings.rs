@@ -33,7 +33,7 @@ fn the_documentation_lists_every_setting() {
     } else {
         assert!(
             page == now,
-            "docs/reference/configuration.md is out of date; regenerate it with WRITE_DOCS=1 cargo test -p rempart-tests --test \
+            "docs/reference/configuration.md is out of date; regenerate it with WRITE_DOCS=1 cargo test --workspace --test \
              e2e the_documentation_lists"
         );
     }

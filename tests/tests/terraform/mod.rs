@@ -13,7 +13,7 @@ mod protocol;
 mod released;
 mod replacement;
 
-/// `WRITE_DOCS=1 cargo test -p rempart-tests --test e2e terraform::the_reference` regenerates the page.
+/// `WRITE_DOCS=1 cargo test --workspace --test e2e terraform::the_reference` regenerates the page.
 #[test]
 fn the_reference_matches_the_provider_schema() {
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/terraform.md");

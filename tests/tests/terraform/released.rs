@@ -3,7 +3,7 @@
 //! At a release, this command applies `tests/released/terraform.tf` with the programs in `PROGRAMS` and stores the state:
 //!
 //! ```text
-//! REMPART_PROGRAMS=PROGRAMS TERRAFORM_STATE_WRITE=RELEASE cargo test -p rempart-tests --test e2e terraform::released
+//! REMPART_PROGRAMS=PROGRAMS TERRAFORM_STATE_WRITE=RELEASE cargo test --workspace --test e2e terraform::released
 //! ```
 
 use std::fs;

@@ -1,7 +1,7 @@
 //! Golden tests: bytes written by any release must stay readable and keep their meaning.
 //!
 //! `testdata/golden` holds log entries, its `rows` directory the stored parts of a `State`, and `history` a complete log with the
-//! resulting `State`. Existing files are never changed. `GOLDEN_WRITE_NEW=1 cargo test -p rempart-model --test golden` adds files
+//! resulting `State`. Existing files are never changed. `GOLDEN_WRITE_NEW=1 cargo test --workspace --test golden` adds files
 //! for samples that have none.
 
 #![allow(clippy::unwrap_used)] // a test: what cannot be unwrapped fails it

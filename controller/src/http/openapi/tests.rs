@@ -123,7 +123,7 @@ fn references_resolve_and_names_are_unique() {
     }
 }
 
-/// Regenerate with `OPENAPI_WRITE=1 cargo test -p rempart-controller --lib openapi`.
+/// Regenerate with `OPENAPI_WRITE=1 make check ONLY=rempart_controller::http::openapi`.
 #[test]
 fn committed_document_is_up_to_date() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/openapi.json");
