@@ -110,7 +110,7 @@ fn must_hold(seed: u64, counts: &mut BTreeMap<&'static str, u64>) -> Result<u64,
             .ok_or_else(|| format!("seed {seed}: served {served}, struck by faults {struck}"));
     };
     Err(format!(
-        "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test -p rempart-controller \
+        "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test --workspace \
          --lib simulation::tests::seeds -- --nocapture",
         events.join("\n  ")
     ))
@@ -162,8 +162,8 @@ fn failovers_never_have_two_writers() {
         eprintln!("seed {seed}: {} ms, {counts:?}", started_at.elapsed().as_millis());
         if let Some((violation, events)) = violation {
             panic!(
-                "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test -p \
-                 rempart-controller --lib simulation::tests::failovers -- --nocapture",
+                "seed {seed}: {violation}\n  {}\nagain: REMPART_SIM_SEED={seed} REMPART_SIM_VERBOSE=1 cargo test \
+                 --workspace --lib simulation::tests::failovers -- --nocapture",
                 events.join("\n  ")
             );
         }
