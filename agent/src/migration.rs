@@ -5,9 +5,9 @@
 //!                                                         prepare: links, run directory, definition, networks; listen
 //!   overlays on the volumes of a running guest
 //!   files: images, volumes, seed, UEFI variables, log ──> written, synced, named
-//!   libvirt's calls, memory, overlays ──────────────────> QEMU complete and paused
+//!   libvirt's calls, memory, overlays ──────────────────> overlays written into the volumes; QEMU complete and paused
 //!   SIGSTOP, ledger: handed over, SIGKILL ──────────────> ledger: taking over; resume; networks
-//!   discard, on the controllers' order <───────────────── overlays merged: arrived
+//!   discard, on the controllers' order <───────────────── arrived
 //! ```
 //!
 //! Each migration runs one [`step`] at a time, on a thread of its own, and every step can be repeated after a crash. The reconciler
@@ -18,6 +18,7 @@ mod files;
 mod libvirt_paths;
 mod listener;
 mod live;
+mod mirror;
 mod receive;
 mod relay;
 mod source;
@@ -60,6 +61,12 @@ enum MigrationError {
     Action(ActionError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
+    /// The agent on the named side cannot use [`mirror::MirrorTarget::Volume`], and the target needs that.
+    #[error(
+        "the {0}'s agent is too old to migrate the local volumes of a running guest under AppArmor; upgrade that agent first, \
+         which does not interrupt its guests"
+    )]
+    AgentTooOld(&'static str),
     #[error("{0}")]
     Other(String),
     /// The step must be repeated once something else has happened.

@@ -35,6 +35,8 @@ mod tests;
 pub(crate) const MAX_ORPHANS: usize = 100;
 /// Name of a volume's file in quarantine.
 pub const QUARANTINED_VOLUME: &str = "volume.qcow2";
+/// The operator's explanation of an orphan that must not be adopted.
+const PARTLY_MIRRORED: &str = "it is the incomplete copy of an interrupted live migration and cannot be adopted; use the copy on that migration's source";
 /// Unit of `st_blocks`, in bytes.
 const BLOCK_BYTES: u64 = 512;
 
@@ -114,18 +116,23 @@ pub fn scan_and_execute(
     if !now.is_empty() {
         record_users(&mut now, &hypervisor.running().map_err(io::Error::other)?);
     }
-    Ok(now
-        .into_iter()
-        .map(|(uid, found)| wire::Orphan {
-            volume: ledger.volumes.get(&uid).map(|record| last_desired::volume(&record.volume)),
-            instance: ledger.instances.get(&uid).map(|record| last_desired::instance(&record.instance)),
+    let describe = |(uid, found): (Uuid, OrphanScan)| {
+        // The controllers adopt only an orphan whose last desired state they get.
+        let is_usable = !ledger.is_partly_mirrored(uid);
+        let volume = ledger.volumes.get(&uid).filter(|_| is_usable);
+        let instance = ledger.instances.get(&uid).filter(|_| is_usable);
+        let warning = (!is_usable).then(|| PARTLY_MIRRORED.to_owned());
+        wire::Orphan {
+            volume: volume.map(|record| last_desired::volume(&record.volume)),
+            instance: instance.map(|record| last_desired::instance(&record.instance)),
             uid: uid.to_string(),
             parts: found.parts.into_iter().map(i32::from).collect(),
             bytes: found.bytes,
             running: found.running,
-            trouble: errors.remove(&uid).or(found.user).unwrap_or_default(),
-        })
-        .collect())
+            trouble: errors.remove(&uid).or(warning).or(found.user).unwrap_or_default(),
+        }
+    };
+    Ok(now.into_iter().map(describe).collect())
 }
 
 /// Returns whether the uid has, or may have, a desired state on this host.

@@ -36,6 +36,11 @@ impl Migration {
             .find_map(|member| if let Object::Instance(uid) = member.object { Some(uid) } else { None })
     }
 
+    /// Returns whether volumes are copied while their guest writes to them.
+    pub fn mirrors_volumes(&self) -> bool {
+        self.live.is_some() && self.volumes().any(|(_, shared)| !shared)
+    }
+
     /// Returns the volumes, each with whether both hosts share its file.
     pub fn volumes(&self) -> impl Iterator<Item = (Uuid, bool)> + '_ {
         self.members.iter().filter_map(|member| match member.object {

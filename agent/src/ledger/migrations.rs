@@ -120,6 +120,20 @@ impl LedgerSnapshot {
         holding.any(|record| self.is_member(&record.migration, object))
     }
 
+    /// Returns whether this host's copy of an object stems from a live migration that was not handed over to it. Its volumes may
+    /// then have any subset of the guest's writes, which not even a crash would leave.
+    pub fn is_partly_mirrored(&self, uid: Uuid) -> bool {
+        let incoming =
+            self.migrations.values().filter(|record| record.progress == MigrationProgress::Accepted);
+        let mut mirroring =
+            incoming.map(|record| &record.migration).filter(|migration| migration.mirrors_volumes());
+        mirroring.any(|migration| {
+            let is_shared = migration.volumes().any(|member| member == (uid, true));
+            self.is_member(migration, Object::Instance(uid))
+                || !is_shared && self.is_member(migration, Object::Volume(uid))
+        })
+    }
+
     /// Returns whether the object is a member of a migration, held or not.
     pub fn is_migrating(&self, object: Object) -> bool {
         self.migrations.values().any(|record| self.is_member(&record.migration, object))

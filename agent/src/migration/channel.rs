@@ -3,6 +3,7 @@
 //! The source opens one mutual TLS connection for each [`Purpose`]. Messages are JSON, preceded by their length; fields may only be
 //! added, with a default. The target confirms each request with a `Result`.
 
+use super::mirror::MirrorTarget;
 use super::{MigrationError, Result};
 use crate::desired::Blob;
 use crate::disk::source::RbdAccess;
@@ -27,6 +28,9 @@ const CANCEL_POLL: Duration = Duration::from_millis(200);
 pub(super) struct Open {
     pub(super) migration: Uuid,
     pub(super) purpose: Purpose,
+    /// The source's method. The target confirms [`Purpose::Files`] with the same value if it supports that, and else with `None`.
+    #[serde(default)]
+    pub(super) mirror_target: Option<MirrorTarget>,
 }
 
 /// The use of a connection.
@@ -58,7 +62,7 @@ pub(super) struct OfferedVolume {
     pub(super) uid: Uuid,
     /// The base image that backs its file.
     pub(super) image: Option<Blob>,
-    /// Whether a running guest writes to an overlay on it.
+    /// Whether the target must create an overlay on it, for [`MirrorTarget::Overlay`].
     pub(super) has_overlay: bool,
     /// A key that only its tenant and the source have.
     pub(super) key: Option<String>,

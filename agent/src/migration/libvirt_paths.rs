@@ -147,7 +147,7 @@ impl MigrationSocket {
     }
 
     /// Calls `act` with a path that fits into a socket address, however long the directory's is.
-    fn by_short_path<T>(&self, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    pub(super) fn by_short_path<T>(&self, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let directory = File::open(&self.directory)?;
         act(Path::new(&format!("/proc/self/fd/{}/{}", directory.as_raw_fd(), self.name)))
     }

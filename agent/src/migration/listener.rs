@@ -61,7 +61,7 @@ impl Migrations {
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let mut channel =
             Channel::new(stream, self.runtime.clone(), Arc::new(move || Instant::now() > deadline));
-        let Open { migration: uid, purpose } = channel.receive()?;
+        let Open { migration: uid, purpose, mirror_target } = channel.receive()?;
         let migrations = self.clone();
         let is_closed: Cancelled =
             Arc::new(move || !migrations.record(uid).is_some_and(|record| accepts(&record, purpose)));
@@ -72,7 +72,9 @@ impl Migrations {
         channel.cancelled = is_closed.clone();
         match purpose {
             Purpose::Files => {
-                channel.reply(Ok(())).and_then(|()| self.receive_files(migration, &mut channel))
+                let checked = self.check_source_method(migration, mirror_target.unwrap_or_default());
+                channel.reply(checked.map(|()| mirror_target))?;
+                self.receive_files(migration, &mut channel)
             }
             Purpose::HandOver => {
                 channel.reply(Ok(())).and_then(|()| self.receive_handover(migration, &mut channel))

@@ -8,11 +8,14 @@
 //! here, and after a crash behind it, the guest has executed nothing that the target lacks.
 
 use super::channel::{Cancelled, Layout, Purpose};
+use super::libvirt_paths::MigrationSocket;
+use super::mirror::{Mirror, MirrorTarget};
 use super::relay::{self, TargetComplete};
 use super::source::{HandOverChannel, ProgressMeter};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
 use crate::disk::source::DiskSource;
+use crate::layout::DataDir;
 use crate::ledger::migrations::MigrationProgress;
 use crate::vm::definition::{self, target_name};
 use crate::vm::migration::SendRequest;
@@ -35,7 +38,7 @@ const EMULATED_PAUSE_MS: u64 = 2000;
 const MAX_DOUBLINGS: u64 = 4;
 const PASSES_AT_FIRST_PAUSE: u64 = 3;
 
-enum Event {
+pub(super) enum Event {
     Complete(TargetComplete),
     Ended(Result<(), HypervisorError>),
 }
@@ -45,7 +48,7 @@ impl Migrations {
         self: &Arc<Self>,
         migration: &Migration,
         guest: &Domain,
-        overlaid: &[GuestDisk],
+        mirror: &Mirror,
         layout: &Layout,
         handover: HandOverChannel,
         meter: ProgressMeter<'_>,
@@ -55,27 +58,20 @@ impl Migrations {
         let qemu = libvirt
             .qemu(instance)?
             .ok_or_else(|| MigrationError::Other("the guest has stopped".to_owned()))?;
-        let definition = self.definition_on_target(guest, layout)?;
+        let definition = self.definition_on_target(guest, mirror, layout)?;
         let (events, event) = mpsc::channel();
-        let owner = migrator.qemu_owner()?;
-        libvirt.create_sockets(migration.uid, owner)?;
+        libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         let mut relays = JoinSet::new();
         let mut listen = |purpose| {
-            let socket = self.socket(migration, instance, purpose);
-            let listener = socket.bind(owner)?;
-            listener.set_nonblocking(true)?;
-            relays.spawn_on(
-                self.clone().relay(migration.clone(), purpose, listener, events.clone()),
-                &self.runtime,
-            );
-            std::io::Result::Ok(socket.libvirt_path)
+            let socket = self.start_relay(migration, instance, purpose, &mut relays, events.clone());
+            socket.map(|socket| socket.libvirt_path)
         };
         let request = SendRequest {
             definition,
             control_socket: listen(Purpose::Control)?,
             memory_socket: listen(Purpose::Memory)?,
             disks_socket: listen(Purpose::Disks)?,
-            disks: overlaid.iter().map(|disk| target_name(disk.slot)).collect(),
+            disks: mirror.disks.iter().map(|disk| target_name(disk.slot)).collect(),
             bandwidth_mib: self.bandwidth_mib(migration),
         };
         let is_emulated = self.context.executor.hypervisor.survey()?.acceleration == Acceleration::Emulation;
@@ -131,7 +127,7 @@ impl Migrations {
     }
 
     /// Returns the running guest's definition with the target's paths and Ceph users.
-    fn definition_on_target(&self, guest: &Domain, layout: &Layout) -> Result<String> {
+    fn definition_on_target(&self, guest: &Domain, mirror: &Mirror, layout: &Layout) -> Result<String> {
         let (host, ledger) = (&self.context.executor.host, self.ledger());
         let moves = [
             (host.data.root().to_owned(), layout.data_dir.clone()),
@@ -143,10 +139,17 @@ impl Migrations {
             document = definition::without_base_image(&document, &format!("{volume}.qcow2"));
         }
         for (volume, slot) in &guest.attached.disks {
-            let Some(access) = layout.in_ceph.get(volume) else { continue };
+            let is_mirrored = mirror.disks.iter().any(|disk| disk.volume == *volume);
+            let source = match layout.in_ceph.get(volume) {
+                Some(access) => DiskSource::Rbd(access.clone()),
+                // QEMU sends only the clusters of the overlay, so writing them into the copied volume commits that overlay.
+                None if is_mirrored && mirror.target == MirrorTarget::Volume => {
+                    DiskSource::File(DataDir::new(&layout.data_dir).volume_file(*volume))
+                }
+                None => continue,
+            };
             let encrypted = ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted);
-            let disk =
-                GuestDisk { encrypted, ..GuestDisk::new(*volume, DiskSource::Rbd(access.clone()), *slot) };
+            let disk = GuestDisk { encrypted, ..GuestDisk::new(*volume, source, *slot) };
             document = definition::with_disk_source(&document, &disk)
                 .map_err(|error| MigrationError::Other(error.to_string()))?;
         }
@@ -204,6 +207,22 @@ impl Migrations {
         aborted.map(|(why, _)| why)
     }
 
+    /// Listens on a socket of the migration, and relays its connections for as long as `relays` exists.
+    pub(super) fn start_relay(
+        self: &Arc<Self>,
+        migration: &Migration,
+        instance: Uuid,
+        purpose: Purpose,
+        relays: &mut JoinSet<()>,
+        events: mpsc::Sender<Event>,
+    ) -> Result<MigrationSocket> {
+        let socket = self.socket(migration, instance, purpose);
+        let listener = socket.bind(self.context.migrator.qemu_owner()?)?;
+        listener.set_nonblocking(true)?;
+        relays.spawn_on(self.clone().relay(migration.clone(), purpose, listener, events), &self.runtime);
+        Ok(socket)
+    }
+
     /// Carries each connection to `listener` to the target.
     async fn relay(
         self: Arc<Self>,
@@ -236,12 +255,7 @@ impl Migrations {
         }
     }
 
-    pub(super) fn socket(
-        &self,
-        migration: &Migration,
-        instance: Uuid,
-        purpose: Purpose,
-    ) -> super::libvirt_paths::MigrationSocket {
+    pub(super) fn socket(&self, migration: &Migration, instance: Uuid, purpose: Purpose) -> MigrationSocket {
         let name = match purpose {
             Purpose::Memory => "ram",
             Purpose::Disks => "nbd",

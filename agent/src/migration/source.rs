@@ -6,6 +6,7 @@
 use super::channel::{Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, lost};
 use super::files::{self, FileHead, FileRole, Throttle};
 use super::libvirt_paths::or_missing;
+use super::mirror::{Mirror, MirrorTarget};
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::{Migration, MigrationOrder};
 use crate::disk::source::DiskSource;
@@ -80,9 +81,10 @@ impl Migrations {
                 "the guest has started or stopped since the request".to_owned(),
             ));
         }
-        let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
-        let overlaid = self.add_overlays(migration, guest.as_ref())?;
-        channel.send(&self.offer(migration, &overlaid)?).map_err(lost)?;
+        let (mut channel, target) = self.connect(migration, Purpose::Files, self.cancelled(migration.uid))?;
+        self.check_target_method(migration, target)?;
+        let mirror = Mirror { disks: self.add_overlays(migration, guest.as_ref())?, target };
+        channel.send(&self.offer(migration, &mirror)?).map_err(lost)?;
         let layout: Layout = channel.outcome()?;
         let mut meter = ProgressMeter { migrations: self, uid: migration.uid, file_bytes: 0, reported: None };
         let sent = self.send_files(migration, &mut channel, &layout, &mut meter);
@@ -99,7 +101,7 @@ impl Migrations {
             serial_log_bytes,
         };
         match guest {
-            Some(guest) => self.send_guest(migration, &guest, &overlaid, &layout, handover, meter),
+            Some(guest) => self.send_guest(migration, &guest, &mirror, &layout, handover, meter),
             None => self.hand_over(migration, handover),
         }
     }
@@ -123,6 +125,16 @@ impl Migrations {
         purpose: Purpose,
         cancelled: Cancelled,
     ) -> Result<Channel> {
+        Ok(self.connect(migration, purpose, cancelled)?.0)
+    }
+
+    /// Opens a connection to the target, and returns it with the method that both agents support.
+    fn connect(
+        &self,
+        migration: &Migration,
+        purpose: Purpose,
+        cancelled: Cancelled,
+    ) -> Result<(Channel, MirrorTarget)> {
         let address = migration
             .peer_address
             .ok_or_else(|| MigrationError::Other("the target has no address".to_owned()))?;
@@ -134,9 +146,10 @@ impl Migrations {
             ))
         })?;
         let mut channel = Channel::new(stream, self.runtime.clone(), cancelled);
-        channel.send(&Open { migration: migration.uid, purpose }).map_err(lost)?;
-        channel.outcome::<()>()?;
-        Ok(channel)
+        let mirror_target = Some(MirrorTarget::Volume);
+        channel.send(&Open { migration: migration.uid, purpose, mirror_target }).map_err(lost)?;
+        let agreed: Option<MirrorTarget> = channel.outcome()?;
+        Ok((channel, agreed.unwrap_or_default()))
     }
 
     /// Makes the files to copy read-only, by giving a running guest overlays. Returns the disks that have one.
@@ -202,7 +215,7 @@ impl Migrations {
         ))
     }
 
-    fn offer(&self, migration: &Migration, overlaid: &[GuestDisk]) -> Result<Offer> {
+    fn offer(&self, migration: &Migration, mirror: &Mirror) -> Result<Offer> {
         let (executor, ledger) = (&self.context.executor, self.ledger());
         let volume = |(uid, _)| {
             let path = executor.host.data.volume_file(uid);
@@ -213,7 +226,8 @@ impl Migrations {
             Ok(OfferedVolume {
                 uid,
                 image: file.base.and(record.volume.source.clone()),
-                has_overlay: overlaid.iter().any(|disk| disk.volume == uid),
+                has_overlay: mirror.target == MirrorTarget::Overlay
+                    && mirror.disks.iter().any(|disk| disk.volume == uid),
                 key: key.map(|key| key.text().to_owned()),
             })
         };

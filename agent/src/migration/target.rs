@@ -162,7 +162,7 @@ impl Migrations {
         self.record_progress(uid, MigrationProgress::TakenOver, power)
     }
 
-    /// Records the arrival once the reconciler has merged the overlays, and has started a guest that lost its QEMU.
+    /// Records the arrival once the reconciler has merged any overlays, and has started a guest that lost its QEMU.
     pub(super) fn confirm(&self, migration: &Migration) -> Result<()> {
         let ledger = self.ledger();
         for member in ledger.members_of(migration) {

@@ -74,6 +74,10 @@ impl HotPlug {
             steps.extend(volumes.map(|volume| Action::DetachDisk { instance: guest.uuid, volume }));
         }
         is_pending |= !steps.is_empty();
+        // After a hot-unplug, libvirt regenerates the guest's AppArmor profile, which would then forbid the commit of an overlay.
+        if !attached.overlaid.is_empty() {
+            steps.retain(|step| !matches!(step, Action::DetachDisk { .. }));
+        }
         // Leave a guest alone while it shuts down: it is redefined once it is off.
         if input.ledger.power.get(&guest.uuid).is_some_and(|power| power.step == PowerStep::Stopping) {
             steps.clear();

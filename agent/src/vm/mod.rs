@@ -64,8 +64,8 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn unpause(&self, uuid: Uuid) -> Result<(), HypervisorError> {
         self.resume(uuid)
     }
-    /// Continues the commit of the overlay on a running guest's volume. Returns true once the guest writes to the volume itself, and may
-    /// then leave it paused. Only a hypervisor that migrates guests ever has overlays.
+    /// Continues the commit of the overlay on a running guest's volume, together with its other overlays. Returns true once the guest
+    /// writes to the volume itself, and may then leave it paused. Only a hypervisor that migrates guests ever has overlays.
     fn commit_overlay(&self, _uuid: Uuid, _volume: Uuid) -> Result<bool, HypervisorError> {
         Ok(true)
     }

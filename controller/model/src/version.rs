@@ -124,6 +124,9 @@ impl ClusterVersion {
     /// The first with fences, and the failover priority of instances.
     pub const WITH_FAILOVER: ClusterVersion = ClusterVersion(4);
 
+    /// The first at which a refused adoption gives the host's reason for withholding the orphan.
+    pub(crate) const WITH_WITHHELD_ORPHANS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

@@ -18,7 +18,7 @@ pub(super) enum Phase {
     Pause,
     /// The source has killed its QEMU.
     Handover,
-    /// The guest runs on the target, where overlays are being merged.
+    /// The guest runs on the target, which has yet to confirm its copy.
     Arrival,
 }
 

@@ -45,6 +45,8 @@ async fn other_operations_end_a_migration_or_follow_it() {
     scenario.start_writing();
     let migration = crawl(&scenario).await;
     scenario.wait_for_operator(&migration, |status| status["sentBytes"].as_u64() > Some(0)).await;
+    let incoming = files(&scenario.fixture.hosts[1 - scenario.guest.host].agent.data_dir.join("volumes"));
+    assert!(!incoming.concat().contains("overlay"), "AppArmor would forbid its commit: {incoming:?}");
     scenario.fixture.operator.act(&migration, "cancel").await.expect("accepted");
     assert_eq!(scenario.finished(&migration).await["outcome"], "cancelled");
     scenario.assert_undisturbed().await;
@@ -114,6 +116,18 @@ async fn an_agent_of_7a0139e_is_named_until_it_is_upgraded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_of_d22dd728_sends_and_receives_an_unconfined_guest() {
+    let Some(programs) = released_programs("d22dd728") else { return };
+    let released = |agent: &mut rempart_tests::Agent, _: &std::path::Path| {
+        agent.program = (agent.host == "h1").then(|| programs.join("rempart-agent"))
+    };
+    let mut scenario = Scenario::open(Fixture::open_with(1, released).await, "le500", Some("safe")).await;
+    for _ in 0..2 {
+        scenario.migrate(json!({})).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_control_plane_follows_a_guest_that_has_moved() {
     let mut scenario = Scenario::open(Fixture::open().await, "le500", None).await;
     let (keys, layout) = (Operator::new(), &scenario.fixture.cluster.layout);
@@ -144,4 +158,16 @@ async fn restored_control_plane_follows_a_guest_that_has_moved() {
     assert!(scenario.stop_writing(), "the connection was lost");
     let found = scenario.fixture.operator.explain(&instance(NAME)).await.expect("it exists");
     assert_eq!(found.host.as_deref(), Some(host(scenario.guest.host).name()), "{found:?}");
+
+    // Once the instance is gone, only the interrupted copy is left, and it must not pass for the tenant's data.
+    scenario.fixture.remove(NAME).await;
+    let operator = &scenario.fixture.operator;
+    let orphan = format!("{}:{}", host(1 - scenario.guest.host).name(), scenario.guest.uid);
+    until_some("the adoption to be refused with its reason", WAIT_TIMEOUT, || async {
+        let refusal = operator.adopt(&orphan, None).await.expect_err("an incomplete copy").to_string();
+        if refusal.contains("interrupted live migration") { Ok(()) } else { Err(refusal) }
+    })
+    .await;
+    let orphans = operator.orphans().await.expect("a list").items;
+    assert!(orphans.len() >= 2 && orphans.iter().all(|orphan| !orphan.adoptable), "{orphans:?}");
 }

@@ -55,6 +55,19 @@ fn nic_without_a_free_port_awaits_a_restart() {
 }
 
 #[test]
+fn hot_unplug_waits_for_the_commit_of_overlays() {
+    let mut fixture = Fixture::settled();
+    add_disk(&mut fixture, 1);
+    fixture.drive();
+    fixture.want_hardware(|hardware| hardware.disks.truncate(1));
+    fixture.domain().attached.overlaid.insert(VOLUME);
+    check(&fixture, &[]);
+    assert_eq!(state(&fixture), (Progress::Working, false));
+    fixture.domain().attached.overlaid.clear();
+    check(&fixture, &["detach disk"]);
+}
+
+#[test]
 fn nic_waits_for_the_hot_unplug_of_a_disk_in_its_port() {
     let mut fixture = Fixture::settled();
     add_disk(&mut fixture, 1);

@@ -59,13 +59,15 @@ pub fn relocated(document: &str, moves: &[(PathBuf, PathBuf)]) -> String {
     document.split_inclusive(['\'', '>']).map(relocate).collect()
 }
 
-/// Returns libvirt's `document` with the source of a disk in Ceph replaced: each host has its own user.
+/// Returns libvirt's `document` with the source of a disk replaced, and without its backing chain, which libvirt reads from the file.
 pub fn with_disk_source(document: &str, disk: &GuestDisk) -> Result<String, DefinitionError> {
-    const END: &str = "</source>";
     let find = || {
         let element = find_disk(document, disk.slot)?;
         let text = &document[element.clone()];
-        Some(element.start + text.find("<source ")?..element.start + text.find(END)? + END.len())
+        Some(
+            element.start + text.find("<source ")?
+                ..element.start + text[..text.find("<target ")?].trim_end().len(),
+        )
     };
     let old =
         find().ok_or_else(|| DefinitionError::Document(format!("volume {} has no source", disk.volume)))?;

@@ -33,6 +33,11 @@ pub(super) fn wake_cancelled_migration(domain: &Domain) -> Result<(), CallFailur
     execute(domain, "migrate-continue", &json!({ "state": "cancelling" })).map(drop)
 }
 
+/// Flushes all files of a paused guest, including the targets of block jobs. QMP has no command for that, but `stop` always flushes.
+pub(super) fn flush_disks_of_paused_guest(domain: &Domain) -> Result<(), CallFailure> {
+    execute(domain, "stop", &json!({})).map(drop)
+}
+
 /// Returns QEMU's node name for a disk.
 fn node(domain: &Domain, volume: Uuid) -> Result<String, CallFailure> {
     top_layer(domain, volume, "node-name")

@@ -29,6 +29,7 @@ use crate::object::{
 use crate::orphans::guest_on;
 use crate::refusal::{Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
+use crate::version::ClusterVersion;
 
 /// The host that has the orphan.
 struct OrphanHost<'a> {
@@ -56,6 +57,16 @@ impl Tx {
             )));
         }
         let orphan_host = OrphanHost { host, zone: &spec.zone, detail };
+        let is_withheld =
+            |left: &&Leftover| left.uid == *uid && left.last_desired.is_none() && !left.trouble.is_empty();
+        if self.state.core().version >= ClusterVersion::WITH_WITHHELD_ORPHANS
+            && let Some(left) = detail.report.leftovers.iter().find(is_withheld).filter(|left| !left.running)
+        {
+            return Err(Refusal::conflict(format!(
+                "host {host} does not offer {uid} for adoption: {}",
+                left.trouble
+            )));
+        }
         let (left, last) = orphan_host.find_orphan(*uid)?;
         // Adopted alone, the volume would look unused, and its tenant might delete it.
         if let Some(guest) = guest_on(detail, *uid).filter(|guest| guest.running) {

@@ -26,6 +26,19 @@ fn disk_in_ceph_gets_the_user_of_another_host() {
 }
 
 #[test]
+fn overlay_and_its_backing_chain_are_replaced_by_the_volume() {
+    let document = |chain: &str| format!("<disk type='file'><driver/>{chain} <target dev='vda'/></disk>");
+    let overlaid =
+        document("<source file='/v.overlay'/><backingStore><source file='/v'></source></backingStore>");
+    let disk = GuestDisk::new(Uuid::nil(), DiskSource::File("/new/v".into()), 0);
+    let replaced = with_disk_source(&overlaid, &disk).unwrap();
+    assert!(
+        replaced.split_whitespace().eq(document(r#"<source file="/new/v"/>"#).split_whitespace()),
+        "{replaced}"
+    );
+}
+
+#[test]
 fn backing_chains_and_foreign_devices_are_ignored() {
     let document = r"<domain type='kvm' id='1'><name>x</name><devices>
         <emulator>/usr/bin/qemu</emulator>
