@@ -1,39 +1,13 @@
 //! A small disk, which a test may fill.
 //!
-//! Its file system is mounted in a mount namespace that only the test's own processes are in ([`has_own_mounts`]), and it is gone
+//! Its file system is mounted in a mount namespace that only the test's own processes are in ([`crate::has_own_mounts`]), and it is gone
 //! with them, however they end.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::bail;
-
-/// The environment variable that marks a test as running in a private mount namespace.
-const IN_NAMESPACE_VARIABLE: &str = "REMPART_TEST_HAS_OWN_MOUNTS";
-
-/// Returns whether the running test has a private mount namespace. If not, runs it again in one, and the caller then returns.
-///
-/// # Panics
-/// When the test fails there.
-pub fn has_own_mounts() -> bool {
-    if std::env::var_os(IN_NAMESPACE_VARIABLE).is_some() {
-        return true;
-    }
-    let thread = std::thread::current();
-    let name = thread.name().expect("libtest names the thread after the test");
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "--propagation", "private"]);
-    command.arg(std::env::current_exe().expect("the path of this program"));
-    command.args(["--exact", name, "--nocapture", "--include-ignored"]).stderr(Stdio::inherit());
-    let output = command.env(IN_NAMESPACE_VARIABLE, "1").output().expect("unshare starts");
-    let report = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        output.status.success() && report.contains(" 1 passed"),
-        "{name} in its mount namespace: {report}"
-    );
-    false
-}
 
 /// A mounted file system of a few MiB.
 pub struct SmallDisk {

@@ -5,11 +5,12 @@
 //! connectivity.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rempart_tests::{Daemon, built_image, run, tiny_image, until_some};
+use rempart_tests::{Daemon, built_image, stdout_of, tiny_image, until_some};
+
+use crate::stock_servers::emulator::emulator;
 
 /// The script that the server runs at each boot. Its output consists of lines starting with `+`, and their results.
 const SCRIPT: &str = include_str!("installed/on-the-server");
@@ -58,7 +59,7 @@ async fn install_and_run_guest(server: &str) {
     }
     fs::copy(&tiny.file, fixture.join("tiny.qcow2")).expect("copied");
     fs::write(fixture.join("on-the-server"), SCRIPT).expect("written");
-    run_checked(
+    stdout_of(
         Command::new("mke2fs")
             .args(["-q", "-t", "ext4", "-L", "stage", "-d"])
             .arg(&fixture)
@@ -66,26 +67,13 @@ async fn install_and_run_guest(server: &str) {
             .arg("1G"),
     );
 
-    fs::write(path("user-data"), USER_DATA).expect("written");
-    fs::write(path("meta-data"), r#"{"instance-id":"server","local-hostname":"server-1"}"#).expect("written");
-    run_checked(Command::new("mkfs.vfat").args(["-C", "-n", "CIDATA"]).arg(path("seed.img")).arg("1024"));
-    run_checked(
-        Command::new("mcopy")
-            .arg("-i")
-            .arg(path("seed.img"))
-            .args([path("user-data"), path("meta-data")])
-            .arg("::/"),
-    );
-    run_checked(
-        Command::new("qemu-img")
-            .args(["create", "-q", "-f", "qcow2", "-F", "qcow2", "-b"])
-            .arg(&server)
-            .arg(path("disk.qcow2"))
-            .arg("20G"),
-    );
+    let mut emulator = emulator(dir.path(), &server, "server-1", &[("user-data", USER_DATA)]);
+    // The network ends at QEMU.
+    emulator.args(["-smp", "2", "-m", "4096", "-nic", "user,model=virtio-net-pci,restrict=on"]);
+    emulator.args(["-drive", "if=virtio,format=raw,cache=unsafe,file=stage.img"]);
 
     let console = path("console");
-    let qemu = Daemon::spawn("the server", emulator(dir.path()), &path("qemu.log")).expect("it starts");
+    let qemu = Daemon::spawn("the server", emulator, &path("qemu.log")).expect("it starts");
     let start = Instant::now();
     let mut printed = 0;
     let output = until_some("the server to be done", TIMEOUT, || {
@@ -103,34 +91,4 @@ async fn install_and_run_guest(server: &str) {
     .await;
     drop(qemu);
     assert!(output.contains("+ exit 0"), "{output}");
-}
-
-fn run_checked(command: &mut Command) {
-    run(command).expect("the command succeeds");
-}
-
-/// Returns the QEMU command for the server: disk, seed and stage on virtio, and a network that ends at QEMU. The CPU has AMD
-/// virtualisation, so the guest runs under KVM and is emulated only once. It is otherwise an old model, because Debian 13 does not
-/// boot on QEMU 7.2's newer ones.
-fn emulator(dir: &Path) -> Command {
-    let mut command = Command::new("qemu-system-x86_64");
-    command.args([
-        "-machine",
-        "q35,accel=tcg",
-        "-cpu",
-        "Westmere,vendor=AuthenticAMD,+svm,+npt",
-        "-smp",
-        "2",
-        "-m",
-        "4096",
-        "-display",
-        "none",
-    ]);
-    command.args(["-nic", "user,model=virtio-net-pci,restrict=on"]);
-    for (file, format) in [("disk.qcow2", "qcow2"), ("seed.img", "raw"), ("stage.img", "raw")] {
-        let file = dir.join(file);
-        command.arg("-drive").arg(format!("if=virtio,format={format},cache=unsafe,file={}", file.display()));
-    }
-    command.arg("-serial").arg(format!("file:{}", dir.join("console").display()));
-    command
 }

@@ -48,6 +48,7 @@ mod routes;
 mod schemathesis;
 mod seca;
 mod secrets;
+mod stock_servers;
 mod stored;
 mod tenancy;
 mod terraform;

@@ -20,7 +20,7 @@ fn commands() -> Vec<(usize, &'static str)> {
 }
 
 /// Builds packages from the same binaries that the other tests run.
-fn packages(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn packages(dir: &Path) -> Vec<PathBuf> {
     let programs = binary("rempart-controller").expect("it is built");
     for other in ["rempart-agent", "rempart"] {
         binary(other).expect("it is built");

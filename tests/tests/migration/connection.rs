@@ -79,14 +79,17 @@ impl Connection {
 
     /// Writes and syncs the record `number` on each disk.
     pub(crate) fn write_record(&mut self, number: usize) -> io::Result<()> {
-        let sector = FIRST_SECTOR + number;
-        let answer = self.try_run(&format!(
-            "printf %512d {number} >/run/r; e=; {EACH_DISK} dd if=/run/r of=$d seek={sector} conv=fsync 2>/dev/null || e=$d; done; \
-             echo synced$e"
-        ))?;
+        let answer = self.try_run(&format!("n={number}; {}; echo synced$e", write_command()))?;
         assert_eq!(answer, "synced");
         Ok(())
     }
+}
+
+/// Returns a command line that writes and syncs the record `$n` on each disk. It sets `$e` to a disk that fails.
+pub(crate) fn write_command() -> String {
+    format!(
+        "printf %512d $n >/run/r; e=; {EACH_DISK} dd if=/run/r of=$d seek=$(({FIRST_SECTOR}+n)) conv=fsync 2>/dev/null || e=$d; done"
+    )
 }
 
 /// Returns a command line that prints the distinct checksums of the first `count` records of the guest's disks.

@@ -1,0 +1,204 @@
+//! Two emulated servers that run the agent's package, on a bridge in the test's network namespace. The controller runs natively,
+//! which saves minutes.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rempart_tests::{Daemon, binary, built_image, run, stdout_of, tiny_image, until, until_some};
+
+use super::emulator::emulator;
+
+/// The numbers of the hosts `server-1` and `server-2`.
+pub(super) const SERVERS: [usize; 2] = [1, 2];
+const TIMEOUT: Duration = Duration::from_secs(900);
+
+const NETWORK: &str = "192.0.2";
+const CONTROLLER: &str = "192.0.2.254:7080";
+
+/// The emulated CPU lacks the flag `vme`, so libvirt lists no CPU model as usable, although guests run with Westmere.
+const OFFER_WESTMERE: &str = "virsh domcapabilities >/dev/null
+    sed -i \"/type='kvm' name='Westmere' /s/usable='no'/usable='yes'/\" /var/cache/libvirt/qemu/capabilities/*.xml
+    systemctl restart libvirtd";
+
+const RESOURCES: &str = "
+metadata: {kind: tenant, name: main}
+spec: {owners: [operator]}
+---
+metadata: {kind: workspace, tenant: main, name: default}
+---
+metadata: {kind: storage-sku, tenant: public, name: secret}
+extensions: {rempart.storage/encryption: luks}
+spec: {iops: 500, minVolumeSize: 1, type: local-ephemeral}
+";
+
+/// A running installation with the tenant `main`, the image `tiny`, the encrypted storage SKU `secret`, and the SSH key `key`.
+pub(super) struct StockServers {
+    daemons: Vec<Daemon>,
+    dir: tempfile::TempDir,
+    started: Instant,
+}
+
+impl StockServers {
+    pub(super) async fn start() -> StockServers {
+        let image = built_image("host").expect("the image of the servers");
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut servers = StockServers { daemons: Vec::new(), dir, started: Instant::now() };
+        servers.run(&format!(
+            "ssh-keygen -q -t ed25519 -N '' -f key; ip link set lo up; ip link add servers up type bridge
+             ip address add {NETWORK}.254/24 dev servers"
+        ));
+        for server in SERVERS {
+            servers.boot(server, &image);
+        }
+        servers.start_controller().await;
+        let packages = crate::install::packages(&servers.dir.path().join("packages"));
+        let package = packages.iter().find(|path| path.to_string_lossy().contains("/rempart-agent_"));
+        for server in SERVERS {
+            let console = servers.dir.path().join(format!("server-{server}/console"));
+            until("cloud-init to finish", TIMEOUT, || {
+                String::from_utf8_lossy(&fs::read(&console).unwrap_or_default()).contains(" finished at ")
+            })
+            .await;
+        }
+        std::thread::scope(|scope| {
+            let servers = &servers;
+            for server in SERVERS {
+                scope.spawn(move || servers.join(server, package.expect("the agent's package")));
+            }
+        });
+        servers.log_progress("both servers have joined");
+        servers
+    }
+
+    fn boot(&mut self, server: usize, image: &Path) {
+        let name = format!("server-{server}");
+        self.run(&format!(
+            "mkdir {name}; ip tuntap add {name} mode tap; ip link set {name} master servers up"
+        ));
+        let key = self.run("cat key.pub");
+        let user_data = format!("#cloud-config\nssh_authorized_keys: [{key}]\nssh_genkeytypes: [ed25519]\n");
+        let network =
+            format!("{{version: 2, ethernets: {{enp0s2: {{addresses: [{NETWORK}.{server}/24]}}}}}}");
+        let seed = [("user-data", user_data.as_str()), ("network-config", &network)];
+        let mut command = emulator(&self.dir.path().join(&name), image, &name, &seed);
+        command.args(["-m", "3072", "-nic"]).arg(format!(
+            "tap,ifname={name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0{server}"
+        ));
+        self.spawn(&name, command);
+    }
+
+    async fn start_controller(&mut self) {
+        self.run("rempart-controller init --dir cluster --region local --zones a");
+        let command = self.shell(&format!(
+            "exec rempart-controller run --cluster-dir cluster --replica-id 1 --data-dir $PWD/data --peers 1={CONTROLLER} \
+             --internal-listen {CONTROLLER}"
+        ));
+        self.spawn("controller", command);
+        self.wait_for("curl -fsS http://127.0.0.1:8080/readyz").await;
+        self.run(
+            "rempart-controller token --cluster-dir cluster --subject operator --lifetime-seconds 86400 |
+             rempart context add operator --server http://127.0.0.1:8080 --token-file - --tenant main --workspace default",
+        );
+        // The encrypted SKU is refused until the cluster version has risen.
+        self.wait_for(&format!("echo '{RESOURCES}' | rempart apply -f -")).await;
+        // QEMU's emulation of AMD's virtualisation ends in an assertion under UEFI firmware.
+        let tiny = tiny_image().expect("the image tiny");
+        self.run(&format!("rempart image upload {} --name tiny --boot bios", tiny.file.display()));
+    }
+
+    fn join(&self, server: usize, package: &Path) {
+        self.upload(server, package, "/root/agent.deb");
+        let token = self.run(&format!(
+            "rempart-controller token join --host server-{server} --cluster-dir cluster --peers 1={CONTROLLER}"
+        ));
+        // An emulated server sends a few MB per second, too little for the default pause of a migration.
+        self.on(
+            server,
+            &format!(
+                "{OFFER_WESTMERE}; dpkg -i /root/agent.deb; (umask 077; echo {token} >/root/token)
+             systemctl set-environment REMPART_AGENT_MIGRATION_PAUSE_MS=5000
+             rempart-agent join --token-file /root/token --memory-mib 2048"
+            ),
+        );
+    }
+
+    fn spawn(&mut self, name: &str, command: Command) {
+        let log = self.dir.path().join(format!("{name}.log"));
+        self.daemons.push(Daemon::spawn(name, command, &log).expect("it starts"));
+    }
+
+    /// Returns a shell beside the controller, in which `rempart` acts as the operator and as the owner of the tenant.
+    fn shell(&self, script: &str) -> Command {
+        let programs = binary("rempart").expect("it is built").with_file_name("");
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(self.dir.path()).env_clear().env("HOME", self.dir.path());
+        command.env("PATH", format!("{}:/usr/sbin:/usr/bin", programs.display()));
+        command
+    }
+
+    /// Runs a script in [`StockServers::shell`], and returns its output.
+    #[track_caller]
+    pub(super) fn run(&self, script: &str) -> String {
+        stdout_of(&mut self.shell(script)).trim().to_owned()
+    }
+
+    /// Repeats a script until it succeeds.
+    pub(super) async fn wait_for(&self, script: &str) {
+        until_some(script, TIMEOUT, || async {
+            run(&mut self.shell(script)).map_err(|error| error.to_string())
+        })
+        .await;
+    }
+
+    /// Runs a script as root on a server, and returns its output.
+    #[track_caller]
+    pub(super) fn on(&self, server: usize, script: &str) -> String {
+        stdout_of(&mut self.ssh(server, script)).trim().to_owned()
+    }
+
+    pub(super) fn upload(&self, server: usize, file: &Path, to: &str) {
+        stdout_of(self.ssh(server, &format!("cat >{to}")).stdin(File::open(file).expect("a file")));
+    }
+
+    fn ssh(&self, server: usize, script: &str) -> Command {
+        self.shell(&format!(
+            "ssh -q -F none -i key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o ConnectTimeout=120 \
+             debian@{NETWORK}.{server} sudo sh -ec {}",
+            quoted(&quoted(script))
+        ))
+    }
+
+    pub(super) fn log_progress(&self, step: &str) {
+        eprintln!("{:>5} s  {step}", self.started.elapsed().as_secs());
+    }
+}
+
+/// Returns `text` as one word of a shell.
+pub(super) fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+impl Drop for StockServers {
+    /// Prints the servers' journals after a failure. With `KEEP_SERVERS` set, the test then stops itself until it gets SIGCONT.
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            return;
+        }
+        for server in SERVERS {
+            let journal = self
+                .ssh(server, "journalctl --no-pager | grep -E 'rempart-agent|libvirtd|DENIED' | tail -n 60")
+                .output();
+            let journal = journal.map(|output| output.stdout).unwrap_or_default();
+            eprintln!("---- journal of server-{server} ----\n{}", String::from_utf8_lossy(&journal));
+        }
+        if std::env::var_os("KEEP_SERVERS").is_some() {
+            let (pid, dir) = (std::process::id(), self.dir.path().display());
+            eprintln!(
+                "Inspect: nsenter -n -t {pid} ssh -i {dir}/key debian@{NETWORK}.1\nEnd: kill -CONT {pid}"
+            );
+            _ = rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::STOP);
+        }
+    }
+}
