@@ -1,7 +1,7 @@
 //! Commits the overlays of a running guest's disks into their volumes' files. `virt` does not wrap block jobs.
 //!
-//! All overlays of a guest are committed together, because of AppArmor. Whenever a disk stops using a file, libvirt generates the
-//! guest's profile anew, and denies writes to every volume that is still a backing file. No later rule can override that, so all
+//! All overlays of a guest are committed together, because of AppArmor. Whenever a disk stops using a file, libvirt regenerates the
+//! guest's profile, and denies writes to every volume that is still a backing file. No later rule can override that, so all
 //! volumes must be complete before the first disk switches to its volume.
 #![allow(unsafe_code)]
 
