@@ -32,15 +32,13 @@ pub fn exists(file: &Path) -> bool {
 pub fn create(base: VolumePath<'_>) -> Result<(), DiskError> {
     let missing = || DiskError::at(base.path)(io::ErrorKind::NotFound.into());
     let size_bytes = volume::read(base.path)?.ok_or_else(missing)?.virtual_size_bytes;
-    let path = overlay_file(base.path);
-    let unfinished = volume::begin(&path)?;
     let mut command = volume::qemu_img("create");
     // A guest may have the volume open, so qemu-img must not.
     command.args(["-u", "-f", "qcow2", "-F", "qcow2", "-b"]).arg(base.path);
     let _key_guard = base.encrypt(&mut command)?;
-    command.arg(&unfinished).arg(size_bytes.to_string());
-    volume::run("create", &mut command, ToolLimits::SHORT)?;
-    volume::finish(&unfinished, &path)
+    volume::write_new(&overlay_file(base.path), |unfinished| {
+        volume::run("create", command.arg(unfinished).arg(size_bytes.to_string()), ToolLimits::CREATE)
+    })
 }
 
 /// Commits the overlay of a volume that no guest has open, if it has one.

@@ -48,6 +48,9 @@ pub(super) struct ToolLimits {
 impl ToolLimits {
     /// For work on metadata alone.
     pub(super) const SHORT: ToolLimits = ToolLimits { time: Duration::from_secs(60), cpu_s: 30 };
+    /// For a new image. QEMU benchmarks the CPU for several seconds of CPU time before it writes a LUKS header, which takes minutes
+    /// on a busy host.
+    pub(super) const CREATE: ToolLimits = ToolLimits { time: Duration::from_secs(600), cpu_s: 120 };
     /// For work on all of a disk's tables, but none of its data.
     pub(super) const TABLES: ToolLimits = ToolLimits { time: Duration::from_secs(300), cpu_s: 120 };
     /// For work that may copy all of a volume's data.
@@ -95,26 +98,30 @@ pub fn create<'a>(
     base: Option<(&Path, ImageFormat)>,
 ) -> Result<(), DiskError> {
     let target = target.into();
-    let unfinished = begin(target.path)?;
     let mut command = qemu_img("create");
     command.args(["-f", "qcow2"]);
     let _key_guard = target.encrypt(&mut command)?;
     if let Some((base, format)) = base {
         command.args(["-F", format.name(), "-b"]).arg(base);
     }
-    command.arg(&unfinished).arg(size_bytes.to_string());
-    run("create", &mut command, ToolLimits::SHORT)?;
-    finish(&unfinished, target.path)
+    write_new(target.path, |unfinished| {
+        run("create", command.arg(unfinished).arg(size_bytes.to_string()), ToolLimits::CREATE)
+    })
 }
 
-/// Creates the empty temporary file that will become the volume file at `path`.
-pub(super) fn begin(path: &Path) -> Result<PathBuf, DiskError> {
+/// Lets `write` fill a temporary file, which then becomes the file at `path`. A failure leaves neither file behind.
+pub(super) fn write_new(
+    path: &Path,
+    write: impl FnOnce(&Path) -> Result<(), DiskError>,
+) -> Result<(), DiskError> {
     let (at, unfinished) = (DiskError::at(path), durable::unfinished(path));
     durable::remove(&unfinished).map_err(&at)?;
     // qemu-img would create the file world-readable, but keeps the mode of an existing file, which it truncates. libvirt chowns the
     // file to QEMU's user when the guest starts.
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished).map_err(&at)?;
-    Ok(unfinished)
+    write(&unfinished)
+        .and_then(|()| finish(&unfinished, path))
+        .inspect_err(|_| _ = durable::remove(&unfinished))
 }
 
 /// Syncs a complete file and renames it to `path`, unless `path` exists.

@@ -41,22 +41,19 @@ impl FileVolume {
     }
 
     fn copy(&self, source: &ToolImage, base: Option<&BaseImage>, size_bytes: u64) -> Result<(), DiskError> {
-        let unfinished = volume::begin(&self.file)?;
-        let copy = || {
+        volume::write_new(&self.file, |unfinished| {
             let mut command = volume::qemu_img("convert");
             command.args(["-O", "qcow2"]);
             if let Some(BaseImage { file, blob }) = base.filter(|_| !self.is_pooled()) {
                 command.args(["-F", blob.format.name(), "-B"]).arg(file);
             }
-            let _key_guards = (source.add_to(&mut command)?, self.at(&unfinished).encrypt(&mut command)?);
-            volume::run("convert", command.arg(&unfinished), ToolLimits::COPY)?;
+            let _key_guards = (source.add_to(&mut command)?, self.at(unfinished).encrypt(&mut command)?);
+            volume::run("convert", command.arg(unfinished), ToolLimits::COPY)?;
             // The copy has the source's size.
             let mut command = volume::qemu_img("resize");
-            let _key_guard = self.at(&unfinished).open(command.arg("--shrink"), "")?;
-            volume::run("resize", command.arg(size_bytes.to_string()), ToolLimits::TABLES)?;
-            volume::finish(&unfinished, &self.file)
-        };
-        copy().inspect_err(|_| _ = fs::remove_file(&unfinished))
+            let _key_guard = self.at(unfinished).open(command.arg("--shrink"), "")?;
+            volume::run("resize", command.arg(size_bytes.to_string()), ToolLimits::TABLES)
+        })
     }
 
     fn restore(

@@ -157,3 +157,12 @@ fn qemu_img_is_retried_only_after_a_cpu_timing_failure() {
         assert_eq!(run("create", &mut fails_once, ToolLimits::SHORT).is_ok(), works, "{message}");
     }
 }
+
+#[test]
+fn failed_creation_leaves_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let missing_image = dir.path().join("missing.qcow2");
+    create(&dir.path().join("volume.qcow2"), 1 << 20, Some((&missing_image, ImageFormat::Qcow2)))
+        .unwrap_err();
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0);
+}

@@ -21,7 +21,7 @@ pub(super) fn create(image: &RbdImage<'_>, size_bytes: u64, key: &VolumeKey) -> 
         "rbd:{}/{name}:id={}:conf={config}:rbd_default_features=layering",
         pool.pool, pool.user
     ));
-    volume::run_with_cleanup("create", command.arg(size_bytes.to_string()), ToolLimits::SHORT, || {
+    volume::run_with_cleanup("create", command.arg(size_bytes.to_string()), ToolLimits::CREATE, || {
         Ok(image.remove()?)
     })?;
     let header_bytes = image.info()?.map_or(0, |info| info.size_bytes.saturating_sub(size_bytes));
