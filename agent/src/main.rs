@@ -208,8 +208,11 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     let address = arguments.migration.address(arguments.network.tunnel_address);
-    let migration =
-        MigrationSupport { max_parallel: arguments.migration.max_migrations, receives: address.is_some() };
+    let migration = MigrationSupport {
+        max_parallel: arguments.migration.max_migrations,
+        receives: address.is_some(),
+        preflight: true,
+    };
     let migrations = Migrations::new(MigrationContext {
         executor,
         volumes,

@@ -3,6 +3,7 @@
 //! ```text
 //!   source                                                target
 //!                                                         prepare: links, run directory, definition, networks; listen
+//!   preflight check, if the guest must stop: keys, sizes ──> enough space, shared volumes readable
 //!   overlays on the volumes of a running guest
 //!   files: images, volumes, seed, UEFI variables, log ──> written, synced, named
 //!   libvirt's calls, memory, overlays ──────────────────> overlays written into the volumes; QEMU complete and paused
@@ -19,6 +20,7 @@ mod libvirt_paths;
 mod listener;
 mod live;
 mod mirror;
+mod preflight;
 mod receive;
 mod relay;
 mod source;
@@ -67,6 +69,8 @@ enum MigrationError {
          which does not interrupt its guests"
     )]
     AgentTooOld(&'static str),
+    #[error("this host no longer has the key of {0}; its tenant must unlock it again")]
+    VolumeLocked(String),
     #[error("{0}")]
     Other(String),
     /// The step must be repeated once something else has happened.
@@ -160,6 +164,7 @@ impl Migrations {
         {
             let (migration, start) = (&record.migration, Instant::now());
             let outcome = match step {
+                Step::Preflight => return self.preflight(migration),
                 Step::Send => self.send(migration),
                 Step::Abort => self.abort(&record),
                 Step::Release => self.release(migration, None),
@@ -227,7 +232,13 @@ impl Migrations {
         let migration = &record.migration;
         if matches!(record.progress, MigrationProgress::Released | MigrationProgress::Accepted) {
             let ledger = self.ledger();
-            if ledger.members_of(migration).any(|member| self.has_copy(member).unwrap_or(true)) {
+            // A copy that was to enter a storage pool is only linked here. Without the record, it could be adopted.
+            let is_in_pool = |(uid, _): (Uuid, bool)| {
+                ledger.is_partly_mirrored(uid) && self.context.executor.host.data.volume_file(uid).exists()
+            };
+            if migration.volumes().any(is_in_pool)
+                || ledger.members_of(migration).any(|member| self.has_copy(member).unwrap_or(true))
+            {
                 return Err(MigrationError::Waiting("an operator to quarantine the stale copy"));
             }
         }

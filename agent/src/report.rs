@@ -218,9 +218,13 @@ fn volume(
     let (snapshot_failure, capture_failure) =
         if of_snapshot { (secondary_failure, None) } else { (None, secondary_failure) };
     let presence = presence(desired.presence, progress, failure.is_some());
+    let locked = desired.customer_key.is_some() && sources.world.missing_keys.contains(&uid);
     match presence {
-        None => last.cloned(),
+        None => {
+            last.map(|last| Arc::new(wire::VolumeObserved { locked, ..wire::VolumeObserved::clone(last) }))
+        }
         Some(presence) => Some(Arc::new(wire::VolumeObserved {
+            locked,
             uid: uid.to_string(),
             generation: desired.generation,
             epoch: desired.epoch,

@@ -16,6 +16,9 @@ pub const PATH: &str = "/providers/rempart.dry-run/v1/writes";
 /// Path that accepts a [`RightsQuery`].
 pub const RIGHTS: &str = "/providers/rempart.dry-run/v1/rights";
 
+/// Path that accepts a [`crate::migration::MoveRequest`]. For operators.
+pub const MOVES: &str = "/providers/rempart.dry-run/v1/moves";
+
 /// Maximum number of writes in a dry run, and of requests in a permission check.
 pub const MAX_WRITES: usize = 1000;
 

@@ -8,6 +8,9 @@ use crate::{Status, Timestamp};
 /// The value of [`MigrationSpec::pool`] that selects the target host's own disk.
 pub const LOCAL_DISK: &str = "local";
 
+/// The annotation of a drain's cold migration that says why the guest could not be migrated live.
+pub const FALLBACK_REASON: &str = "rempart.fleet/fallback-reason";
+
 /// Returns a name for the migration `uid` of the instance or volume named `subject`.
 pub fn name_for(subject: &str, uid: uuid::Uuid) -> String {
     let stem: String =
@@ -118,7 +121,7 @@ pub enum MigrationCause {
     Resize,
 }
 
-/// Status of a migration. The state is `creating` until it has finished, then `active` if it succeeded and `error` otherwise.
+/// Status of a migration. The state is `creating` until it has finished, then `error` if it has a `failure`, and else `active`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationStatus {
@@ -151,7 +154,7 @@ pub struct MigrationProgress {
     /// The result, once it is decided.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub outcome: Option<MigrationOutcome>,
-    /// The reason why the resource stays on the source host.
+    /// The reason why the resource stays on the source host, or why its guest does not run after the move.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub failure: Option<String>,
     /// Bytes of volumes and memory sent so far. Updated every few seconds.
@@ -228,8 +231,92 @@ pub enum DrainItemState {
     Waiting,
     /// It is being migrated.
     Migrating,
-    /// It cannot move.
+    /// It cannot move, or its migration is overdue.
     Blocked,
     /// Its guest was shut down for the drain.
     Stopped,
+}
+
+/// A setback since the last request to drain a host. The host's `status.drainEvents` lists them, oldest first.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DrainEvent {
+    /// Full name of the instance or volume.
+    pub resource: String,
+    /// Name of the migration.
+    pub migration: String,
+    /// The kind of setback.
+    pub kind: DrainEventKind,
+    /// Its cause.
+    pub message: String,
+}
+
+/// The kind of a [`DrainEvent`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DrainEventKind {
+    /// The guest was shut down for a cold migration, because it could not be migrated live.
+    ColdFallback,
+    /// A migration failed.
+    MigrationFailed,
+    /// The guest ran before a migration, and is still off. The drain has failed, even if the host is empty.
+    GuestLeftOff,
+}
+
+/// A request whose effects are to be previewed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum MoveRequest {
+    /// One migration.
+    Migration(MigrationSpec),
+    /// The drain of a host.
+    Drain {
+        /// Name of the host.
+        host: String,
+        /// The treatment of running guests that cannot be migrated live.
+        #[serde(default)]
+        fallback: DrainFallback,
+    },
+}
+
+/// The predicted effects of a [`MoveRequest`]. No host is contacted, so a predicted migration can still fail.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct MovePreview {
+    /// One item for each instance and unattached volume.
+    pub moves: Vec<PlannedMove>,
+    /// Risks that the operator can remove first.
+    pub warnings: Vec<String>,
+}
+
+/// The predicted treatment of an instance or unattached volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PlannedMove {
+    /// Full name of the resource.
+    pub resource: String,
+    /// Whether it is an instance whose guest runs.
+    pub running: bool,
+    /// The treatment.
+    pub action: MoveAction,
+    /// The host that it would move to.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub target: Option<String>,
+    /// The reason why it would not move at once, or not without an interruption.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub reason: Option<String>,
+}
+
+/// The treatment of a resource in a [`MovePreview`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum MoveAction {
+    /// It would move while its guest keeps running.
+    Live,
+    /// It would move without a running guest. A guest that runs now would be restarted.
+    Cold,
+    /// Its guest would be shut down until the host is uncordoned.
+    Shutdown,
+    /// The drain would decide after other work on it has ended.
+    Wait,
+    /// It would stay as it is.
+    Stay,
 }

@@ -102,6 +102,9 @@ pub struct VolumeStatus {
     /// Serial number of the disk in the guest. Linux lists the disk as `/dev/disk/by-id/virtio-SERIAL`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub serial: Option<String>,
+    /// Whether the volume's host lacks its customer-managed key. A running guest keeps its access; other operations wait for the key.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub locked: bool,
 }
 
 /// Request body of `POST /providers/rempart.storage/v1/{path of the block storage}/unlock`. `Debug` omits the key.

@@ -213,6 +213,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             ("LAST-BACKUP", |row| format_value(row.status("/backedUpAt")).into()),
             ("SERIAL", |row| format_value(row.status("/serial")).into()),
+            ("KEY", |row| if row.status("/locked") == true { "locked" } else { "" }.into()),
         ],
         Kind::Snapshot => &[
             NAME,
@@ -344,7 +345,12 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("MODE", |row| row.status("/live").as_bool().map_or("", crate::migration::mode).into()),
             ("CAUSE", |row| format_value(row.status("/cause")).into()),
             ("PHASE", |row| state_cell(format_value(row.status("/phase")))),
-            ("OUTCOME", |row| state_cell(format_value(row.status("/outcome")))),
+            ("OUTCOME", |row| match format_value(row.status("/outcome")) {
+                moved if moved == "succeeded" && row.status("/failure").is_string() => {
+                    "guest-left-off".into()
+                }
+                outcome => state_cell(outcome),
+            }),
             ("SENT", sent),
             AGE,
         ],

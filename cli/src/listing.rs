@@ -62,9 +62,10 @@ impl ListOptions {
 
     /// Returns the index of the sort column, and whether the order is reversed.
     fn column(&self, kind: Kind) -> Result<Option<(usize, bool)>> {
-        let Some(requested) = &self.sort else { return Ok(None) };
-        let (name, reversed) =
-            requested.strip_prefix('-').map_or((requested.as_str(), false), |name| (name, true));
+        // Migrations are a history, and their names are random.
+        let default = (kind == Kind::Migration).then_some("age");
+        let Some(requested) = self.sort.as_deref().or(default) else { return Ok(None) };
+        let (name, reversed) = requested.strip_prefix('-').map_or((requested, false), |name| (name, true));
         let headings = headings(kind);
         if let Some(position) = headings.iter().position(|heading| heading.eq_ignore_ascii_case(name)) {
             return Ok(Some((position, reversed)));

@@ -7,7 +7,10 @@ use std::ops::ControlFlow;
 use clap::Subcommand;
 use rempart_api::client::ClientError;
 use rempart_api::fleet::PlacementQuery;
-use rempart_api::migration::{MigrationOutcome, MigrationPhase, MigrationProgress, MigrationSpec, name_for};
+use rempart_api::migration::{
+    MigrationOutcome, MigrationPhase, MigrationProgress, MigrationSpec, MoveAction, MovePreview, MoveRequest,
+    name_for,
+};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::json;
 use uuid::Uuid;
@@ -52,7 +55,7 @@ pub(crate) struct Migrate {
     /// Bandwidth limit in MiB per second
     #[arg(long, value_name = "MIB", value_parser = argument::mib_per_second)]
     bandwidth: Option<u32>,
-    /// Only check that the resource can move, and show the reason if it cannot
+    /// Only show the host that the resource would move to, or the reason why it cannot move
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -99,15 +102,26 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
     let body = json!({ "spec": spec });
     let refused = |error: ClientError| refusal(session, &subject, &error);
     if args.dry_run {
-        let problems = session.client.dry_run(&[(urn, body)]).await.map_err(refused)?;
-        if let Some(problem) = problems.into_iter().flatten().next() {
-            return Err(refused(ClientError::Problem(Box::new(problem))));
-        }
-        let target = args.to.as_ref().map(|host| format!(" to host {host}")).unwrap_or_default();
-        session
-            .screen
-            .note(&format!("{} can be migrated{target}. Nothing was changed.", full_name(&subject)));
-        return print(session, format, &json!({ "ref": subject.to_string(), "spec": spec }));
+        let preview = match session.client.preview_moves(&MoveRequest::Migration(spec.clone())).await {
+            // Servers of 0.3.0 can only say whether they would accept the request.
+            Err(error) if error.status() == Some(404) => {
+                let problems = session.client.dry_run(&[(urn, body)]).await.map_err(refused)?;
+                if let Some(problem) = problems.into_iter().flatten().next() {
+                    return Err(refused(ClientError::Problem(Box::new(problem))));
+                }
+                MovePreview { moves: Vec::new(), warnings: Vec::new() }
+            }
+            preview => preview.map_err(refused)?,
+        };
+        let target = preview.moves.first().and_then(|planned| planned.target.as_ref()).or(args.to.as_ref());
+        let to = target.map(|host| sanitise(&format!(" to host {host}"))).unwrap_or_default();
+        session.screen.note(&format!("{} can be migrated{to}. Nothing was changed.", full_name(&subject)));
+        note_preview(session, &preview);
+        return print(
+            session,
+            format,
+            &json!({ "ref": subject.to_string(), "spec": spec, "target": target, "preview": preview }),
+        );
     }
 
     let name = urn.name();
@@ -137,6 +151,11 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
         let message = sanitise(&format!("{moving} stays on host {}: {why}", progress.source));
         return Err(Failure::failed(message).next(format!("For details: rempart migration explain {name}")));
     }
+    if let Some(why) = &progress.failure {
+        let message = sanitise(&format!("{moving} has moved to host {}, but {why}", progress.target));
+        return Err(Failure::failed(message)
+            .next(sanitise(&format!("For details: rempart explain instance {}", progress.subject))));
+    }
     session.screen.note(&format!("Migrated {moving} {route}."));
     print(session, format, &view)
 }
@@ -165,6 +184,27 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let subject = with_full_names(&progress.subject);
     session.screen.note(&sanitise(&format!("{name} has ended; {subject} stays on host {source}.")));
     print(session, format, &view)
+}
+
+/// Describes each move of a preview, and its warnings.
+pub(crate) fn note_preview(session: &Session<'_>, preview: &MovePreview) {
+    for planned in &preview.moves {
+        let target = planned.target.as_deref().unwrap_or_default();
+        let action = match (planned.action, planned.running) {
+            (MoveAction::Live, _) => format!("move live to host {target}"),
+            (MoveAction::Cold, true) => format!("be shut down, and start again on host {target}"),
+            (MoveAction::Cold, false) => format!("move to host {target}"),
+            (MoveAction::Shutdown, _) => "be shut down".to_owned(),
+            (MoveAction::Wait, _) => "wait".to_owned(),
+            (MoveAction::Stay, true) => "keep running on its host".to_owned(),
+            (MoveAction::Stay, false) => "stay on its host".to_owned(),
+        };
+        let reason = planned.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        session
+            .screen
+            .note(&sanitise(&with_full_names(&format!("{} would {action}{reason}.", planned.resource))));
+    }
+    preview.warnings.iter().for_each(|warning| session.screen.note(&sanitise(warning)));
 }
 
 /// Returns the kind that a resource argument names, and the argument as a name or path.

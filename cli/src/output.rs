@@ -61,6 +61,9 @@ pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceVi
             for item in drain::of(view).iter().flat_map(|drain| &drain.remaining) {
                 text.push_str(&format!("{}\n", drain::describe(item)));
             }
+            for event in drain::events(view) {
+                text.push_str(&format!("{}\n", drain::describe_event(&event)));
+            }
             screen.print(&(text + &failover::describe(view)))
         }
         Format::Json => json(screen, view),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rempart_api::storage::Unlock;
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
@@ -24,7 +24,13 @@ pub(crate) enum Command {
     /// Attach volumes to a running or stopped instance
     #[command(after_help = "Example: rempart volume attach web-1 data\n\nIn the guest, a volume appears as \
             /dev/disk/by-id/virtio-SERIAL; rempart list volumes shows the serials.")]
-    Attach(AttachArgs),
+    Attach {
+        #[command(flatten)]
+        change: AttachArgs,
+        /// Also unlock the volumes with the age private key in this file; - reads standard input
+        #[arg(long, value_name = "FILE")]
+        key_file: Option<PathBuf>,
+    },
     /// Detach volumes from a running or stopped instance; unmount them in the guest first
     #[command(after_help = "Example: rempart volume detach web-1 data")]
     Detach(AttachArgs),
@@ -58,24 +64,45 @@ pub(crate) struct AttachArgs {
 }
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
-    let (change, attach) = match command {
-        Command::Attach(change) => (change, true),
-        Command::Detach(change) => (change, false),
-        Command::Unlock { volumes, key_file } => return unlock(session, volumes, key_file).await,
+    let (change, attach, key) = match command {
+        Command::Attach { change, key_file: Some(file) } => (change, true, Some(read_key(file).await?)),
+        Command::Attach { change, key_file: None } => (change, true, None),
+        Command::Detach(change) => (change, false, None),
+        Command::Unlock { volumes, key_file } => {
+            return unlock(session, volumes, &read_key(key_file).await?).await;
+        }
     };
     let instance = session.urn(Kind::Instance, &change.instance)?;
     let wanted = change.volumes.iter().map(|name| session.urn(Kind::BlockStorage, name));
     let wanted = wanted.collect::<Result<Vec<Urn>>>()?;
     let mut view =
         modify(session, &instance, |body| update_data_volumes(body, &instance, &wanted, attach)).await?;
+    // Controllers never keep a key, so it can be sent only once the attachment has given the volume a host.
+    if let Some(key) = &key {
+        unlock(session, &change.volumes, key).await?;
+    }
     let word = if attach { "attached to" } else { "detached from" };
     let names: Vec<String> = wanted.iter().map(full_name).collect();
     if change.wait_options.no_wait {
         session.screen.note(&format!("{}: being {word} {}.", names.join(", "), full_name(&instance)));
     } else {
         session.screen.if_interrupted("Interrupted; the change continues in the background.");
-        view = wait::until(session, &instance, Goal::Active, change.wait_options).await?.unwrap_or(view);
-        session.screen.note(&format!("{}: {word} {}.", names.join(", "), full_name(&instance)));
+        let waited = wait::until(session, &instance, Goal::Active, change.wait_options).await;
+        let tense = if waited.is_ok() { "" } else { "being " };
+        view = match waited {
+            Ok(active) => active.unwrap_or(view),
+            // The key is the expected next step, not a failure.
+            Err(failure) if attach => {
+                let awaits_key = |now: &ResourceView| {
+                    now.status
+                        .as_ref()
+                        .is_some_and(|status| wanted.iter().any(|volume| asks_for_key(status, volume)))
+                };
+                session.client.get(&instance).await.ok().filter(awaits_key).ok_or(failure)?
+            }
+            Err(failure) => return Err(failure),
+        };
+        session.screen.note(&format!("{}: {tense}{word} {}.", names.join(", "), full_name(&instance)));
         // A volume that cannot be hot-plugged is attached at the next start.
         if let Some(why) = output::status_message(&view) {
             session.screen.note(&why);
@@ -84,7 +111,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     if format == Format::Table { Ok(()) } else { output::one(session.screen, format, Kind::Instance, &view) }
 }
 
-async fn unlock(session: &Session<'_>, volumes: &[String], key_file: &Path) -> Result<()> {
+async fn read_key(key_file: &Path) -> Result<Unlock> {
     let key = Unlock { key: input::text(key_file, 64 << 10).await? };
     // Never send a different secret that was passed by mistake.
     if !key.key.to_uppercase().contains("AGE-SECRET-KEY-1") {
@@ -94,11 +121,15 @@ async fn unlock(session: &Session<'_>, volumes: &[String], key_file: &Path) -> R
         ))
         .next("To generate one: age-keygen -o key.txt"));
     }
+    Ok(key)
+}
+
+async fn unlock(session: &Session<'_>, volumes: &[String], key: &Unlock) -> Result<()> {
     let urns =
         volumes.iter().map(|name| session.urn(Kind::BlockStorage, name)).collect::<Result<Vec<_>>>()?;
     crate::preflight::check_exist(session, "unlock", &urns).await?;
     for urn in urns {
-        session.client.unlock(&urn, &key).await.map_err(|error| session.failure("unlock", &urn, &error))?;
+        session.client.unlock(&urn, key).await.map_err(|error| session.failure("unlock", &urn, &error))?;
         wait_for_unlock(session, &urn).await;
         session.screen.note(&format!("{} is unlocked; pending operations resume.", full_name(&urn)));
     }
@@ -109,22 +140,23 @@ async fn unlock(session: &Session<'_>, volumes: &[String], key_file: &Path) -> R
 async fn wait_for_unlock(session: &Session<'_>, volume: &Urn) {
     let status =
         async |urn: &Urn| session.client.get(urn).await.ok().and_then(|view| view.status).unwrap_or_default();
-    let needs_unlock = |status: Value| {
-        let newest = &status["conditions"][0];
-        let request = format!("unlock {} ", volume.name());
-        newest["reason"] == "VolumeLocked"
-            && newest["message"].as_str().is_some_and(|message| message.contains(&request))
-    };
     let user = referred(&status(volume).await["attachedTo"], Kind::Instance, volume);
     let confirmed = async {
         for urn in user.iter().chain([volume]) {
-            while needs_unlock(status(urn).await) {
+            while asks_for_key(&status(urn).await, volume) {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
     };
     // The key is delivered even if the host does not confirm it in time.
     _ = tokio::time::timeout(Duration::from_secs(10), confirmed).await;
+}
+
+/// Returns whether a resource's status asks for the key of `volume`.
+fn asks_for_key(status: &Value, volume: &Urn) -> bool {
+    let (newest, request) = (&status["conditions"][0], format!("unlock {} ", volume.name()));
+    newest["reason"] == "VolumeLocked"
+        && newest["message"].as_str().is_some_and(|message| message.contains(&request))
 }
 
 /// Adds `wanted` to the data volumes of an instance, or removes them.

@@ -49,6 +49,7 @@ fn forged_report(guest: &Value, generation: u64, disk: &Value, sequence: u64) ->
         failure: failure(),
         capture_failure: failure(),
         snapshots: None,
+        locked: false,
     };
     let observed =
         Observed { sequence, volumes: vec![disk], instances: vec![instance_report], ..Observed::default() };

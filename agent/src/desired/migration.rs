@@ -65,6 +65,8 @@ pub struct MigrationMember {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MigrationOrder {
+    /// Source: prove that the transfer can work, and keep using the members.
+    Preflight,
     /// Source: transfer, then hand over or abort.
     Send,
     /// Source: abort, unless it has handed over.
@@ -92,6 +94,7 @@ pub(super) fn migration(message: &wire::Migration) -> Result<Migration, String> 
         Ok(MigrationMember { object, epoch: member.epoch, shared: member.shared })
     };
     let order = match message.order() {
+        wire::MigrationOrder::Preflight => MigrationOrder::Preflight,
         wire::MigrationOrder::Send => MigrationOrder::Send,
         wire::MigrationOrder::Abort => MigrationOrder::Abort,
         wire::MigrationOrder::Keep => MigrationOrder::Keep,

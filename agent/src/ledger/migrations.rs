@@ -8,12 +8,12 @@
 //! ```
 //!
 //! Invariants: a source records either a handover or an abort, never both; the members are *held*, so that no ordinary step touches
-//! them, on the source until it has aborted, and on the target until it has taken over.
+//! them, on the source from the order to send until it has aborted, and on the target until it has taken over.
 
 use super::power::PowerRecord;
 use super::{Ledger, LedgerChange, LedgerError, LedgerSnapshot};
 use crate::desired::Object;
-use crate::desired::migration::Migration;
+use crate::desired::migration::{Migration, MigrationOrder};
 use rempart_net::Network;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -70,8 +70,10 @@ pub enum MigrationActivity {
     Idle,
     /// Target: this process accepts the transfer at this address.
     Listening(SocketAddr),
-    /// Target: it could not prepare, for this reason.
+    /// The target could not prepare, or the source's preflight check failed, for this reason.
     Failed(String),
+    /// Source: its preflight check has passed.
+    PreflightPassed,
     /// Source: bytes sent, and the estimated total.
     Sent(u64, u64),
     /// Source: its QEMU has been killed after the handover.
@@ -82,7 +84,10 @@ impl MigrationRecord {
     /// Returns whether this host must leave the members alone.
     pub fn holds_members(&self) -> bool {
         use MigrationProgress::{Aborted, Arrived, TakenOver};
-        !matches!(self.progress, Aborted(_) | TakenOver | Arrived)
+        // The order for a preflight check lasts while the reconciler shuts the guest down.
+        let is_preflight = self.progress == MigrationProgress::Pending
+            && self.migration.order == Some(MigrationOrder::Preflight);
+        !is_preflight && !matches!(self.progress, Aborted(_) | TakenOver | Arrived)
     }
 
     /// Returns whether the guest's packets belong on this host.

@@ -55,6 +55,9 @@ pub(super) struct Offer {
     /// The source's [`crate::desired::migration::Migration::live`], which the controllers fix when the transfer begins.
     pub(super) live: Option<u64>,
     pub(super) volumes: Vec<OfferedVolume>,
+    /// Set if no files follow, because this is a preflight check. The text only pads the message.
+    #[serde(default)]
+    pub(super) preflight: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -66,6 +69,9 @@ pub(super) struct OfferedVolume {
     pub(super) has_overlay: bool,
     /// A key that only its tenant and the source have.
     pub(super) key: Option<String>,
+    /// The space that its copy needs; 0 if both hosts share the volume.
+    #[serde(default)]
+    pub(super) allocated_bytes: u64,
 }
 
 /// The target's directories, and its needs.

@@ -45,6 +45,11 @@ impl Migrations {
         let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
         let offer: Offer = channel.receive()?;
         let layout = self.accept_offer(migration, &offer);
+        if offer.preflight.is_some() {
+            let checked =
+                layout.and_then(|layout| self.check_offer(migration, &offer, &layout).map(|()| layout));
+            return channel.reply(checked).map(drop);
+        }
         channel.reply(layout)?;
         while let Some(head) = channel.receive::<Option<FileHead>>()? {
             let outcome = self.receive_file(migration, &offer, &head, channel);
@@ -178,7 +183,7 @@ impl Migrations {
 }
 
 /// Refuses a file that would eat into the file system's reserve, which the guests on it need.
-fn check_space(directory: &Path, size_bytes: u64) -> Result<()> {
+pub(super) fn check_space(directory: &Path, size_bytes: u64) -> Result<()> {
     let disk = usage::of_file_system(directory)?;
     let (needed_mib, free_mib) = (size_bytes >> 20, disk.free_mib.saturating_sub(disk.reserve_mib));
     if needed_mib > free_mib {

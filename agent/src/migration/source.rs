@@ -113,8 +113,10 @@ impl Migrations {
             let ledger = migrations.ledger();
             let migration = ledger.migrations.get(&uid).map(|record| &record.migration);
             // A target without a key has been revoked.
-            let is_wanted = migration
-                .is_some_and(|now| now.order == Some(MigrationOrder::Send) && !now.peer_key.is_empty());
+            let is_wanted = migration.is_some_and(|now| {
+                matches!(now.order, Some(MigrationOrder::Preflight | MigrationOrder::Send))
+                    && !now.peer_key.is_empty()
+            });
             !is_wanted || ledger.inventory_stamp.is_some()
         })
     }
@@ -165,16 +167,7 @@ impl Migrations {
                 executor.merge_overlay(volume, slot.and(guest).map(|guest| guest.uuid))?;
             }
             let (Some(slot), Some(record)) = (slot, ledger.volumes.get(&volume)) else { continue };
-            if record.volume.encrypted && executor.ledger.keys().of(volume).is_none() {
-                let name = record
-                    .volume
-                    .origin
-                    .as_ref()
-                    .map_or_else(|| volume.to_string(), |origin| origin.reference.clone());
-                return Err(MigrationError::Other(format!(
-                    "this host no longer has the key of {name}; its tenant must unlock it again"
-                )));
-            }
+            self.check_key(volume)?;
             let overlay = GuestDisk::new(volume, DiskSource::File(overlay_file(&path)), slot);
             disks.extend((!shared).then_some(GuestDisk { encrypted: record.volume.encrypted, ..overlay }));
         }
@@ -215,9 +208,9 @@ impl Migrations {
         ))
     }
 
-    fn offer(&self, migration: &Migration, mirror: &Mirror) -> Result<Offer> {
+    pub(super) fn offer(&self, migration: &Migration, mirror: &Mirror) -> Result<Offer> {
         let (executor, ledger) = (&self.context.executor, self.ledger());
-        let volume = |(uid, _)| {
+        let volume = |(uid, shared): (Uuid, bool)| {
             let path = executor.host.data.volume_file(uid);
             let missing = || DiskError::at(&path)(std::io::ErrorKind::NotFound.into());
             let (file, record) =
@@ -229,9 +222,14 @@ impl Migrations {
                 has_overlay: mirror.target == MirrorTarget::Overlay
                     && mirror.disks.iter().any(|disk| disk.volume == uid),
                 key: key.map(|key| key.text().to_owned()),
+                allocated_bytes: match shared {
+                    true => 0,
+                    false => allocated_bytes(&path.metadata().map_err(DiskError::at(&path))?),
+                },
             })
         };
-        Ok(Offer { live: migration.live, volumes: migration.volumes().map(volume).collect::<Result<_>>()? })
+        let volumes = migration.volumes().map(volume).collect::<Result<_>>()?;
+        Ok(Offer { live: migration.live, volumes, preflight: None })
     }
 
     /// Sends every file that the target needs. Returns the length of the serial log that was sent.
@@ -279,8 +277,11 @@ impl Migrations {
                 or_missing(crate::console::log::open(&path, false))
             };
             let Some(file) = opened.map_err(DiskError::at(&path))? else { continue };
-            let (size_bytes, blocks) = file.metadata().map(|found| (found.len(), found.blocks()))?;
-            files.push((FileHead { role, size_bytes, allocated_bytes: size_bytes.min(blocks * 512) }, file));
+            let found = file.metadata()?;
+            files.push((
+                FileHead { role, size_bytes: found.len(), allocated_bytes: allocated_bytes(&found) },
+                file,
+            ));
         }
         let ledger = self.ledger();
         let hardware = migration
@@ -409,4 +410,8 @@ impl Migrations {
         }
         self.record_progress(migration.uid, MigrationProgress::Aborted(why), power)
     }
+}
+
+fn allocated_bytes(file: &std::fs::Metadata) -> u64 {
+    file.len().min(file.blocks() * 512)
 }

@@ -6,6 +6,8 @@ use crate::ledger::migrations::{MigrationActivity, MigrationProgress as Progress
 /// One repeatable step of a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
+    /// Source: proves that the transfer can work, before the guest is shut down for it.
+    Preflight,
     /// Source: transfers the members, and ends with a handover or the decision to abort.
     Send,
     /// Source: ends an interrupted transfer, and lets the guest continue here.
@@ -29,6 +31,9 @@ pub fn next(record: &MigrationRecord, is_quiet: bool) -> Option<Step> {
     let order = record.migration.order;
     if record.migration.is_source {
         return match (&record.progress, order) {
+            (Progress::Pending, Some(Order::Preflight)) => {
+                (record.activity == MigrationActivity::Idle).then_some(Step::Preflight)
+            }
             (Progress::Pending, Some(Order::Send)) => is_quiet.then_some(Step::Send),
             // The ledger was lost after the handover, which the controllers know of.
             (Progress::Pending, Some(Order::Keep | Order::Discard)) | (Progress::HandedOver, _) => {
@@ -62,8 +67,9 @@ mod tests {
     use super::*;
     use crate::desired::migration::Migration;
 
-    const ORDERS: [Option<Order>; 7] = [
+    const ORDERS: [Option<Order>; 8] = [
         None,
+        Some(Order::Preflight),
         Some(Order::Send),
         Some(Order::Abort),
         Some(Order::Keep),

@@ -15,7 +15,7 @@ use uuid::Uuid;
 pub struct ObservedMigration {
     /// The ledger's record.
     pub record: Arc<MigrationRecord>,
-    /// Whether neither an ordinary step nor the abort of an earlier migration works on a member. None begins while the record holds them.
+    /// Whether the record holds the members, and neither an ordinary step nor the abort of an earlier migration still works on one.
     pub is_quiet: bool,
 }
 
@@ -29,8 +29,9 @@ pub fn observe(ledger: &LedgerSnapshot, claimed: &BTreeSet<Claim>) -> BTreeMap<U
         let is_aborting = |other: &Arc<MigrationRecord>| {
             matches!(other.progress, Progress::Aborting(_)) && subject(other) == subject(record)
         };
-        let is_quiet =
-            !claims.any(|claim| claimed.contains(&claim)) && !ledger.migrations.values().any(is_aborting);
+        let is_quiet = record.holds_members()
+            && !claims.any(|claim| claimed.contains(&claim))
+            && !ledger.migrations.values().any(is_aborting);
         ObservedMigration { record: record.clone(), is_quiet }
     };
     ledger.migrations.iter().map(|(uid, record)| (*uid, observe(record))).collect()
@@ -56,6 +57,7 @@ fn message(record: &MigrationRecord) -> Option<MigrationObserved> {
         (Progress::Pending | Progress::Accepted, Activity::Failed(why)) | (Progress::Refused(why), _) => {
             (State::Refused, why.clone())
         }
+        (Progress::Pending, Activity::PreflightPassed) => (State::PreflightPassed, String::new()),
         (Progress::Sending, Activity::Sent(sent, total)) => {
             (message.sent_bytes, message.total_bytes) = (*sent, *total);
             (State::Sending, String::new())

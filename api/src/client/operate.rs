@@ -10,7 +10,7 @@ use crate::cluster;
 use crate::dry_run::{self, DryRun, DryRunAnswer, PlannedRequest, RightsQuery, Write};
 use crate::fleet::{PlacementQuery, Placements};
 use crate::installation::Installation;
-use crate::migration::{Drain, DrainFallback};
+use crate::migration::{Drain, DrainFallback, MovePreview, MoveRequest};
 use crate::portability::GuestIdentity;
 use crate::session::{self, SignInLink};
 use crate::{Problem, Urn};
@@ -32,6 +32,14 @@ impl Client {
         let url = format!("{}/drain", self.url(host));
         let request = self.request(reqwest::Method::POST, &url).json(&Drain { fallback });
         self.send_with_retries(request, &url, Idempotency::Idempotent).await.map(|_| ())
+    }
+
+    /// Predicts the effects of a migration or a drain, and changes nothing. For operators.
+    pub async fn preview_moves(&self, request: &MoveRequest) -> Result<MovePreview, ClientError> {
+        let url = format!("{}{}", self.base_url(), dry_run::MOVES);
+        let request = self.request(reqwest::Method::POST, &url).json(request);
+        let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
+        decode(status, &url, body)
     }
 
     /// Returns a page of the audit trail, newest first: one tenant's for its administrators, or the whole trail for operators.

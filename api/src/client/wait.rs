@@ -48,6 +48,8 @@ pub enum Progress {
 pub enum Obstacle {
     /// The resource has failed, with a human-readable cause.
     Failed(String),
+    /// The resource waits for the key of a volume. The text says how to supply it.
+    VolumeLocked(String),
     /// The resource cannot be removed, with a human-readable cause.
     NotRemoved(String),
     /// The guest shut down or crashed, with a human-readable cause.
@@ -245,6 +247,9 @@ fn evaluate(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>,
         }
         (Goal::Gone, Phase::Error) => return Err(Obstacle::NotRemoved(why())),
         (Goal::Gone, _) => {}
+        (_, Phase::Error) if reason.as_deref() == Some("VolumeLocked") => {
+            return Err(Obstacle::VolumeLocked(why()));
+        }
         (_, Phase::Error) => return Err(Obstacle::Failed(why())),
         (_, Phase::Deleting) => return Err(Obstacle::BeingDeleted),
         (Goal::Active, Phase::Active) => return Ok(None),
@@ -278,6 +283,7 @@ impl std::fmt::Display for Obstacle {
     fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Obstacle::Failed(why) => write!(to, "has failed: {why}"),
+            Obstacle::VolumeLocked(why) => write!(to, "continues once a volume is unlocked. {why}"),
             Obstacle::NotRemoved(why) => write!(to, "cannot be removed: {why}"),
             Obstacle::NotOn(why) => write!(to, "did not stay powered on: {why}"),
             Obstacle::BeingDeleted => to.write_str("is being deleted"),

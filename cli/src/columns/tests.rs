@@ -65,8 +65,8 @@ fn volume_and_image_rows() {
             json!({ "sizeGB": 10, "skuRef": { "resource": "skus/le500" } }),
             json!({ "state": "creating", "attachedTo": { "resource": attached } })
         ),
-        "NAME  STATE     SIZE   SKU    FROM  ATTACHED-TO  AGE  LAST-BACKUP  SERIAL\n\
-         x     creating  10 GB  le500  -     web-1        10m  -            -\n"
+        "NAME  STATE     SIZE   SKU    FROM  ATTACHED-TO  AGE  LAST-BACKUP  SERIAL  KEY\n\
+         x     creating  10 GB  le500  -     web-1        10m  -            -       -\n"
     );
     assert_eq!(
         table(

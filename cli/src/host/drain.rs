@@ -2,11 +2,16 @@
 //!
 //! The leader carries the drain out until the host is uncordoned, so interrupting the command only ends its wait.
 
+use std::cell::RefCell;
 use std::ops::ControlFlow;
 
 use clap::ValueEnum;
-use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::compute::PowerState;
+use rempart_api::migration::{
+    DrainEvent, DrainEventKind, DrainFallback, DrainItem, DrainItemState, DrainStatus, MoveAction,
+    MoveRequest,
+};
+use rempart_api::{Kind, Phase, ResourceView, Urn};
 
 use super::status_of;
 use crate::args::WaitOptions;
@@ -21,17 +26,20 @@ use crate::{argument, wait};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples: rempart host drain host-1
-          rempart host drain host-1 --fallback cold
+          rempart host drain host-1 --fallback cold --dry-run
 
 Cordons the host, migrates its instances and volumes, and lists those that cannot move, with the reason. Exits
-with 0 once no guest runs on the host, and with 1 if some are left running. Repeat the command to retry them.
-The drain lasts until you run rempart host uncordon.")]
+with 0 once no guest runs on the host, and with 1 if some are left running or a migration left one off. Repeat
+the command to retry them. The drain lasts until you run rempart host uncordon.")]
 pub(crate) struct Drain {
     /// Name of the host
     #[arg(value_parser = argument::target)]
     name: String,
     #[command(flatten)]
     fallback: FallbackOption,
+    /// Only show what would happen to each resource; exit with 1 if guests would be left running
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     wait_options: WaitOptions,
 }
@@ -65,6 +73,9 @@ impl From<FallbackOption> for DrainFallback {
 
 pub(super) async fn run(session: &Session<'_>, format: Format, args: &Drain) -> Result<()> {
     let urn = session.urn(Kind::Host, &args.name)?;
+    if args.dry_run {
+        return preview(session, format, &urn, args.fallback.into()).await;
+    }
     let name = urn.name();
     let continues = format!(
         "The drain continues; to follow it: rempart host show {name}; to end it: rempart host uncordon {name}"
@@ -84,6 +95,35 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Drain) -> 
     if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &view) }
 }
 
+async fn preview(session: &Session<'_>, format: Format, urn: &Urn, fallback: DrainFallback) -> Result<()> {
+    let preview =
+        session.client.preview_moves(&MoveRequest::Drain { host: urn.name().to_owned(), fallback }).await;
+    let preview = preview.map_err(|error| session.failure("drain", urn, &error))?;
+    crate::migration::note_preview(session, &preview);
+    if format != Format::Table {
+        output::value(session.screen, format, &preview)?;
+    }
+    let running = |action: MoveAction| {
+        preview.moves.iter().filter(|one| one.running && one.action == action).count() as u64
+    };
+    let host = full_name(urn);
+    session.screen.note(&match (running(MoveAction::Stay), running(MoveAction::Wait)) {
+        (0, 0) => format!("{host} can be drained. Nothing was changed."),
+        (0, waiting) => {
+            format!("The drain of {host} would first wait for {}. Nothing was changed.", guests(waiting))
+        }
+        (left, _) => {
+            let message = format!("{host} would still run {}. Nothing was changed", guests(left));
+            return Err(Failure::failed(message).next(next_step(fallback)));
+        }
+    });
+    Ok(())
+}
+
+fn guests(count: u64) -> String {
+    if count == 1 { "1 guest".to_owned() } else { format!("{count} guests") }
+}
+
 /// Starts or repeats the drain of a host.
 pub(super) async fn request(session: &Session<'_>, urn: &Urn, fallback: FallbackOption) -> Result<()> {
     let requested = session.client.drain(urn, fallback.into()).await;
@@ -92,15 +132,21 @@ pub(super) async fn request(session: &Session<'_>, urn: &Urn, fallback: Fallback
     Ok(())
 }
 
-/// Waits until the drain has settled, lists the resources that stay, and returns the host. Fails if a guest still runs there.
+/// Waits until the drain has settled, lists the resources that stay, and returns the host. Fails if a guest still runs there,
+/// or if a migration left one off.
 pub(super) async fn wait_until_drained(
     session: &Session<'_>,
     urn: &Urn,
     timeout: Option<u64>,
 ) -> Result<ResourceView> {
     let host = full_name(urn);
+    let shown = RefCell::new(Vec::new());
     let (view, drain) = wait::poll(session, &host, timeout, async || {
         let view = session.get(urn).await?;
+        let known = shown.replace(events(&view));
+        for event in shown.borrow().iter().filter(|event| !known.contains(event)) {
+            session.screen.note(&describe_event(event));
+        }
         match status_of(&view)?.drain {
             Some(drain) if drain.settled => Ok(ControlFlow::Break((view, drain))),
             Some(drain) => Ok(ControlFlow::Continue(progress(&drain))),
@@ -110,9 +156,13 @@ pub(super) async fn wait_until_drained(
     .await?;
     drain.remaining.iter().for_each(|item| session.screen.note(&describe(item)));
     if drain.running > 0 {
-        let guests =
-            if drain.running == 1 { "1 guest".to_owned() } else { format!("{} guests", drain.running) };
+        let guests = guests(drain.running);
         return Err(Failure::failed(format!("{host} still runs {guests}")).next(next_step(drain.fallback)));
+    }
+    let left_off = shown.take().iter().filter(|event| event.kind == DrainEventKind::GuestLeftOff).count();
+    if left_off > 0 {
+        return Err(Failure::failed(format!("the drain of {host} left {} off", guests(left_off as u64)))
+            .next("Remove the causes above, or repeat the command to continue regardless"));
     }
     session.screen.note(&match drain.remaining.len() {
         0 => format!("{host} is drained and empty."),
@@ -158,6 +208,58 @@ fn progress(drain: &DrainStatus) -> String {
 pub(crate) fn describe(item: &DrainItem) -> String {
     let state = state_name(item.state);
     sanitise(&with_full_names(&format!("{} is {state}: {}", item.resource, item.message)))
+}
+
+/// Formats a setback of a drain.
+pub(crate) fn describe_event(DrainEvent { resource, migration, kind, message }: &DrainEvent) -> String {
+    sanitise(&with_full_names(&match kind {
+        DrainEventKind::ColdFallback => format!("{resource} was shut down for a cold migration: {message}"),
+        DrainEventKind::MigrationFailed => format!("Migration {migration} of {resource} failed: {message}"),
+        DrainEventKind::GuestLeftOff => format!("{resource} is off after migration {migration}: {message}"),
+    }))
+}
+
+/// Returns the setbacks of a host's drain.
+pub(crate) fn events(view: &ResourceView) -> Vec<DrainEvent> {
+    let events = view.status.as_ref().and_then(|status| status.get("drainEvents"));
+    events.and_then(|events| serde_json::from_value(events.clone()).ok()).unwrap_or_default()
+}
+
+/// Waits until the guests that `drain` had shut down run again, after the uncordon. Fails if one of them cannot start.
+pub(super) async fn wait_for_stopped_guests(
+    session: &Session<'_>,
+    drain: &DrainStatus,
+    timeout: u64,
+) -> Result<()> {
+    let stopped = drain.remaining.iter().filter(|item| item.state == DrainItemState::Stopped);
+    let mut left_off = 0;
+    for urn in stopped.filter_map(|item| item.resource.parse::<Urn>().ok()) {
+        let name = full_name(&urn);
+        let failure = wait::poll(session, &name, Some(timeout), async || {
+            let standing = match session.client.explain(&urn).await {
+                Err(error) if error.status() == Some(404) => return Ok(ControlFlow::Break(None)),
+                standing => standing.map_err(|error| session.failure("explain", &urn, &error))?,
+            };
+            let message = standing.message.unwrap_or_default();
+            Ok(match standing.state {
+                _ if standing.power_state == Some(PowerState::On) => ControlFlow::Break(None),
+                Some(Phase::Updating) => ControlFlow::Continue(message),
+                Some(Phase::Error) => ControlFlow::Break(Some(message)),
+                // Its tenant may have stopped or deleted it meanwhile.
+                _ => ControlFlow::Break(
+                    (standing.reason.as_deref() == Some("GuestCrashed")).then_some(message),
+                ),
+            })
+        });
+        if let Some(why) = failure.await? {
+            session.screen.note(&sanitise(&format!("{name} did not start again: {why}")));
+            left_off += 1;
+        }
+    }
+    match left_off {
+        0 => Ok(()),
+        _ => Err(Failure::failed(format!("the update left {} off", guests(left_off)))),
+    }
 }
 
 /// Returns the drain of a resource, if it is a host that has one.

@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 
 use rempart_api::fleet::{HostSpec, HostState, HostStatus};
 use rempart_api::installation::{Finding, Urgency};
+use rempart_api::migration::DrainStatus;
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
@@ -94,7 +95,17 @@ pub(super) async fn run(session: &Session<'_>, format: Format, args: &Update) ->
         let hint = format!("{}. To end its drain instead: rempart host uncordon {name}", hint(uncordons));
         session.screen.if_interrupted(format!("Interrupted. {hint}"));
         let done = update_host(session, args, urn, uncordons).await;
-        let rebooted = done.map_err(|failure| failure.next(hint))?;
+        let (rebooted, drain) = done.map_err(|failure| failure.next(hint))?;
+        if let Some(drain) = drain.filter(|_| uncordons) {
+            let hint = match hosts.get(number) {
+                Some(next) => format!("To continue, repeat the command with --from {}", next.name()),
+                None => "All hosts are updated".to_owned(),
+            };
+            session.screen.if_interrupted(format!("Interrupted. {hint}"));
+            drain::wait_for_stopped_guests(session, &drain, args.timeout)
+                .await
+                .map_err(|failure| failure.next(hint))?;
+        }
         updated.push(json!({ "host": name, "rebooted": rebooted, "cordoned": !uncordons }));
     }
     if format == Format::Table { Ok(()) } else { output::value(session.screen, format, &updated) }
@@ -135,17 +146,22 @@ fn starting_at(mut names: Vec<String>, first: Option<&String>) -> Result<Vec<Str
     }
 }
 
-/// Drains and updates one host, and returns whether it has rebooted.
-async fn update_host(session: &Session<'_>, args: &Update, urn: &Urn, uncordons: bool) -> Result<bool> {
+/// Drains and updates one host, and returns whether it has rebooted, with the result of its drain.
+async fn update_host(
+    session: &Session<'_>,
+    args: &Update,
+    urn: &Urn,
+    uncordons: bool,
+) -> Result<(bool, Option<DrainStatus>)> {
     let host = full_name(urn);
     drain::request(session, urn, args.fallback).await?;
-    let boot_id = status_of(&drain::wait_until_drained(session, urn, None).await?)?.host.boot_id;
+    let drained = status_of(&drain::wait_until_drained(session, urn, None).await?)?;
     // A drain can take hours, and the host may also run a controller.
     check_health(session, args).await?;
     run_command(session, args, urn).await?;
     let rebooted = wait::poll(session, &host, Some(args.timeout), async || {
         let status = status_of(&session.get(urn).await?)?;
-        let rebooted = status.host.boot_id != boot_id;
+        let rebooted = status.host.boot_id != drained.host.boot_id;
         if let Some(awaited) = awaited_condition(&status, args.expect_reboot && !rebooted) {
             return Ok(ControlFlow::Continue(format!("waiting for {awaited}")));
         }
@@ -168,7 +184,7 @@ async fn update_host(session: &Session<'_>, args: &Update, urn: &Urn, uncordons:
             urn.name()
         ));
     }
-    Ok(rebooted)
+    Ok((rebooted, drained.drain))
 }
 
 /// Returns the first condition of a host's return that is not met yet.

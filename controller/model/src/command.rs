@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::kinds::Spec;
-use crate::object::OffCause;
+use crate::object::{MigrationTraits, OffCause};
 use crate::transition::Step;
 
 mod addresses;
@@ -392,6 +392,9 @@ pub struct HostSeen {
     /// no key is enrolled yet.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub key_sha256: Option<String>,
+    /// The facts for migrations that the API does not show.
+    #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
+    pub traits: MigrationTraits,
 }
 
 /// See [`Command::Enrol`].

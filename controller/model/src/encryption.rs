@@ -16,7 +16,21 @@ use crate::version::ClusterVersion;
 const LUKS: &str = "luks";
 const CUSTOMER_KEY: &str = "customer-key";
 
+impl Object {
+    /// Returns whether this is a volume whose host lacks its tenant's key.
+    pub(crate) fn is_locked(&self) -> bool {
+        matches!(&self.detail, Detail::Volume(volume) if volume.locked)
+    }
+}
+
 impl State {
+    /// Returns a locked volume that `object` is, starts with, or has yet to copy.
+    pub(crate) fn locked_volume<'a>(&'a self, object: &'a Object) -> Option<&'a Object> {
+        let copied = object.snapshot_volumes().iter().filter(|_| object.is_copy_in_flight());
+        let copied = copied.filter_map(|member| self.by_uid(member.uid).map(|volume| &**volume));
+        self.volumes_moving_with(object).into_iter().chain(copied).find(|volume| volume.is_locked())
+    }
+
     /// Returns the value of an extension of a volume's SKU.
     pub(crate) fn sku_extension(&self, volume: &Object, extension: &str) -> Option<&str> {
         let Spec::BlockStorage(spec) = &volume.spec else { return None };

@@ -6,6 +6,7 @@ mod backup;
 mod dangling;
 pub(crate) mod deadline;
 mod host;
+mod locked;
 mod migration;
 mod network;
 mod snapshot;
@@ -47,7 +48,7 @@ impl Explanation {
 /// objects.
 pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
-    let why = explain_by_kind(state, object, verdicts)
+    let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .or_else(explain_dangling)
         .or_else(|| network::explain(state, object));
     match overdue(state, object) {

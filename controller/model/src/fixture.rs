@@ -244,6 +244,9 @@ impl World {
     pub(crate) fn join(&mut self, host: &str, zone: &str, report: HostReport) {
         self.id_counter += 1;
         let uid = Uuid::from_u128(self.id_counter);
+        let preflight = report.migration.is_some()
+            && report.agent_version != "0.3.0"
+            && self.state.core().version >= crate::ClusterVersion::WITH_SAFE_DRAINS;
         self.done(Command::HostSeen(Box::new(HostSeen {
             host: host.into(),
             uid,
@@ -251,6 +254,7 @@ impl World {
             report,
             at: None,
             key_sha256: None,
+            traits: crate::MigrationTraits { preflight },
         })));
     }
 
@@ -285,6 +289,7 @@ impl World {
             report: host_report(),
             at: Some(Timestamp::from_unix_ms(self.clock)),
             key_sha256: Some(digit.to_string().repeat(64)),
+            traits: Default::default(),
         })))
     }
 

@@ -79,9 +79,11 @@ pub use kinds::{
 };
 pub use migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
+    preview_drain, preview_migration,
 };
 pub use object::{
-    AbortRequest, AwaitedChanges, DrainDetail, IncomingPlacement, MigrationDetail, MigrationMember,
+    AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
+    MigrationMember, MigrationTraits, Preflight,
 };
 pub use object::{
     BackupDetail, BackupDisk, BlocksDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,

@@ -10,14 +10,18 @@
 //! Invariants: once a transfer has begun, only the source decides between handover and abort, and the log follows its decision,
 //! unless the source is fenced;
 //! the placement changes only on a handover; a host is told to discard its copy only after the other host's has been proven, by an
-//! arrival or an abort. See `docs/design/0033-migration.md`.
+//! arrival or an abort; a guest is shut down only after the source's preflight check has passed, if its agent can run one.
+//! See `docs/design/0033-migration.md`.
 
 mod desired;
 mod drain;
+mod drain_status;
 mod due;
 mod plan;
+mod preview;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 use std::sync::Arc;
 
@@ -26,17 +30,19 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use uuid::Uuid;
 
 pub use desired::{DesiredMigration, MigrationOrder};
-pub use drain::drain_status;
 pub(crate) use drain::{is_left_by_drain, subjects};
+pub(crate) use drain_status::drain_events;
+pub use drain_status::drain_status;
 pub use due::{DueMigration, due_migrations};
 pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
+pub use preview::{preview_drain, preview_migration};
+pub(crate) use waits::{GuestOutage, shortened_limit_seconds};
 
-use crate::apply::is_settled;
 use crate::command::InventoryKind;
 use crate::explain::is_on;
 use crate::failover::Evacuation;
-use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize};
+use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize, Preflight};
 use crate::placement::has_capacity;
 use crate::refusal::Refusal;
 use crate::state::State;
@@ -45,12 +51,13 @@ use crate::version::ClusterVersion;
 /// The next change of a migration that needs no report from a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum MigrationStep {
+    RequestPreflight,
     StopGuest,
     Transfer,
     Fail(String),
     /// Nothing is left to prove, because every member is being deleted.
     CleanUp,
-    /// The host that should confirm or delete its copy was revoked or has failed.
+    /// The stale copy is deleted, or the host that should confirm or delete its copy was revoked or has failed.
     Finish,
     /// The source is fenced, and its resources are due to leave it.
     LetTargetDecide,
@@ -87,7 +94,9 @@ impl MigrationDetail {
     }
 
     fn is_at_work(&self) -> bool {
+        // A preflight check takes a slot, so that its result is fresh when the guest is shut down.
         matches!(self.progress.phase, MigrationPhase::Stopping | MigrationPhase::Transferring)
+            || self.progress.phase == MigrationPhase::Queued && self.preflight.is_some()
     }
 }
 
@@ -169,20 +178,7 @@ impl State {
         let is_abandoned = || self.members_of(detail).all(|member| member.is_deleting());
         match detail.progress.phase {
             MigrationPhase::Preparing | MigrationPhase::Queued | MigrationPhase::Stopping => {
-                let is_down = |host: &&String| self.host_detail(host).is_none_or(|host| !host.reachable);
-                if let Some(host) = [source, target].into_iter().find(is_down) {
-                    return Some(MigrationStep::Fail(format!("host {host} is unreachable")));
-                }
-                if detail.progress.phase == MigrationPhase::Preparing
-                    || self.transfer_blocker(detail).is_some()
-                {
-                    return None;
-                }
-                let subject = self.by_uid(detail.subject())?;
-                let must_stop = detail.progress.phase == MigrationPhase::Queued
-                    && !detail.progress.live
-                    && is_on(subject);
-                Some(if must_stop { MigrationStep::StopGuest } else { MigrationStep::Transfer })
+                self.step_before_transfer(migration, detail)
             }
             MigrationPhase::Transferring if detail.source_fenced => {
                 let volumes = self.volumes_moving_with(self.by_uid(detail.subject())?);
@@ -207,40 +203,57 @@ impl State {
                 Some(MigrationStep::Finish)
             }
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
-            MigrationPhase::CleaningUp => is_lost(detail.loser()?).then_some(MigrationStep::Finish),
+            MigrationPhase::CleaningUp => {
+                let is_clean = detail.cleaned_up || is_lost(detail.loser()?);
+                (is_clean && self.guest_outage(detail) != Some(GuestOutage::Starting))
+                    .then_some(MigrationStep::Finish)
+            }
             MigrationPhase::Finished => None,
         }
     }
 
-    /// Describes the work that a prepared migration waits for; `None` if its transfer can begin.
-    pub(crate) fn transfer_blocker(&self, detail: &MigrationDetail) -> Option<String> {
-        let is_full = |host: &&String| {
-            let at_work = self.migrations_of(host).filter(|(_, other)| other.is_at_work()).count();
-            self.migration_support(host).is_none_or(|support| at_work >= support.max_parallel as usize)
-        };
-        let hosts = [&detail.progress.source, &detail.progress.target];
-        if let Some(host) = hosts.into_iter().find(is_full).filter(|_| !detail.is_at_work()) {
-            return Some(format!("other migrations of host {host}"));
+    fn step_before_transfer(&self, migration: &Object, detail: &MigrationDetail) -> Option<MigrationStep> {
+        let progress = &detail.progress;
+        let is_down = |host: &&String| self.host_detail(host).is_none_or(|host| !host.reachable);
+        if let Some(host) = [&progress.source, &progress.target].into_iter().find(is_down) {
+            return Some(MigrationStep::Fail(format!("host {host} is unreachable")));
         }
-        self.members_of(detail).find_map(|member| self.work_on(member))
+        if progress.phase == MigrationPhase::Preparing
+            || detail.preflight == Some(Preflight::Requested)
+            || self.transfer_blocker(detail).is_some()
+        {
+            return self.timeout_of(migration, detail).map(MigrationStep::Fail);
+        }
+        let subject = self.by_uid(detail.subject())?;
+        if progress.phase != MigrationPhase::Queued || progress.live || !is_on(subject) {
+            return Some(MigrationStep::Transfer);
+        }
+        if self.core.version < ClusterVersion::WITH_SAFE_DRAINS {
+            return Some(MigrationStep::StopGuest);
+        }
+        // The migration may have been queued for hours since its plan was checked.
+        Some(match self.check_restart_on(subject, &progress.target) {
+            Err(why) => MigrationStep::Fail(why),
+            Ok(()) if detail.preflight.is_none() && self.runs_preflight(&progress.source) => {
+                MigrationStep::RequestPreflight
+            }
+            Ok(()) => MigrationStep::StopGuest,
+        })
     }
 
-    /// Describes work on an object that must end on its current host.
-    fn work_on(&self, object: &Object) -> Option<String> {
-        let is_busy = match &object.detail {
-            Detail::Instance(instance) => !is_settled(instance),
-            Detail::Volume(volume) => !volume.work.is_done() || volume.capture.is_some(),
-            _ => false,
-        };
-        if is_busy {
-            return Some(format!("a change to {}", object.urn));
+    /// Returns the reason why a guest that is shut down now would not start on `target`, or would soon be stopped there.
+    fn check_restart_on(&self, instance: &Object, target: &str) -> Result<(), String> {
+        match self.host_detail(target) {
+            Some(host) if !host.report.hypervisor.available => {
+                Err(format!("libvirt on host {target} is down"))
+            }
+            Some(host) if host.drain.is_some() => Err(format!("host {target} is being drained")),
+            _ => plan::check_unlocked(self, instance),
         }
-        // A snapshot that is not taken yet can be taken on either host.
-        let reads_volume = |user: &&Arc<Object>| match &user.detail {
-            Detail::Snapshot(snapshot) => snapshot.restore.is_some() || self.pending_clone_of(user).is_some(),
-            _ => user.is_copy_in_flight(),
-        };
-        self.referrers(&object.urn).find(reads_volume).map(|user| user.urn.to_string())
+    }
+
+    fn runs_preflight(&self, host: &str) -> bool {
+        self.host_detail(host).is_some_and(|host| host.traits.preflight)
     }
 
     /// Returns the size that an instance waits for, if its current host has the capacity after all.

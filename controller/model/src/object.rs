@@ -37,7 +37,8 @@ pub use instance::{
 };
 pub use layout::{Layout, ReadError};
 pub use migration::{
-    AbortRequest, AwaitedChanges, DrainDetail, IncomingPlacement, MigrationDetail, MigrationMember,
+    AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
+    MigrationMember, MigrationTraits, Preflight,
 };
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
@@ -387,6 +388,9 @@ pub struct HostDetail {
     /// Present if the spec has a BMC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bmc: Option<rempart_api::failover::BmcStatus>,
+    /// The facts for migrations that its agent last reported.
+    #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
+    pub traits: MigrationTraits,
 }
 
 /// A host's addresses on the provider network, as last reported.

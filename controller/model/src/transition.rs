@@ -307,7 +307,7 @@ pub static STEPS: [StepInfo; 36] = [
         "Release of a detached volume by the guest.",
         "The hot-unplug request is repeated until the guest complies. To force it, unmount the volume in the guest, or stop the \
          instance.",
-        "A guest releases a volume within a second, unless it is still booting or ignores the request",
+        "A guest releases a volume within a second, unless it is still booting or ignores the request. Two minutes during a drain or migration",
     ),
     row(Step::TakingSnapshot, "taking-snapshot", SNAPSHOT, Agent, 5 * MINUTE, Fail).described(
         "Creation of the snapshot on the host of its volumes.",
@@ -353,7 +353,7 @@ pub static STEPS: [StepInfo; 36] = [
     row(Step::PreparingMigration, "preparing-migration", MIGRATION, Agent, 6 * HOUR, Report).described(
         "Readiness of both hosts, and the end of other work on the resource.",
         "The transfer then begins.",
-        "A migration may be queued behind others, or behind a backup",
+        "A migration may be queued behind others, or behind a backup. Its other waits make it fail within minutes",
     ),
     row(Step::Transferring, "transferring", MIGRATION, Agent, 15 * MINUTE, Report).per_gib(120).described(
         "Transfer of volumes and memory to the target host.",

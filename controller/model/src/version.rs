@@ -127,6 +127,9 @@ impl ClusterVersion {
     /// The first at which a refused adoption gives the host's reason for withholding the orphan.
     pub(crate) const WITH_WITHHELD_ORPHANS: ClusterVersion = ClusterVersion(5);
 
+    /// The first with preflight checks, locked volumes, and migrations that time out or await the restart of their guest.
+    pub const WITH_SAFE_DRAINS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -184,8 +187,11 @@ impl Command {
                 let puts = batch.steps.iter().filter_map(BatchStep::put);
                 puts.map(|put| put.spec.since()).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }
-            Self::Migration(_) | Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => {
-                ClusterVersion::WITH_MIGRATIONS
+            Self::Migration(command) => command.since(),
+            Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
+            Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
+            Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {
+                ClusterVersion::WITH_SAFE_DRAINS
             }
             Self::Failover(_)
             | Self::Host(HostCommand {

@@ -218,6 +218,9 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
             if volume.customer_key.is_some() {
                 set("customerKey", json!(true));
             }
+            if volume.locked {
+                set("locked", json!(true));
+            }
             if volume.encrypted {
                 set("encrypted", json!(true));
             }
@@ -286,6 +289,10 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
         (_, Detail::Host(_)) => {
             if let Ok(Value::Object(own)) = serde_json::to_value(host_status(state, object)) {
                 members = own;
+            }
+            let events = crate::migration::drain_events(state, object.urn.name());
+            if !events.is_empty() {
+                members.insert("drainEvents".to_owned(), json!(events));
             }
         }
         _ => network::add_around(state, object, &mut members),

@@ -1,7 +1,9 @@
 //! Conversions between the model's migrations and the agent protocol.
 
+use rempart_api::migration::MigrationSupport;
 use rempart_model::{
-    DesiredMigration, InventoryKind, MigrationEvent, MigrationMember, MigrationOrder, MigrationReport, State,
+    ClusterVersion, DesiredMigration, InventoryKind, MigrationEvent, MigrationMember, MigrationOrder,
+    MigrationReport, MigrationTraits, State,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
@@ -44,6 +46,7 @@ fn message(
         uid: uid.to_string(),
         is_source,
         order: match order {
+            MigrationOrder::Preflight => proto::MigrationOrder::Preflight,
             MigrationOrder::Send => proto::MigrationOrder::Send,
             MigrationOrder::Abort => proto::MigrationOrder::Abort,
             MigrationOrder::Keep => proto::MigrationOrder::Keep,
@@ -63,6 +66,28 @@ fn message(
     })
 }
 
+pub(super) fn support(own: proto::MigrationSupport) -> MigrationSupport {
+    MigrationSupport { max_parallel: own.max_parallel.max(1), receives: own.receives }
+}
+
+/// Returns the facts in a Hello that migrations need, if the cluster version can store them.
+pub(super) fn traits(state: &State, hello: &proto::Hello) -> MigrationTraits {
+    if state.core().version < ClusterVersion::WITH_SAFE_DRAINS {
+        return MigrationTraits::default();
+    }
+    MigrationTraits { preflight: hello.migration.is_some_and(|support| support.preflight) }
+}
+
+/// Removes the locks from a report unless the cluster version can store them. Returns whether it removed any.
+pub(super) fn withhold_locks(state: &State, observed: &mut proto::Observed) -> bool {
+    let must_withhold = state.core().version < ClusterVersion::WITH_SAFE_DRAINS
+        && observed.volumes.iter().any(|volume| volume.locked);
+    if must_withhold {
+        observed.volumes.iter_mut().for_each(|volume| volume.locked = false);
+    }
+    must_withhold
+}
+
 /// Converts a host's reports, truncating its text before it is stored. Unknown states come from a newer agent, and are skipped.
 pub(super) fn reports(observed: &[proto::MigrationObserved]) -> Vec<MigrationReport> {
     let report = |observed: &proto::MigrationObserved| {
@@ -74,6 +99,7 @@ pub(super) fn reports(observed: &[proto::MigrationObserved]) -> Vec<MigrationRep
             proto::MigrationState::Sending => {
                 MigrationEvent::Sending(observed.sent_bytes, observed.total_bytes)
             }
+            proto::MigrationState::PreflightPassed => MigrationEvent::PreflightPassed,
             proto::MigrationState::Aborted => MigrationEvent::Aborted(text),
             proto::MigrationState::HandedOver => MigrationEvent::HandedOver,
             proto::MigrationState::TakenOver => MigrationEvent::TakenOver,

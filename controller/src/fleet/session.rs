@@ -161,6 +161,7 @@ async fn serve(
     let mut last_word = Instant::now();
     let mut in_flight = InFlight::default();
     let mut controllers = Vec::new();
+    let mut has_withheld_locks = false;
     loop {
         tokio::select! {
             message = timeout_at(last_word + SESSION_TIMEOUT, incoming.message()), if in_flight.has_capacity() => {
@@ -169,7 +170,8 @@ async fn serve(
                 last_word = Instant::now();
                 fleet.inner.fencing.note_heard(host);
                 match message.message {
-                    Some(AgentSays::Observed(observed)) => {
+                    Some(AgentSays::Observed(mut observed)) => {
+                        has_withheld_locks |= migrations::withhold_locks(&fleet.inner.replica.state(), &mut observed);
                         propose_reports(fleet, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
                     }
                     Some(AgentSays::Heartbeat(_)) => {
@@ -208,7 +210,7 @@ async fn serve(
                 // The host was marked unreachable just before this session began, and the session's start needed no entry. Or the
                 // cluster version was raised, and State now keeps more of the host's report.
                 let itself = changed.iter().any(|urn| urn.kind() == Kind::Host);
-                if itself && !(is_reachable(&state, host) && is_all_known(&state, host, &known)) {
+                if itself && !(is_reachable(&state, host) && is_all_known(&state, &hello, &known)) {
                     record_host(fleet, &hello, certificate, known.clone(), false).await?;
                 }
                 if carried.carrying_changed(&state, host) {
@@ -246,6 +248,12 @@ async fn serve(
                     return Ok("this replica is no longer the leader");
                 }
             }
+        }
+        // An agent repeats its reports only in a new session.
+        if has_withheld_locks
+            && fleet.inner.replica.state().core().version >= ClusterVersion::WITH_SAFE_DRAINS
+        {
+            return Ok("the new cluster version can record the host's locked volumes");
         }
         if !open.is_newest() {
             return Ok("replaced by a newer session of the same host");
@@ -293,16 +301,18 @@ fn is_reachable(state: &State, host: &str) -> bool {
 }
 
 /// Returns whether State has every kind of field in the report `said` that the cluster version can store.
-fn is_all_known(state: &State, host: &str, reported: &HostReport) -> bool {
+fn is_all_known(state: &State, hello: &Hello, reported: &HostReport) -> bool {
     if state.core().version < ClusterVersion::WITH_DISK_USAGE {
         return true;
     }
-    let Some(Detail::Host(detail)) = state.get(&Urn::global(Kind::Host, host)).map(|host| &host.detail)
+    let Some(Detail::Host(detail)) =
+        state.get(&Urn::global(Kind::Host, &hello.host)).map(|host| &host.detail)
     else {
         return reported.disk.is_none();
     };
     let hardware = |report: &HostReport| report.virtualization.guest_hardware.is_some();
     (reported.disk.is_none() || detail.report.disk.is_some())
+        && migrations::traits(state, hello) == detail.traits
         && (!hardware(reported) || hardware(&detail.report))
         && (state.core().version < ClusterVersion::WITH_MIGRATIONS
             || reported.migration == detail.report.migration && reported.pools == detail.report.pools)
@@ -334,6 +344,7 @@ async fn record_host(
         report,
         at: Some(crate::replica::now()),
         key_sha256: Some(certificate.key_sha256.clone()),
+        traits: migrations::traits(&state, hello),
     };
     if !anyway && state.knows_host(&host_seen) {
         return Ok(());

@@ -7,7 +7,6 @@ use rempart_api::fleet::{
     HypervisorHealth, LastDesired, LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart,
     UnexpectedDomain, Virtualization, VolumePool,
 };
-use rempart_api::migration::MigrationSupport;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
@@ -38,9 +37,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         disk: hello.disk.as_ref().map(disk_usage),
         network: hello.underlay.as_ref().map(network).transpose()?,
         pools: Vec::new(),
-        migration: hello
-            .migration
-            .map(|own| MigrationSupport { max_parallel: own.max_parallel.max(1), receives: own.receives }),
+        migration: hello.migration.map(super::migrations::support),
         system_uuid: hello.system_uuid.parse().ok(),
     })
 }
@@ -422,6 +419,7 @@ pub(super) fn reports(observed: proto::Observed) -> Result<Vec<ObjectReport>, St
             failure: volume.failure.map(failure),
             capture_failure: volume.capture_failure.map(failure),
             snapshots: volume.snapshots.map(snapshots).transpose()?,
+            locked: volume.locked,
         }));
     }
     for instance in observed.instances {

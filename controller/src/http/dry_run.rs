@@ -1,4 +1,5 @@
-//! `rempart.dry-run`: validates each write of a list as a separate PUT, and checks permissions for a list of requests.
+//! `rempart.dry-run`: validates each write of a list as a separate PUT, checks permissions for a list of requests, and previews
+//! migrations and drains.
 
 use std::sync::Arc;
 
@@ -9,7 +10,9 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, post};
 use rempart_api::dry_run::{DryRun, DryRunAnswer, MAX_WRITES, PlannedRequest, RightsQuery, Verdict, Write};
 use rempart_api::fields::UnknownField;
-use rempart_api::{abridge, json};
+use rempart_api::migration::{MovePreview, MoveRequest, name_for};
+use rempart_api::{Kind, Urn, abridge, json};
+use rempart_model::{HostAction, preview_drain, preview_migration};
 use serde::de::DeserializeOwned;
 
 use super::cluster::method_not_allowed;
@@ -25,6 +28,54 @@ pub(super) fn writes() -> MethodRouter<Arc<HttpSettings>> {
 
 pub(super) fn permissions() -> MethodRouter<Arc<HttpSettings>> {
     post(answer_permissions).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+pub(super) fn moves() -> MethodRouter<Arc<HttpSettings>> {
+    post(answer_moves).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+async fn answer_moves(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
+    let settings = &*settings;
+    with_context(settings, settings.statuses, None, request, |context, request| async move {
+        let (head, body) = request.into_parts();
+        let caller = caller(settings, &context, &head.headers).await?;
+        if !caller.operates {
+            return Err(ApiError::Service(ServiceError::Forbidden));
+        }
+        let shape = r#"{"drain": {"host": "..."}} or {"migration": {"resource": "..."}}"#;
+        let request = parse(&read(&head.headers, body).await?, shape)?;
+        let run = settings.service.dry_run().await.map_err(ApiError::Service)?;
+        Ok(axum::Json(preview(run, &settings.service.region(), &caller, request)?).into_response())
+    })
+    .await
+}
+
+/// Makes the request on a copy of the state, where it is refused as the real one would be, and describes its effects.
+fn preview(
+    mut run: service::DryRun,
+    region: &str,
+    caller: &Caller,
+    request: MoveRequest,
+) -> Result<MovePreview, ApiError> {
+    let preview = match request {
+        MoveRequest::Drain { host, fallback } => {
+            rempart_api::check_short_name(&host)
+                .map_err(|error| ApiError::BadRequest(format!("host name: {error}")))?;
+            let urn = Urn::global(Kind::Host, &host);
+            let call = Call::Host { urn, if_unmodified_since: None, action: HostAction::Drain(fallback) };
+            run.write(caller, call).map_err(ApiError::Service)?;
+            preview_drain(run.state(), &host)
+        }
+        MoveRequest::Migration(spec) => {
+            let urn = Urn::global(Kind::Migration, &name_for("preview", uuid::Uuid::now_v7()));
+            let mut call = RouteTarget::Item(urn.clone()).call(&Method::PUT)?;
+            call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }))?.0);
+            run.write(caller, call).map_err(ApiError::Service)?;
+            preview_migration(run.state(), &urn)
+        }
+    };
+    let missing = || service::Fault::Internal("the previewed request left no record".to_owned());
+    preview.ok_or_else(|| ApiError::Service(ServiceError::Fault(missing())))
 }
 
 async fn answer_writes(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {

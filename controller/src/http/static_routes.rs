@@ -159,6 +159,11 @@ pub(super) const TABLE: &[StaticRoute] = &[
         handler: dry_run::permissions,
     },
     StaticRoute {
+        path: rempart_api::dry_run::MOVES,
+        methods: &[("post", Access::Operators)],
+        handler: dry_run::moves,
+    },
+    StaticRoute {
         path: rempart_api::workflow::BATCHES,
         methods: &[("post", Access::Authenticated)],
         handler: workflow::batches,

@@ -100,7 +100,8 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         Command::Migration(command) => match &**command {
             rempart_model::MigrationCommand::Create(put, _) => ("put", put.urn.to_string()),
             rempart_model::MigrationCommand::Cancel(urn) => ("cancel", urn.to_string()),
-            rempart_model::MigrationCommand::ShutDown(uid) => ("shut-down", uid.to_string()),
+            rempart_model::MigrationCommand::ShutDown(uid)
+            | rempart_model::MigrationCommand::ShutDownBecause(uid, _) => ("shut-down", uid.to_string()),
             rempart_model::MigrationCommand::Advance(_) | rempart_model::MigrationCommand::Report { .. } => {
                 return None;
             }

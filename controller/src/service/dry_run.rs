@@ -39,6 +39,11 @@ impl DryRun {
         self.state.writable_in(&caller.subject, collection)
     }
 
+    /// Returns the copy.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
     /// Applies a write to the copy.
     ///
     /// # Errors

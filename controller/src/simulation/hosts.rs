@@ -135,6 +135,7 @@ impl Host {
                 1_800_000_000_000 + i64::try_from(now_ms).unwrap_or_default(),
             )),
             key_sha256: None,
+            traits: Default::default(),
         }
     }
 
@@ -346,6 +347,7 @@ impl Host {
                     failure: None,
                     capture_failure: None,
                     snapshots: None,
+                    locked: false,
                 }),
                 DesiredObject::Instance(instance) => ObjectReport::Instance(self.instance(instance)),
             })

@@ -45,6 +45,15 @@ async fn operator_migrates_drains_and_updates() {
     check_migration(&operator);
     check_update(&operator);
     check_update_with_reboot(&operator, &mut lab).await;
+    let migrations = json_of(&operator, "migration list");
+    assert!(
+        migrations
+            .as_array()
+            .expect("a list")
+            .iter()
+            .rev()
+            .is_sorted_by_key(|one| one["metadata"]["createdAt"].to_string())
+    );
     assert_eq!(json_of(&alice, "get vm web")["status"]["powerState"], "on");
 }
 
@@ -57,7 +66,9 @@ fn is_cordoned(operator: &CliUser, host: &str) -> bool {
 }
 
 fn check_refusals(operator: &CliUser, alice: &CliUser) {
-    for line in ["migrate web", "migrate web --dry-run", "host drain h1", "migration list"] {
+    for line in
+        ["migrate web", "migrate web --dry-run", "host drain h1", "host drain h1 --dry-run", "migration list"]
+    {
         alice.fails(REFUSED, line, &["operator permissions"]);
     }
     let uid = json_of(operator, "fleet instances")[0]["uid"].as_str().expect("a UID").to_owned();
@@ -71,6 +82,12 @@ fn check_refusals(operator: &CliUser, alice: &CliUser) {
     operator.fails(USAGE, "migrate web --bandwidth 0", &["from 1 to 1000000"]);
     operator.fails(NOT_FOUND, "migration cancel nothing", &["\"nothing\""]);
     operator.fails(NOT_FOUND, "host drain h9", &["\"h9\""]);
+    operator.fails(NOT_FOUND, "host drain h9 --dry-run", &["\"h9\""]);
+    operator.fails(FAILED, "host drain h1 --dry-run", &["there is no other host", "would still run 1 guest"]);
+    assert_eq!(
+        json_of(operator, "host drain h1 --dry-run --fallback shutdown")["moves"][0]["action"],
+        "shutdown"
+    );
     operator.fails(USAGE, "host update h1 --run true", &["must contain {host}"]);
     operator.fails(USAGE, "host update --run true-{host}", &["h1", "--yes"]);
     operator.fails(NOT_FOUND, "host update h1 h9 --run true-{host}", &["Nothing was changed"]);
@@ -92,6 +109,7 @@ fn check_blocked_drain(operator: &CliUser) {
 
 fn check_cancellation(operator: &CliUser) {
     assert_eq!(json_of(operator, "migrate web --dry-run")["ref"], instance("web").to_string());
+    assert_eq!(json_of(operator, "migrate web --dry-run")["target"], "h2");
     let started = json_of(operator, "migrate web --bandwidth 1 --no-wait");
     let name = started["metadata"]["name"].as_str().expect("a name");
     operator.fails(REFUSED, "migrate web", &["already being migrated"]);

@@ -1,6 +1,7 @@
 //! Tests migrations of real guests between two hosts. Each guest writes to its disks through a connection that must stay open.
 
 pub(crate) mod connection;
+mod drains;
 mod faults;
 mod figures;
 mod hosts;

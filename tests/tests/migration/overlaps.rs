@@ -7,7 +7,7 @@ use rempart_tests::{
 use serde_json::json;
 
 use super::faults::{Phase, wait_for};
-use super::scenario::{NAME, Scenario, files, host, rempart};
+use super::scenario::{NAME, Scenario, files, host, rempart, with_pool};
 use crate::restore::{Operator, client};
 use crate::traffic::fixture::Fixture;
 
@@ -129,7 +129,7 @@ async fn an_agent_of_d22dd728_sends_and_receives_an_unconfined_guest() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_control_plane_follows_a_guest_that_has_moved() {
-    let mut scenario = Scenario::open(Fixture::open().await, "le500", None).await;
+    let mut scenario = Scenario::open(Fixture::open_with(1, with_pool).await, "le500", None).await;
     let (keys, layout) = (Operator::new(), &scenario.fixture.cluster.layout);
     assert!(keys.back_up(layout, 1, "backup.age").status.success());
     std::fs::copy(layout.cluster_dir().join("root.key"), keys.file("root.key")).expect("the root key");
@@ -137,7 +137,8 @@ async fn restored_control_plane_follows_a_guest_that_has_moved() {
 
     // The backup knows neither that migration nor this one.
     scenario.start_writing();
-    crawl(&scenario).await;
+    scenario.request(json!({ "bandwidthMiB": 2, "pool": "nas" })).await;
+    wait_for(&scenario, Phase::Memory);
     let cluster = &mut scenario.fixture.cluster;
     cluster.kill(1);
     cluster.layout.ports.push(cluster.layout.ports[0]);
@@ -170,4 +171,22 @@ async fn restored_control_plane_follows_a_guest_that_has_moved() {
     .await;
     let orphans = operator.orphans().await.expect("a list").items;
     assert!(orphans.len() >= 2 && orphans.iter().all(|orphan| !orphan.adoptable), "{orphans:?}");
+
+    // The volume in the storage pool stays withheld when the instance is gone, and the agent has had a restart to forget it.
+    operator.repair(&orphan, rempart_api::fleet::Repair::Quarantine).await.expect("accepted");
+    let target = &mut scenario.fixture.hosts[1 - scenario.guest.host];
+    until("the quarantine", WAIT_TIMEOUT, || target.hypervisor.domains().is_ok_and(|all| all.is_empty()))
+        .await;
+    for state in ["unreachable", "ready"] {
+        let target = &mut scenario.fixture.hosts[1 - scenario.guest.host];
+        match target.daemon.take() {
+            Some(daemon) => daemon.kill(),
+            None => target.daemon = Some(target.agent.start().expect("it starts")),
+        }
+        scenario
+            .wait_for_operator(&host(1 - scenario.guest.host), |status| status["hostState"] == state)
+            .await;
+    }
+    let orphans = scenario.fixture.operator.orphans().await.expect("a list").items;
+    assert!(orphans.iter().all(|orphan| !orphan.adoptable), "{orphans:?}");
 }

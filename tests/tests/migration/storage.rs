@@ -64,10 +64,8 @@ async fn customer_held_key_follows_the_guest_and_reaches_no_disk() {
         generate.args(["backup-key", "--to", "key"]).current_dir(scenario.fixture.dir.path()).output();
     assert!(generated.expect("it runs").status.success());
     scenario.fixture.put(&volume("data"), json!({ "sizeGB": 1, "skuRef": "skus/own" })).await;
-    rempart(&scenario.fixture, &format!("volume attach {NAME} data --no-wait"));
+    rempart(&scenario.fixture, &format!("volume attach {NAME} data --key-file key --timeout 300"));
     let wants_key = |status: &Value| status["conditions"][0]["message"].to_string().contains("volume unlock");
-    scenario.fixture.wait_for_status(&volume("data"), "to ask for its key", wants_key).await;
-    rempart(&scenario.fixture, "volume unlock data --key-file key");
     scenario.wait_for_disks(2).await;
 
     scenario.migrate(json!({})).await;
@@ -78,11 +76,7 @@ async fn customer_held_key_follows_the_guest_and_reaches_no_disk() {
 
     // An agent forgets the key when it restarts.
     scenario.fixture.hosts[scenario.guest.host].restart_agent();
-    scenario.start_writing();
-    let migration = scenario.request(json!({})).await;
-    let status = scenario.finished(&migration).await;
-    assert!(status["failure"].to_string().contains("must unlock it again"), "{status}");
-    scenario.assert_undisturbed().await;
+    scenario.fixture.wait_for_status(&volume("data"), "to ask for its key again", wants_key).await;
     rempart(&scenario.fixture, "volume unlock data --key-file key");
     scenario.migrate(json!({})).await;
 }
@@ -107,11 +101,13 @@ async fn guest_stays_when_the_target_disk_is_full() {
     let mut scenario = Scenario::open(fixture, "le500", None).await;
     scenario.fixture.operator.act(&host(1), "uncordon").await.expect("accepted");
     scenario.connection().fill(100, "dd of=/dev/vda bs=1M seek=400 conv=fsync 2>/dev/null");
-    scenario.start_writing();
-    let migration = scenario.request(json!({})).await;
-    let status = scenario.finished(&migration).await;
-    assert!(status["outcome"] == "failed" && status["failure"].to_string().contains("space"), "{status}");
-    scenario.assert_undisturbed().await;
+    for cold in [false, true] {
+        scenario.start_writing();
+        let migration = scenario.request(json!({ "cold": cold })).await;
+        let status = scenario.finished(&migration).await;
+        assert!(status["outcome"] == "failed" && status["failure"].to_string().contains("space"), "{status}");
+        scenario.assert_undisturbed().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -110,6 +110,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.assistant", false, "mcp", "") => AccessClass::Authenticated,
         // Each write or request is authorised separately.
         ("rempart.dry-run", false, "writes" | "rights", "") => AccessClass::Authenticated,
+        ("rempart.dry-run", false, "moves", "") => AccessClass::Operators,
         ("rempart.workflow", false, "batches", "") => AccessClass::Authenticated,
         // A workflow needs the permission to write or delete its target. The planner authorises each further change.
         (

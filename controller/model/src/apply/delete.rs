@@ -135,6 +135,18 @@ impl Tx {
             return Ok(());
         }
         let noun = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+        if self.state.core.version >= ClusterVersion::WITH_SAFE_DRAINS {
+            let next = match self.state.host_detail(host).is_some_and(|host| host.reachable) {
+                true => format!("move them to other hosts first: rempart host drain {host}"),
+                false => format!(
+                    "if the host will not come back, preview their recovery: rempart host recover {host} --dry-run"
+                ),
+            };
+            let (instances, volumes) = (noun(instances, "instance"), noun(volumes, "volume"));
+            return Err(Refusal::conflict(format!(
+                "host {host} still has {instances} and {volumes}; {next}"
+            )));
+        }
         Err(Refusal::conflict(format!(
             "host {host} still has {} and {}; cordon it, have them deleted, and delete the host once its agent has confirmed \
              their removal",

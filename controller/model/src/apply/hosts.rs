@@ -35,7 +35,11 @@ impl State {
             _ => false,
         };
         let settled = host.reachable && object.status.state == Phase::Active;
-        settled && same_key && spec.zone == seen.zone && host.report == seen.report
+        settled
+            && same_key
+            && spec.zone == seen.zone
+            && host.report == seen.report
+            && host.traits == seen.traits
     }
 }
 
@@ -140,6 +144,7 @@ impl Tx {
             (fence.confirmed_by, fence.power_off, fence.recovering) = (None, false, false);
         }
         host.report = seen.report.clone();
+        host.traits = seen.traits.clone();
         let left = &host.report.leftovers;
         host.orders.retain(|uid, action| is_open(left, *uid, *action));
         host.reported_at = seen.at.or(host.reported_at);

@@ -105,8 +105,9 @@ impl Tx {
 
     /// Begins a drain, or gives the resources that it has given up on another chance.
     pub(super) fn request_drain(&self, host: &mut HostDetail, fallback: DrainFallback) {
-        let stopped = host.drain.take().map(|drain| drain.stopped).unwrap_or_default();
-        host.drain = Some(Box::new(DrainDetail { since: self.now, fallback, stopped }));
+        let (stopped, reasons) =
+            host.drain.take().map(|drain| (drain.stopped, drain.reasons)).unwrap_or_default();
+        host.drain = Some(Box::new(DrainDetail { since: self.now, fallback, stopped, reasons }));
     }
 
     /// Starts the guests that a drain shut down, unless their tenants have started or stopped them since.
@@ -143,7 +144,7 @@ impl Tx {
         drains.any(|drain| drain.stopped.get(&object.uid) == Some(&instance.power.generation))
     }
 
-    pub(super) fn shut_down_for_drain(&mut self, uid: Uuid) -> Result<(), Refusal> {
+    pub(super) fn shut_down_for_drain(&mut self, uid: Uuid, reason: Option<&String>) -> Result<(), Refusal> {
         let stale = || Refusal::conflict("the instance or the drain of its host has changed");
         let mut object = (**self.state.by_uid(uid).ok_or_else(stale)?).clone();
         let urn = rempart_api::Urn::global(Kind::Host, &object.placement().ok_or_else(stale)?.host);
@@ -153,7 +154,9 @@ impl Tx {
         };
         let is_due = instance.power.on && object.incoming().is_none();
         let drain = detail.drain.as_mut().filter(|drain| drain.fallback == DrainFallback::Shutdown && is_due);
-        drain.ok_or_else(stale)?.stopped.insert(uid, instance.power.generation + 1);
+        let drain = drain.ok_or_else(stale)?;
+        drain.stopped.insert(uid, instance.power.generation + 1);
+        drain.reasons.extend(reason.map(|reason| (uid, reason.clone())));
         self.write(host);
         let message = "The operator shut the guest down for maintenance of its host. It will be started again afterwards.";
         self.record_event(&mut object, ("StoppedForMaintenance", message));

@@ -12,14 +12,17 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
-use crate::migration::{MigrationPlan, MigrationStep};
+use crate::explain::is_on;
+use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
 use crate::object::{
-    AbortRequest, Detail, IncomingPlacement, MigrationDetail, MigrationMember, Object, Placement,
+    AbortRequest, Detail, GuestImpact, IncomingPlacement, MigrationDetail, MigrationMember, Object,
+    Placement, Preflight,
 };
 use crate::placement::SpaceRequest;
 use crate::planted;
 use crate::refusal::Refusal;
 use crate::transition::{Step, current_step};
+use crate::version::ClusterVersion;
 
 /// Number of finished migrations that are kept.
 const MAX_FINISHED: usize = 500;
@@ -45,7 +48,8 @@ impl Tx {
                 }
                 migrations.iter().for_each(|report| self.migration_report(host, report));
             }
-            MigrationCommand::ShutDown(uid) => self.shut_down_for_drain(*uid)?,
+            MigrationCommand::ShutDown(uid) => self.shut_down_for_drain(*uid, None)?,
+            MigrationCommand::ShutDownBecause(uid, reason) => self.shut_down_for_drain(*uid, Some(reason))?,
         }
         Ok(Answer::Done)
     }
@@ -93,8 +97,14 @@ impl Tx {
             since: self.now,
             ..MigrationProgress::default()
         };
-        object.detail =
-            Detail::Migration(Box::new(MigrationDetail { progress, members, ..MigrationDetail::default() }));
+        let guest = (is_on(plan.subject) && state.core.version >= ClusterVersion::WITH_SAFE_DRAINS)
+            .then_some(GuestImpact::KeptRunning);
+        object.detail = Detail::Migration(Box::new(MigrationDetail {
+            progress,
+            members,
+            guest,
+            ..MigrationDetail::default()
+        }));
         object.status.enter(Phase::Creating, self.now);
         Ok(self.write(object))
     }
@@ -152,7 +162,9 @@ impl Tx {
     }
 
     fn migration_report(&mut self, host: &str, MigrationReport { uid, event }: &MigrationReport) {
-        use MigrationEvent::{Aborted, Arrived, Discarded, HandedOver, Ready, Refused, Sending, TakenOver};
+        use MigrationEvent::{
+            Aborted, Arrived, Discarded, HandedOver, PreflightPassed, Ready, Refused, Sending, TakenOver,
+        };
         use MigrationPhase::{CleaningUp, Confirming, Preparing, Queued, Stopping, Transferring};
         let Some(detail) = self.migration_detail(*uid) else { return };
         let (is_source, is_target) =
@@ -168,6 +180,13 @@ impl Tx {
             (Refused(why), _) if is_target => {
                 self.abort_migration(*uid, MigrationOutcome::Failed, &format!("host {host}: {why}"));
             }
+            // A restarted agent repeats the check, but only the first result counts: the target has the keys by then.
+            (Refused(why), Queued) if is_source && detail.preflight == Some(Preflight::Requested) => {
+                self.roll_back(*uid, MigrationOutcome::Failed, why);
+            }
+            (PreflightPassed, Queued) if is_source && detail.preflight.is_some() => {
+                self.change_migration(*uid, |detail| detail.preflight = Some(Preflight::Passed));
+            }
             (Sending(sent, total), Transferring) if is_source => self.change_migration(*uid, |detail| {
                 (detail.progress.sent_bytes, detail.progress.total_bytes) = (*sent, *total);
             }),
@@ -180,7 +199,10 @@ impl Tx {
             (Discarded, Transferring) if is_target && detail.source_fenced => {
                 self.abandon_transfer(*uid, &detail)
             }
-            (Discarded, CleaningUp) if detail.loser() == Some(host) => self.finish_migration(*uid),
+            (Discarded, CleaningUp) if detail.loser() == Some(host) => match detail.guest {
+                Some(_) => self.change_migration(*uid, |detail| detail.cleaned_up = true),
+                None => self.finish_migration(*uid),
+            },
             _ => {}
         }
         let is_confirming = self.migration_detail(*uid).is_some_and(|now| now.progress.phase == Confirming);
@@ -198,8 +220,18 @@ impl Tx {
         let Some(detail) = self.migration_detail(uid) else { return };
         let subject = self.state.by_uid(detail.subject()).cloned();
         match step {
+            MigrationStep::RequestPreflight => {
+                // The check has a short deadline of its own, so the time in the queue must not count.
+                let now = self.now;
+                self.change_migration(uid, |detail| {
+                    (detail.preflight, detail.progress.since) = (Some(Preflight::Requested), now)
+                });
+            }
             MigrationStep::StopGuest => {
-                self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::Stopping);
+                self.change_migration(uid, |detail| {
+                    detail.progress.phase = MigrationPhase::Stopping;
+                    detail.guest = detail.guest.and(Some(GuestImpact::ShutDown));
+                });
                 if let Some(instance) = subject {
                     self.stop_for_migration((*instance).clone());
                 }
@@ -216,7 +248,17 @@ impl Tx {
             MigrationStep::CleanUp => {
                 self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::CleaningUp)
             }
-            MigrationStep::Finish => self.finish_migration(uid),
+            MigrationStep::Finish => {
+                if let Some(GuestOutage::Failed(why)) = self.state.guest_outage(&detail) {
+                    self.change_migration(uid, |MigrationDetail { progress, guest, .. }| {
+                        let earlier =
+                            progress.failure.take().map(|earlier| format!("{earlier}; ")).unwrap_or_default();
+                        progress.failure = Some(format!("{earlier}its guest is off: {why}"));
+                        *guest = Some(GuestImpact::LeftOff);
+                    });
+                }
+                self.finish_migration(uid);
+            }
             MigrationStep::LetTargetDecide => {
                 self.abort_migration(uid, MigrationOutcome::Failed, SOURCE_FENCED);
                 self.change_migration(uid, |detail| detail.source_fenced = true);
@@ -329,7 +371,8 @@ impl Tx {
             detail.progress.since = self.now;
             if detail.progress.phase == MigrationPhase::Finished {
                 let has_moved = detail.progress.outcome == Some(MigrationOutcome::Succeeded);
-                object.status.enter(if has_moved { Phase::Active } else { Phase::Error }, self.now);
+                let is_success = has_moved && detail.guest != Some(GuestImpact::LeftOff);
+                object.status.enter(if is_success { Phase::Active } else { Phase::Error }, self.now);
             }
         }
         if object != *before {

@@ -56,6 +56,12 @@ impl Tx {
         if fits {
             return self.resize_here(object, size);
         }
+        if let Some(volume) = self.state.locked_volume(&object).filter(|_| is_on(&object)) {
+            return Err(Refusal::conflict(format!(
+                "the instance must move to another host for this size, but {} is locked; unlock it, then try again",
+                volume.urn
+            )));
+        }
         if !self.can_migrate(&object, None, MigrationCause::Resize) {
             let why = format!(
                 "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \

@@ -75,12 +75,13 @@ impl Tx {
             capture.failure.clone_from(&report.capture_failure);
             differs
         });
+        let lock_changed = std::mem::replace(&mut volume.locked, report.locked) != report.locked;
         if absent {
             volume.work.unbind();
             let urn = object.urn.clone();
             self.write(object);
             self.finish_deletion(&urn);
-        } else if capture_changed || *volume.work.observed() != observed {
+        } else if capture_changed || lock_changed || *volume.work.observed() != observed {
             volume.work.report(observed);
             if report.present && report.failure.is_none() {
                 // The host must learn that the volume exists before any other host can take it over.

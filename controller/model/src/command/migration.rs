@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::PutCommand;
+use crate::version::ClusterVersion;
 
 /// See [`super::Command::Migration`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -27,6 +28,22 @@ pub enum MigrationCommand {
     },
     /// The leader shuts down the instance with this uid, which a drain cannot move.
     ShutDown(Uuid),
+    /// Like `ShutDown`, with the reason why the instance cannot move.
+    ShutDownBecause(Uuid, String),
+}
+
+impl MigrationCommand {
+    /// Returns the first cluster version at which this command may be written.
+    pub(crate) fn since(&self) -> ClusterVersion {
+        let is_of_preflight = |report: &MigrationReport| report.event == MigrationEvent::PreflightPassed;
+        match self {
+            Self::ShutDownBecause(..) => ClusterVersion::WITH_SAFE_DRAINS,
+            Self::Report { migrations, .. } if migrations.iter().any(is_of_preflight) => {
+                ClusterVersion::WITH_SAFE_DRAINS
+            }
+            _ => ClusterVersion::WITH_MIGRATIONS,
+        }
+    }
 }
 
 /// A host's part in one migration. The host has written it to its ledger.
@@ -45,7 +62,7 @@ pub struct MigrationReport {
 pub enum MigrationEvent {
     /// The target accepts the transfer at this address.
     Ready(String),
-    /// The target cannot prepare, for this reason.
+    /// The target cannot prepare, or the source's preflight check has failed, for this reason.
     Refused(String),
     /// The source has sent this many bytes, of an estimated total.
     Sending(u64, u64),
@@ -59,4 +76,6 @@ pub enum MigrationEvent {
     Arrived,
     /// The host has deleted its copy.
     Discarded,
+    /// The source has reached the target, which has the keys and the space that the guest needs.
+    PreflightPassed,
 }

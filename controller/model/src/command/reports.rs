@@ -36,7 +36,12 @@ impl ObjectReport {
         }
     }
 
-    /// Clears those fields, for a cluster version that does not support them.
+    /// Returns whether this reports a locked volume.
+    pub(crate) fn is_locked(&self) -> bool {
+        matches!(self, Self::Volume(report) if report.locked)
+    }
+
+    /// Clears the disk fields, for a cluster version that does not support them.
     pub fn clear_disk_fields(&mut self) {
         match self {
             Self::Instance(report) => (report.awaits_restart, report.silent) = (None, None),
@@ -66,6 +71,9 @@ pub struct VolumeReport {
     /// The volume's snapshots, if any are desired. `None` from hosts without snapshot support.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub snapshots: Option<SnapshotsReport>,
+    /// Whether the tenant holds the key, and the host does not have it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub locked: bool,
 }
 
 /// The snapshots that a volume has.

@@ -4,7 +4,7 @@ use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationPhase};
 
 use super::Explanation;
 use crate::migration::{MigrationPlan, awaited_change};
-use crate::object::{MigrationDetail, Object};
+use crate::object::{MigrationDetail, Object, Preflight};
 use crate::state::State;
 
 /// Explains a migration, which only operators can read.
@@ -16,11 +16,19 @@ pub(super) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explana
     };
     let (reason, message) = match (progress.phase, progress.outcome) {
         (MigrationPhase::Preparing, _) => ("Preparing", format!("Host {target} is getting ready.")),
+        (MigrationPhase::Queued, _) if detail.preflight == Some(Preflight::Requested) => (
+            "Preflight",
+            format!(
+                "Host {source} is checking the connection, the keys and the target before the guest is shut down."
+            ),
+        ),
         (MigrationPhase::Queued, _) => (
             "Queued",
             format!(
                 "Waiting for {}.",
-                state.transfer_blocker(detail).unwrap_or_else(|| "the leader".to_owned())
+                state
+                    .transfer_blocker(detail)
+                    .map_or_else(|| "the leader".to_owned(), |blocker| blocker.describe(state))
             ),
         ),
         (MigrationPhase::Stopping, _) => ("Stopping", "The guest is shutting down.".to_owned()),
@@ -35,13 +43,19 @@ pub(super) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explana
             "Confirming",
             format!("Host {target} has taken over. Host {source} keeps its copy until that is confirmed."),
         ),
+        (MigrationPhase::CleaningUp, _) if detail.cleaned_up => {
+            ("Starting", "The guest is starting again.".to_owned())
+        }
         (MigrationPhase::CleaningUp, Some(MigrationOutcome::Succeeded)) => {
             ("CleaningUp", format!("Host {source} is deleting its copy."))
         }
         (MigrationPhase::CleaningUp, _) => {
             ("CleaningUp", format!("{} Host {target} is deleting its copy.", stays()))
         }
-        (MigrationPhase::Finished, Some(MigrationOutcome::Succeeded)) => return None,
+        (MigrationPhase::Finished, Some(MigrationOutcome::Succeeded)) => (
+            "GuestLeftOff",
+            format!("The instance has moved to host {target}, but {}.", progress.failure.as_ref()?),
+        ),
         (MigrationPhase::Finished, Some(MigrationOutcome::Failed)) => ("MigrationFailed", stays()),
         (MigrationPhase::Finished, _) => ("MigrationCancelled", stays()),
     };

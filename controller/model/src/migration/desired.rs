@@ -12,6 +12,8 @@ use crate::state::State;
 /// The instruction to one host of a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationOrder {
+    /// Source: prove that the transfer can work, and keep using the members.
+    Preflight,
     /// Source: transfer, then hand over or abort.
     Send,
     /// Source: abort, unless it has handed over.
@@ -53,6 +55,10 @@ impl State {
             let progress = &detail.progress;
             let is_source = progress.source == host;
             let order = match (progress.phase, is_source) {
+                // The order lasts until the transfer, because an agent aborts a migration that is no longer listed.
+                (MigrationPhase::Queued | MigrationPhase::Stopping, true) if detail.preflight.is_some() => {
+                    MigrationOrder::Preflight
+                }
                 (MigrationPhase::Transferring, true) if detail.abort.is_some() => MigrationOrder::Abort,
                 (MigrationPhase::Transferring, false) if detail.source_fenced => MigrationOrder::Discard,
                 (MigrationPhase::Transferring, true) => MigrationOrder::Send,

@@ -1,6 +1,8 @@
 //! The leader's work on migrations: advancing them, and creating those that drains, attachments and resizes need.
 
-use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationSpec};
+use rempart_api::migration::{
+    DrainFallback, FALLBACK_REASON, MigrationCause, MigrationOutcome, MigrationSpec,
+};
 use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use uuid::Uuid;
 
@@ -13,6 +15,7 @@ use crate::version::ClusterVersion;
 
 /// Delay after a failed migration before the next attempt. It doubles with each failure, up to 64 times.
 const RETRY_MS: i64 = 5_000;
+const MAX_REASON_BYTES: usize = 1000;
 
 /// An entry that the leader should propose.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,23 +32,46 @@ pub enum DueMigration {
         host: String,
         /// The reason.
         cause: MigrationCause,
+        /// The reason why a drain does not migrate a running guest live.
+        fallback_reason: Option<String>,
     },
-    /// Shut down the instance with this uid.
-    ShutDown(Uuid),
+    /// Shut down the instance with this uid. The reason why it cannot move is given if the cluster version can store it.
+    ShutDown(Uuid, Option<String>),
 }
 
 impl DueMigration {
+    pub(super) fn for_drain(
+        subject: &Object,
+        spec: MigrationSpec,
+        host: String,
+        fallback_reason: Option<String>,
+    ) -> Self {
+        Self::Create {
+            name: subject.urn.name().to_owned(),
+            spec,
+            host,
+            cause: MigrationCause::Drain,
+            fallback_reason,
+        }
+    }
+
     /// Returns the command. `uid` is that of a new migration.
     pub fn command(self, uid: Uuid) -> Command {
         Command::Migration(Box::new(match self {
             Self::Advance(migration) => MigrationCommand::Advance(migration),
-            Self::ShutDown(instance) => MigrationCommand::ShutDown(instance),
-            Self::Create { name, spec, host, cause } => {
+            Self::ShutDown(instance, None) => MigrationCommand::ShutDown(instance),
+            Self::ShutDown(instance, Some(why)) => {
+                MigrationCommand::ShutDownBecause(instance, storable(&why))
+            }
+            Self::Create { name, spec, host, cause, fallback_reason } => {
                 let put = PutCommand {
                     urn: Urn::global(Kind::Migration, &rempart_api::migration::name_for(&name, uid)),
                     if_unmodified_since: None,
                     labels: StringMap::new(),
-                    annotations: StringMap::new(),
+                    annotations: fallback_reason
+                        .iter()
+                        .map(|why| (FALLBACK_REASON.to_owned(), storable(why)))
+                        .collect(),
                     extensions: StringMap::new(),
                     spec: spec.into(),
                     uid,
@@ -55,6 +81,12 @@ impl DueMigration {
             }
         }))
     }
+}
+
+/// Returns a reason, which may quote a host's error, in a form that is valid as an annotation.
+fn storable(reason: &str) -> String {
+    let kept = reason.char_indices().take_while(|(at, _)| *at < MAX_REASON_BYTES);
+    kept.map(|(_, character)| if character.is_control() { ' ' } else { character }).collect()
 }
 
 /// Returns the entries that are due at `now`. Each may invalidate the following ones, which `apply` then refuses.
@@ -71,7 +103,13 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
             && may_retry(state, plan.subject, now)
             && let Ok(host) = plan.choose()
         {
-            due.push(DueMigration::Create { name: plan.subject.urn.name().to_owned(), spec, host, cause });
+            due.push(DueMigration::Create {
+                name: plan.subject.urn.name().to_owned(),
+                spec,
+                host,
+                cause,
+                fallback_reason: None,
+            });
         }
         due.extend(next_of_drain(state, object, now));
     }
@@ -82,23 +120,20 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
 fn next_of_drain(state: &State, host: &Object, now: Timestamp) -> Option<DueMigration> {
     let Detail::Host(detail) = &host.detail else { return None };
     let (drain, name) = (detail.drain.as_deref()?, host.urn.name());
-    let undecided =
-        state.migrations_of(name).filter(|(_, migration)| migration.progress.outcome.is_none()).count();
-    if detail.report.migration.is_some_and(|support| undecided >= support.max_parallel as usize) {
+    let has_slot = drain::migrations_at_limit(state, name).is_none();
+    if !has_slot && drain.fallback != DrainFallback::Shutdown {
         return None;
     }
-    let may_shut_down = || {
-        drain::latest_outage(state)
-            .is_none_or(|(since, _)| now.unix_ms() >= since.unix_ms() + drain::OUTAGE_GRACE_MINUTES * 60_000)
-    };
     drain::subjects(state, name).find_map(|subject| match drain::next_action(state, drain, subject) {
-        DrainAction::Migrate(spec, host) if may_retry(state, subject, now) => Some(DueMigration::Create {
-            name: subject.urn.name().to_owned(),
-            spec,
-            host,
-            cause: MigrationCause::Drain,
-        }),
-        DrainAction::ShutDown if may_shut_down() => Some(DueMigration::ShutDown(subject.uid)),
+        DrainAction::Migrate { spec, target, fallback_reason }
+            if has_slot && may_retry(state, subject, now) =>
+        {
+            Some(DueMigration::for_drain(subject, spec, target, fallback_reason))
+        }
+        DrainAction::ShutDown(why) if drain::may_shut_down(state, subject, now) => {
+            let is_storable = state.core().version >= ClusterVersion::WITH_SAFE_DRAINS;
+            Some(DueMigration::ShutDown(subject.uid, is_storable.then_some(why)))
+        }
         _ => None,
     })
 }

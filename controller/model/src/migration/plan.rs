@@ -2,6 +2,7 @@
 //!
 //! The reasons name hosts, so they are for operators only.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use rempart_api::fleet::VolumePool;
@@ -16,6 +17,7 @@ use crate::object::{Detail, HostDetail, Object};
 use crate::placement::{self, Connectivity, PlacementRule, SpaceRequest};
 use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
+use crate::version::ClusterVersion;
 
 /// A report with this many orphans may omit others.
 const MAX_LEFTOVERS: usize = 100;
@@ -104,6 +106,18 @@ impl<'a> MigrationPlan<'a> {
         check_source(state, source)?;
         std::iter::once(subject).chain(volumes.iter().copied()).try_for_each(check_member)?;
         let live = is_on(subject) && !spec.cold;
+        if is_on(subject) {
+            check_unlocked(state, subject)?;
+        }
+        if let Some(volume) = state.held_volume(subject)
+            && live
+            && state.core.version >= ClusterVersion::WITH_SAFE_DRAINS
+            && crate::overdue(state, subject).is_some()
+        {
+            return Err(format!(
+                "its guest does not release the detached volume {volume}, so it can only move cold"
+            ));
+        }
         let is_captured =
             |volume: &&Object| matches!(&volume.detail, Detail::Volume(own) if own.capture.is_some());
         if let Some(volume) = volumes.iter().copied().find(is_captured).filter(|_| is_on(subject)) {
@@ -132,6 +146,11 @@ impl<'a> MigrationPlan<'a> {
 
     /// Returns the suitable host with the most free memory, or the reasons of all hosts.
     pub(crate) fn choose(&self) -> Result<String, String> {
+        self.choose_avoiding(&[])
+    }
+
+    /// Like [`Self::choose`], but prefers the hosts that occur least often among the targets of failed attempts.
+    pub(super) fn choose_avoiding(&self, failed: &[&str]) -> Result<String, String> {
         if let Some(host) = &self.required_host {
             return self
                 .check_target(host)
@@ -139,14 +158,15 @@ impl<'a> MigrationPlan<'a> {
                 .map_err(|why| format!("host {host}: {why}"));
         }
         let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut best: Option<(u64, &str)> = None;
+        let mut best: Option<((Reverse<usize>, u64), &str)> = None;
         for host in self.state.of_kind(Kind::Host).filter(|host| host.urn.name() != self.source) {
             let name = host.urn.name();
             match self.check_target(name) {
                 Err(why) => refusals.entry(why).or_default().push(name.to_owned()),
                 Ok(()) => {
-                    let free_mib = placement::free_memory_mib(self.state, host);
-                    best = best.filter(|(most, _)| *most >= free_mib).or(Some((free_mib, name)));
+                    let failures = failed.iter().filter(|target| **target == name).count();
+                    let rank = (Reverse(failures), placement::free_memory_mib(self.state, host));
+                    best = best.filter(|(highest, _)| *highest >= rank).or(Some((rank, name)));
                 }
             }
         }
@@ -268,6 +288,16 @@ fn check_source(state: &State, host: &str) -> Result<(), String> {
     }
 }
 
+/// Refuses a move that needs a key which the source no longer has. A guest could neither continue nor start on the target.
+pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), String> {
+    match state.locked_volume(subject) {
+        Some(volume) => {
+            Err(format!("volume {} is locked; have its tenant supply the key", volume.urn.name()))
+        }
+        None => Ok(()),
+    }
+}
+
 fn check_member(member: &Object) -> Result<(), String> {
     let Some(work) = member.work() else { return Ok(()) };
     let condition = match (&member.detail, work.observed().obstacle()) {
@@ -312,6 +342,9 @@ fn target_pool(
                     "the snapshots of volume {} depend on its image, so it cannot move into a storage pool; have them deleted first",
                     volume.urn.name()
                 ));
+            }
+            if current.is_none() && has_image {
+                check_unlocked(state, volume)?;
             }
             Ok(Some(VolumePool { name: name.to_owned(), id: None, made: true }))
         }

@@ -2,10 +2,12 @@
 
 mod awaited;
 mod drain;
+mod harm;
 mod overlaps;
 mod phases;
 mod refusals;
 mod restored;
+mod waits;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;

@@ -31,6 +31,52 @@ pub struct MigrationDetail {
     /// The source was fenced during the transfer, so the target decides: it has taken over, or it discards its copy.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub source_fenced: bool,
+    /// The check that must pass before a guest is shut down; `None` until it is requested.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub preflight: Option<Preflight>,
+    /// The worst effect on the guest so far; `None` if no guest ran at the request, and before cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub guest: Option<GuestImpact>,
+    /// The stale copy is deleted, so the migration waits only for its guest to run again.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub cleaned_up: bool,
+}
+
+/// The progress of the source's check of the connection, the keys and the target. A failed check ends the migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Preflight {
+    /// The source has yet to report.
+    Requested,
+    /// The guest may be shut down.
+    Passed,
+}
+
+/// The effect of a migration on a running guest, from least to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum GuestImpact {
+    /// The guest was not shut down.
+    KeptRunning,
+    /// The guest was shut down for a cold migration.
+    ShutDown,
+    /// The guest was off, against its tenant's will, when the migration finished.
+    LeftOff,
+}
+
+/// The facts about a host that only migrations need. Recorded from cluster version 5 on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MigrationTraits {
+    /// Whether its agent runs preflight checks and reports locked volumes, as agents do from release 0.4.0 on.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub preflight: bool,
+}
+
+impl MigrationTraits {
+    pub(crate) fn is_unknown(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl MigrationDetail {
@@ -103,4 +149,7 @@ pub struct DrainDetail {
     /// The instances that the drain shut down, each with the power generation of that stop.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub stopped: BTreeMap<Uuid, u64>,
+    /// The reason why each of those instances could not move. Recorded from cluster version 5 on.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub reasons: BTreeMap<Uuid, String>,
 }

@@ -35,6 +35,9 @@ pub struct VolumeDetail {
     /// Set if the tenant holds the key. Otherwise the key is derived from the root key and the volume's uid.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub customer_key: Option<Box<CustomerKey>>,
+    /// Whether its host last reported that it lacks the tenant's key.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub locked: bool,
     /// The volume was missing from its host when the cluster was restored from a backup. The host is not asked to recreate it.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub gone: bool,

@@ -100,6 +100,9 @@ pub(crate) fn is_current(state: &State, object: &Object, overdue: &Overdue) -> b
 
 /// Returns the time limit of `step` for `object`, in seconds.
 pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
+    if let Some(limit_s) = crate::migration::shortened_limit_seconds(state, object, step) {
+        return limit_s;
+    }
     let info = step.info();
     let bytes: u64 = match (step, &object.detail) {
         (Step::MaterialisingVolume, Detail::Volume(volume)) => content_bytes(volume),

@@ -270,7 +270,9 @@ fn explain_describes_every_step() {
                 info.on_timeout == TimeoutPolicy::Fail,
                 "{urn}"
             );
-            assert!(step.deadline_seconds >= info.limit_s && !step.overdue, "{urn}");
+            // A target has minutes to get ready; the table's limit is for a queued migration.
+            let limit_s = if info.step == Step::PreparingMigration { 300 } else { info.limit_s };
+            assert!(step.deadline_seconds >= limit_s && !step.overdue, "{urn}");
             assert_eq!(
                 step.deadline.unix_ms() - step.since.unix_ms(),
                 i64::try_from(step.deadline_seconds * 1000).unwrap()

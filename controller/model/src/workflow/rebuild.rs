@@ -94,6 +94,14 @@ impl Planner<'_> {
             return Err(Refusal::conflict(why));
         }
         if restarts {
+            // A rebuild replaces the boot volume, which comes first.
+            let replaced = usize::from(matches!(step, BatchStep::ReplaceBootVolume { .. }));
+            let volumes = self.state().volumes_moving_with(instance).into_iter().skip(replaced);
+            let locked: Vec<Urn> =
+                volumes.filter(|volume| volume.is_locked()).map(|volume| volume.urn.clone()).collect();
+            for volume in locked {
+                self.warn(format!("{volume} is locked, so the guest starts again only after you unlock it"));
+            }
             self.authorise(&instance.urn, VerbSet::STOP, "stop")?;
             self.authorise(&instance.urn, VerbSet::START, "start")?;
         }

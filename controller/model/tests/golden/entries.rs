@@ -195,6 +195,7 @@ fn samples() -> Vec<Envelope> {
             report: host_report(),
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })),
         Command::HostSeen(Box::new(HostSeen {
             host: "h1".into(),
@@ -203,6 +204,7 @@ fn samples() -> Vec<Envelope> {
             report: host_report(),
             at: Some(time(1)),
             key_sha256: Some("cd".repeat(32)),
+            traits: Default::default(),
         })),
         Command::Enrol(EnrolCommand {
             host: "h1".into(),
@@ -247,6 +249,7 @@ fn samples() -> Vec<Envelope> {
             report: untidy_report(),
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })),
         Command::Release(ReleaseCommand { host: "h1".into(), uid: uuid(2) }),
         // Covers every step, and one entry without the optional fields.
@@ -302,6 +305,7 @@ fn samples() -> Vec<Envelope> {
             report: report_with_last_desired(),
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })),
         Command::HostSeen(Box::new(HostSeen {
             host: "h1".into(),
@@ -310,6 +314,7 @@ fn samples() -> Vec<Envelope> {
             report: measured_report(),
             at: Some(time(1)),
             key_sha256: Some("cd".repeat(32)),
+            traits: Default::default(),
         })),
         Command::HostSeen(Box::new(HostSeen {
             host: "h1".into(),
@@ -318,6 +323,7 @@ fn samples() -> Vec<Envelope> {
             report: connected_report(),
             at: Some(time(1)),
             key_sha256: Some("cd".repeat(32)),
+            traits: Default::default(),
         })),
         Command::Create(Box::new(put(
             Urn::in_tenant(Kind::Workspace, "t1", "w1"),
@@ -330,6 +336,7 @@ fn samples() -> Vec<Envelope> {
             report: equipped_report(),
             at: Some(time(1)),
             key_sha256: Some("cd".repeat(32)),
+            traits: Default::default(),
         })),
         Command::Instance(Box::new(InstanceCommand {
             urn: urn.clone(),
@@ -381,6 +388,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::workflows::batches())
         .chain(crate::migrations::commands())
         .chain(crate::failover::commands())
+        .chain(crate::migrations::commands_of_version_5())
         .map(envelope)
         .collect()
 }
@@ -479,6 +487,7 @@ fn reports() -> Vec<ObjectReport> {
         failure: Some(failure()),
         capture_failure: None,
         snapshots: None,
+        locked: false,
     })];
     reports
         .extend([OffCause::Guest, OffCause::Requested, OffCause::Crashed].map(|cause| instance(Some(cause))));
@@ -510,6 +519,7 @@ fn failed_capture() -> ObjectReport {
         failure: None,
         capture_failure: Some(failure()),
         snapshots: None,
+        locked: false,
     })
 }
 

@@ -194,6 +194,7 @@ impl Script {
             report,
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })));
     }
 
@@ -210,6 +211,7 @@ impl Script {
                     failure: None,
                     capture_failure: None,
                     snapshots: None,
+                    locked: false,
                 }),
                 DesiredObject::Instance(instance) => {
                     let mut report = InstanceReport {

@@ -7,9 +7,10 @@ use rempart_api::migration::{
 };
 use rempart_api::{Kind, Urn};
 use rempart_model::{
-    AbortRequest, AwaitedChanges, Command, CompareCommand, Detail, DrainDetail, HostAction, HostAssignment,
-    HostCommand, HostSeen, InventoryItem, InventoryKind, MigrationCommand, MigrationDetail, MigrationEvent,
-    MigrationMember, MigrationReport, MovedVolume, Object, PendingChange, PendingSize, Spec,
+    AbortRequest, AwaitedChanges, Command, CompareCommand, Detail, DrainDetail, GuestImpact, HostAction,
+    HostAssignment, HostCommand, HostSeen, InventoryItem, InventoryKind, MigrationCommand, MigrationDetail,
+    MigrationEvent, MigrationMember, MigrationReport, MigrationTraits, MovedVolume, Object, ObjectReport,
+    PendingChange, PendingSize, Preflight, ReportCommand, Spec, VolumeReport,
 };
 use serde_json::json;
 
@@ -77,6 +78,7 @@ pub(crate) fn commands() -> Vec<Command> {
         report: report(),
         at: None,
         key_sha256: None,
+        traits: Default::default(),
     };
     let compare = CompareCommand { host: "h1".into(), things: moved.into() };
     own.map(|command| Command::Migration(Box::new(command)))
@@ -122,6 +124,9 @@ pub(crate) fn rows(objects: &[Object]) -> Vec<Object> {
             power_generation: 4,
             abort: Some(AbortRequest { outcome: Cancelled, reason: "an operator cancelled it".into() }),
             source_fenced: false,
+            cleaned_up: false,
+            guest: None,
+            preflight: None,
         };
         Object { detail: Detail::Migration(Box::new(detail)), ..of_kind(Kind::Migration) }
     });
@@ -148,6 +153,7 @@ pub(crate) fn rows(objects: &[Object]) -> Vec<Object> {
                     since: time(3),
                     fallback: DrainFallback::Shutdown,
                     stopped,
+                    reasons: Default::default(),
                 }));
                 host.report = report();
             }
@@ -156,4 +162,67 @@ pub(crate) fn rows(objects: &[Object]) -> Vec<Object> {
         object
     });
     migrations.chain(others).collect()
+}
+
+fn traits() -> MigrationTraits {
+    MigrationTraits { preflight: true }
+}
+
+pub(crate) fn commands_of_version_5() -> Vec<Command> {
+    let migrations = vec![MigrationReport { uid: uuid(2), event: MigrationEvent::PreflightPassed }];
+    let seen = HostSeen {
+        host: "h1".into(),
+        uid: uuid(4),
+        zone: "a".into(),
+        report: report(),
+        at: None,
+        key_sha256: None,
+        traits: traits(),
+    };
+    let locked = VolumeReport {
+        uid: uuid(5),
+        generation: 1,
+        epoch: 1,
+        present: true,
+        failure: None,
+        capture_failure: None,
+        snapshots: None,
+        locked: true,
+    };
+    let commands = vec![
+        Command::Migration(Box::new(MigrationCommand::Report { host: "h1".into(), migrations })),
+        Command::Migration(Box::new(MigrationCommand::ShutDownBecause(
+            uuid(2),
+            "there is no other host".into(),
+        ))),
+        Command::HostSeen(Box::new(seen)),
+        Command::Report(ReportCommand { host: "h1".into(), objects: vec![ObjectReport::Volume(locked)] }),
+    ];
+    assert!(commands.iter().all(|command| command.since().0 == 5));
+    commands
+}
+
+pub(crate) fn rows_of_version_5(objects: &[Object]) -> Vec<Object> {
+    let mut stages = [
+        (Preflight::Requested, GuestImpact::KeptRunning),
+        (Preflight::Passed, GuestImpact::ShutDown),
+        (Preflight::Passed, GuestImpact::LeftOff),
+    ]
+    .into_iter();
+    let extend = |mut object: Object| {
+        match &mut object.detail {
+            Detail::Migration(detail) => {
+                let (preflight, guest) = stages.next()?;
+                (detail.preflight, detail.guest, detail.cleaned_up) = (Some(preflight), Some(guest), true);
+            }
+            Detail::Volume(volume) => volume.locked = true,
+            Detail::Host(host) => {
+                host.traits = traits();
+                host.drain.as_mut()?.reasons.insert(uuid(2), "there is no other host".into());
+            }
+            _ => return None,
+        }
+        Some(object)
+    };
+    rows(objects).into_iter().filter_map(extend).collect()
 }

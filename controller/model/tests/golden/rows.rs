@@ -196,6 +196,7 @@ fn objects() -> Vec<Object> {
                     customer_key: None,
                     pool: None,
                     encrypted_upload: None,
+                    locked: false,
                 })),
                 Kind::Image => Detail::Image(Box::new(ImageDetail {
                     content: Some(Arc::new(blob(BlobFormat::Raw))),
@@ -217,6 +218,7 @@ fn objects() -> Vec<Object> {
                     }),
                     orders: BTreeMap::new(),
                     addresses: Default::default(),
+                    traits: Default::default(),
                 })),
                 Kind::Nic => Detail::Nic(Box::new(NicDetail {
                     mac_requested: false,
@@ -405,6 +407,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::workflows::rows(&objects));
     objects.extend(crate::migrations::rows(&objects));
     objects.extend(crate::failover::rows(&objects));
+    objects.extend(crate::migrations::rows_of_version_5(&objects));
     objects
 }
 

@@ -52,6 +52,7 @@ fn report_leftovers(world: &mut World, host: &str, leftovers: &[Leftover]) -> bo
         report,
         at: None,
         key_sha256: detail.identity.as_ref().map(|identity| identity.key_sha256.clone()),
+        traits: Default::default(),
     };
     world.propose(Command::HostSeen(Box::new(seen))).is_ok()
 }

@@ -327,6 +327,7 @@ impl SimulatedHost {
                     failure: self.failure(*uid, volume.present),
                     capture_failure: None,
                     snapshots: self.snapshots(volume),
+                    locked: false,
                 }),
                 DesiredObject::Instance(instance) => ObjectReport::Instance(self.instance(instance)),
             })

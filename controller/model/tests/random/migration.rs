@@ -150,7 +150,10 @@ impl World {
                 for other in (0..3).filter(|_| has_no_target) {
                     self.host_action(&name_of_host(other), HostAction::Cordon);
                 }
-                self.host_action(&name_of_host(host), HostAction::Drain(fallback));
+                let host = name_of_host(host);
+                self.host_action(&host, HostAction::Drain(fallback));
+                let preview = rempart_model::preview_drain(&self.log.state, &host);
+                assert_eq!(preview.is_some(), drain_status(&self.log.state, &host).is_some());
             }
             MigrationOperation::AttachRemote { pick } => self.attach_remote(pick),
             MigrationOperation::Outgrow { pick, choice } => {
@@ -204,7 +207,7 @@ impl World {
 
     fn propose_due(&mut self, due: Vec<DueMigration>) {
         for entry in due {
-            let is_shutdown = matches!(entry, DueMigration::ShutDown(_));
+            let is_shutdown = matches!(entry, DueMigration::ShutDown(..));
             let command = entry.command(self.mint());
             if self.propose(command).is_ok() && is_shutdown {
                 self.log.note("shutdown for a drain");

@@ -492,6 +492,8 @@ impl World {
             report,
             at: Some(self.log.now()),
             key_sha256: foreign.or(own),
+            // One host has an agent of 0.3.0.
+            traits: rempart_model::MigrationTraits { preflight: self.has_migrations && host != "h2" },
         };
         if self.propose(Command::HostSeen(Box::new(seen))).is_ok() && self.has_failovers {
             self.connect(host);
@@ -599,6 +601,7 @@ impl World {
                 failure,
                 capture_failure: None,
                 snapshots: None,
+                locked: false,
             })
         } else {
             let off_cause = [None, Some(OffCause::Guest), Some(OffCause::Crashed), Some(OffCause::Requested)];

@@ -91,6 +91,7 @@ impl Fixture {
             report,
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })));
     }
 

@@ -51,6 +51,7 @@ impl ControlPlane {
             report,
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         };
         plane.apply(Command::HostSeen(Box::new(host_seen)));
         let storage = json!({ "iops": 100, "minVolumeSize": 1, "type": "local-durable" });
@@ -145,6 +146,7 @@ impl ControlPlane {
             failure: None,
             capture_failure: None,
             snapshots: Some(SnapshotsReport { taken, ..Default::default() }),
+            locked: false,
         };
         self.apply(Command::Report(ReportCommand {
             host: "h".into(),

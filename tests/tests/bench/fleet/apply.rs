@@ -132,6 +132,7 @@ fn report(state: &State, number: usize, host: usize) -> Command {
             failure: None,
             capture_failure: None,
             snapshots: None,
+            locked: false,
         }),
         ObjectReport::Instance(InstanceReport {
             uid: instance.uid,

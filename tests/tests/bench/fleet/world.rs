@@ -49,6 +49,7 @@ impl World {
             report,
             at: Some(Timestamp::from_unix_ms(1)),
             key_sha256: None,
+            traits: Default::default(),
         })));
     }
 

@@ -77,8 +77,15 @@ impl Cloud {
                 ..HostReport::default()
             };
             let host = format!("h{number}");
-            let host_seen =
-                HostSeen { host, uid: Uuid::new_v4(), zone: "a".into(), report, at: None, key_sha256: None };
+            let host_seen = HostSeen {
+                host,
+                uid: Uuid::new_v4(),
+                zone: "a".into(),
+                report,
+                at: None,
+                key_sha256: None,
+                traits: Default::default(),
+            };
             cloud.apply(Command::HostSeen(Box::new(host_seen))).unwrap();
         }
         cloud

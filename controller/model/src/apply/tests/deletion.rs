@@ -163,6 +163,7 @@ fn failed_volume_in_use_is_not_removed() {
         failure,
         capture_failure: None,
         snapshots: None,
+        locked: false,
     };
     for report in [missing(None), missing(failure("ImageMissing"))] {
         world.send_report("h1", vec![ObjectReport::Volume(report)]);

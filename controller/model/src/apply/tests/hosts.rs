@@ -182,6 +182,7 @@ fn host_seen_validates_zone_and_name() {
             report: host_report(),
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         }))
     };
     let fresh = Uuid::from_u128(50 << 90);
@@ -245,6 +246,7 @@ fn unchanged_host_report_is_detected() {
         report: host_report(),
         at: None,
         key_sha256: Some("1".repeat(64)),
+        traits: Default::default(),
     };
     assert!(!world.state.knows_host(&seen), "it has not introduced itself yet");
     world.done(Command::HostSeen(Box::new(seen.clone())));

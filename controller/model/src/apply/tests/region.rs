@@ -30,6 +30,7 @@ fn added_zone_is_usable() {
             report,
             at: None,
             key_sha256: None,
+            traits: Default::default(),
         })))
     };
     refused(seen(&mut world), RefusalClass::Conflict, "available zones: a, b");

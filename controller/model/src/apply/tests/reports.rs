@@ -129,6 +129,7 @@ fn active_volume_with_failure_stays_active() {
         failure: failure("PoolFull"),
         capture_failure: None,
         snapshots: None,
+        locked: false,
     };
     world.send_report("h1", vec![ObjectReport::Volume(report)]);
     assert_eq!(world.history(&volume("boot")), "active creating pending");

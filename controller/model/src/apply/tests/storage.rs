@@ -187,6 +187,7 @@ fn image_of_placed_volume_waits_for_capture() {
         failure: None,
         capture_failure: failed,
         snapshots: None,
+        locked: false,
     };
     world
         .apply(Command::Report(ReportCommand {

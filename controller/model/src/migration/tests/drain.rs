@@ -6,20 +6,20 @@ use super::*;
 use crate::migration::drain_status;
 
 impl World {
-    fn drain(&mut self, fallback: DrainFallback) {
+    pub(super) fn drain(&mut self, fallback: DrainFallback) {
         self.host_action("h1", HostAction::Drain(fallback)).unwrap();
     }
 
     /// Returns the state and the message of the only resource that the settled drain of `h1` has left.
     #[track_caller]
-    fn left_by_drain(&self) -> (DrainItemState, String) {
+    pub(super) fn left_by_drain(&self) -> (DrainItemState, String) {
         let status = drain_status(&self.state, "h1").unwrap();
         assert!(status.settled && status.remaining.len() == 1, "{status:?}");
         (status.remaining[0].state, status.remaining[0].message.clone())
     }
 
     /// Fails every transfer, and waits out the delays between the attempts.
-    fn fail_transfers(&mut self, attempts: usize) {
+    pub(super) fn fail_transfers(&mut self, attempts: usize) {
         for _ in 0..attempts {
             self.clock += 600_000;
             self.lead();
@@ -222,7 +222,7 @@ fn shutdown_fallback_waits_out_a_short_outage() {
 #[test]
 fn outdated_shutdown_is_refused() {
     let mut world = World::for_migrations();
-    let shut_down = crate::DueMigration::ShutDown(world.get(&vm()).uid).command(uuid::Uuid::nil());
+    let shut_down = crate::DueMigration::ShutDown(world.get(&vm()).uid, None).command(uuid::Uuid::nil());
     refused(world.apply(shut_down.clone()), RefusalClass::Conflict, "has changed");
     world.drain(DrainFallback::Shutdown);
     world.lead();
@@ -274,4 +274,50 @@ fn volume_neither_enters_nor_leaves_ceph() {
         );
     }
     world.migrate("m", &vm(), json!({"pool": "nfs"})).unwrap();
+}
+
+#[test]
+fn drain_tries_another_target_and_lists_the_failed_attempt() {
+    let mut world = World::for_migrations();
+    world.join("h3", "a", migrating_host());
+    world.drain(DrainFallback::Shutdown);
+    world.fail_transfers(1);
+    world.settle();
+    world.assert_runs_on(&vm(), "h3");
+    let events = &world.status(&host("h1"))["drainEvents"];
+    assert_eq!(
+        (&events[0]["kind"], &events[0]["message"]),
+        (&json!("migration-failed"), &json!("host h2: disk full"))
+    );
+}
+
+#[test]
+fn drain_says_why_it_shut_a_guest_down() {
+    let (_, message) = World::shut_down_by_drain().left_by_drain();
+    assert!(message.ends_with("no host can take it (h2: is cordoned)"), "{message}");
+}
+
+#[test]
+fn preview_counts_the_capacity_that_earlier_moves_take() {
+    let mut world = World::for_migrations();
+    let other = world.run_on("h1", "other", json!({}));
+    world.limit_disk("h2", 1);
+    world.drain(DrainFallback::Shutdown);
+    let moves = json!(crate::preview_drain(&world.state, "h1").unwrap().moves);
+    assert_eq!(moves[0], json!({"resource": other, "running": true, "action": "live", "target": "h2"}));
+    assert!(
+        moves[1]["action"] == "shutdown" && moves[1]["reason"].to_string().contains("disk space"),
+        "{moves}"
+    );
+    world.settle();
+    world.assert_runs_on(&other, "h2");
+    assert_eq!(world.left_by_drain().0, DrainItemState::Stopped);
+}
+
+#[test]
+fn removal_of_a_host_advises_a_drain_or_a_recovery() {
+    let mut world = World::for_migrations();
+    refused(world.delete(&host("h1")), RefusalClass::Conflict, "rempart host drain h1");
+    world.disconnect("h1");
+    refused(world.delete(&host("h1")), RefusalClass::Conflict, "rempart host recover h1");
 }

@@ -9,7 +9,7 @@ fn each_phase_has_its_orders_placement_and_reservation() {
     let phases: [(_, &[_], &[_], _, _); 7] = [
         (Preparing, &[], &[Receive], "h1", 1024),
         (Queued, &[], &[Receive], "h1", 1024),
-        (Stopping, &[], &[Receive], "h1", 1024),
+        (Stopping, &[MigrationOrder::Preflight], &[Receive], "h1", 1024),
         (Transferring, &[Send], &[Receive], "h1", 1024),
         (Confirming, &[Keep], &[TakeOver], "h2", 0),
         (CleaningUp, &[Discard], &[TakeOver], "h2", 0),

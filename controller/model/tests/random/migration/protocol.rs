@@ -55,6 +55,8 @@ pub(crate) fn offers(state: &State, host: &str) -> Vec<MigrationOffer> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Pending,
+    /// Source: whether its preflight check has passed. A restart of the agent, or a new order, makes it `Pending` again.
+    Checked(bool),
     Sending,
     Aborted,
     HandedOver,
@@ -81,26 +83,39 @@ impl MigrationRecords {
             let progress = self.progress(offer.uid).unwrap_or(Progress::Pending);
             self.records.insert(offer.uid, (offer.clone(), progress));
         }
+        for (offer, progress) in self.records.values_mut() {
+            if matches!(progress, Progress::Checked(_)) && offer.order != Some(MigrationOrder::Preflight) {
+                *progress = Progress::Pending;
+            }
+        }
     }
 
     /// Returns whether ordinary steps and reports must leave an object with this epoch alone.
     pub(crate) fn holds(&self, uid: Uuid, epoch: u64) -> bool {
         self.records.values().any(|(offer, progress)| {
             !matches!(progress, Progress::Aborted | Progress::TakenOver | Progress::Arrived)
+                && offer.order != Some(MigrationOrder::Preflight)
                 && offer.members.iter().any(|(member, _, held)| *member == uid && epoch <= *held)
         })
     }
 
     /// Aborts the transfers that a restart of the agent interrupts.
     pub(crate) fn interrupt(&mut self) {
-        let sending = self.records.values_mut().filter(|(_, progress)| *progress == Progress::Sending);
-        sending.for_each(|(_, progress)| *progress = Progress::Aborted);
+        for (_, progress) in self.records.values_mut() {
+            match progress {
+                Progress::Sending => *progress = Progress::Aborted,
+                Progress::Checked(_) => *progress = Progress::Pending,
+                _ => {}
+            }
+        }
     }
 
     pub(crate) fn reports(&self) -> Vec<MigrationReport> {
         let report = |(offer, progress): &(MigrationOffer, Progress)| {
             let event = match progress {
                 Progress::Pending => return None,
+                Progress::Checked(true) => MigrationEvent::PreflightPassed,
+                Progress::Checked(false) => MigrationEvent::Refused("it cannot connect".into()),
                 Progress::Sending => MigrationEvent::Sending(1, 2),
                 Progress::Aborted => MigrationEvent::Aborted("the transfer failed".into()),
                 Progress::HandedOver => MigrationEvent::HandedOver,
@@ -165,13 +180,16 @@ pub(crate) fn step<H: MigratingHost>(
     uid: Uuid,
     link: PeerLink,
 ) -> Result<Option<&'static str>, String> {
-    use MigrationOrder::{Discard, Receive, Send, TakeOver};
+    use MigrationOrder::{Discard, Preflight, Receive, Send, TakeOver};
     let Some((offer, progress)) = host.records().records.get(&uid).cloned() else { return Ok(None) };
     let guest = offer.members.first().map(|(member, ..)| *member).unwrap_or_default();
     let can_send = link != PeerLink::Broken
         && host.is_running(guest) == offer.live.is_some()
         && peer.records().progress(uid) == Some(Progress::Accepted);
     let (next, event) = match (progress, offer.order) {
+        (Progress::Pending, Some(Preflight)) => {
+            (Progress::Checked(link != PeerLink::Broken), "preflight check")
+        }
         (Progress::Pending, Some(Send)) if can_send => (Progress::Sending, "transfer begun"),
         (Progress::Sending, Some(Send)) if can_send => {
             for (member, kind, _) in &offer.members {

@@ -350,3 +350,12 @@ fn missing_failover_capacity_is_a_note() {
     assert_eq!(fixture.symptoms(), ["no-failover-capacity"]);
     assert_eq!(fixture.findings()[0].urgency, Urgency::Note);
 }
+
+#[test]
+fn outage_of_libvirt_counts_from_its_own_start() {
+    let mut fixture = Fixture::healthy();
+    fixture.hosts.push(host("h2", HostState::NoHypervisor));
+    fixture.hosts.last_mut().unwrap().2.host.hypervisor.since = Some(at(300));
+    let message = fixture.findings().remove(0).message;
+    assert!(message.contains("h2 for 5 min"), "{message}");
+}
