@@ -24,23 +24,29 @@ fn operate(scenario: &Scenario, line: &str, code: i32, expected: &[&str]) {
     );
 }
 
-fn nft_on_target(scenario: &Scenario, rules: &str) {
-    let network = scenario.fixture.hosts[1 - scenario.guest.host].hypervisor.network();
-    stdout_of(Command::new("nsenter").arg(format!("--net={}", network.display())).args(["nft", rules]));
+fn nft(rules: &str) {
+    stdout_of(Command::new("nft").arg(rules));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closed_port_stops_no_guest_and_a_hung_guest_gets_the_fallback() {
-    let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("le500")).await;
-    nft_on_target(
-        &scenario,
-        "add table inet closed; add chain inet closed in { type filter hook input priority 0; }; \
-         add rule inet closed in tcp dport 7445 reject with tcp reset",
-    );
+    // The agents reach each other over loopback, so the firewall rule needs a network namespace of the test's own.
+    if !rempart_tests::has_own_network() {
+        return;
+    }
+    stdout_of(Command::new("ip").args(["link", "set", "lo", "up"]));
+    let fixture = Fixture::open_with(1, |agent, _| {
+        agent
+            .environment
+            .push(("REMPART_AGENT_MIGRATION_ADDRESS", format!("127.0.0.{}:7445", &agent.host[1..])));
+    });
+    let mut scenario = Scenario::open(fixture.await, "le500", Some("le500")).await;
+    nft("add table inet closed; add chain inet closed in { type filter hook input priority 0; }; \
+         add rule inet closed in tcp dport 7445 reject with tcp reset");
     scenario.start_writing();
     operate(&scenario, "migrate acme/w/web --cold", 1, &["allow this port"]);
     scenario.assert_undisturbed().await;
-    nft_on_target(&scenario, "delete table inet closed");
+    nft("delete table inet closed");
 
     // A guest without running vCPUs ignores the hot-unplug request and the power button.
     scenario.connection().run("(sleep 1; halt -f) >/dev/null 2>&1 & echo halting");
