@@ -255,7 +255,8 @@ impl AppliedEntry<'_> {
                     || self.changes.iter().filter_map(|change| change.after.as_deref()).any(is_lost)
             }
             Command::Migration(command) => {
-                **command == MigrationCommand::ShutDown(object.uid)
+                use MigrationCommand::{ShutDown, ShutDownBecause};
+                matches!(**command, ShutDown(uid) | ShutDownBecause(uid, _) if uid == object.uid)
                     || self.after.is_suspended(object.urn.tenant())
             }
             // Off already, for a reason its host knows, or gone.
