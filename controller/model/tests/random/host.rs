@@ -153,7 +153,8 @@ impl SimulatedHost {
     /// Checks that no finished migration holds an object that is placed on the host. The agent would never run it.
     pub(crate) fn check_nothing_is_stranded(&self, state: &State, host: &str) {
         for object in state.on_host(host).filter(|object| !state.is_in_unfinished_migration(object.uid)) {
-            let is_held = state.desired(object).is_some_and(|desired| self.is_held(&desired));
+            let Some((uid, epoch)) = state.desired(object).as_ref().map(uid_and_epoch) else { continue };
+            let is_held = self.migrations.holds_indefinitely(uid, epoch);
             assert!(!is_held, "{} is held on {host} by a migration that has finished", object.urn);
         }
     }

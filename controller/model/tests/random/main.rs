@@ -24,8 +24,8 @@ use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy};
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 
-use crate::failover::failover_operation;
-use crate::migration::migration_operation;
+use crate::failover::{FailoverOperation, failover_operation};
+use crate::migration::{MigrationOperation, migration_operation};
 use crate::operation::{Operation, network_operation, operation};
 use crate::workflow::workflow_operation;
 use crate::world::World;
@@ -163,6 +163,20 @@ fn random_failover_logs_keep_invariants() {
         |log| count_events(World::with_failovers(), &log),
         &failover::EXERCISED,
     );
+}
+
+#[test]
+fn source_that_fails_during_a_preflight_check_releases_its_guest() {
+    let operations = [
+        Operation::Migration(MigrationOperation::Migrate { pick: 57, cold: true }),
+        Operation::Failover(FailoverOperation::Round),
+        Operation::Failover(FailoverOperation::Fail { host: 1, is_off: false }),
+        Operation::Failover(FailoverOperation::Round),
+    ];
+    let events = count_events(World::with_failovers(), &operations);
+    for event in ["preflight check", "transfer aborted", "migration failed"] {
+        assert!(events.contains_key(event), "no {event}: {events:?}");
+    }
 }
 
 #[test]

@@ -92,7 +92,18 @@ impl MigrationRecords {
 
     /// Returns whether ordinary steps and reports must leave an object with this epoch alone.
     pub(crate) fn holds(&self, uid: Uuid, epoch: u64) -> bool {
-        self.records.values().any(|(offer, progress)| {
+        self.holders(uid, epoch).next().is_some()
+    }
+
+    /// Like [`Self::holds`], but ignores a source that has sent nothing. If its migration ends after the order for a preflight check,
+    /// it aborts by itself, which releases the object.
+    #[allow(dead_code)] // the simulator shares this file, and does not call it
+    pub(crate) fn holds_indefinitely(&self, uid: Uuid, epoch: u64) -> bool {
+        self.holders(uid, epoch).any(|(offer, progress)| !offer.is_source || *progress != Progress::Pending)
+    }
+
+    fn holders(&self, uid: Uuid, epoch: u64) -> impl Iterator<Item = &(MigrationOffer, Progress)> {
+        self.records.values().filter(move |(offer, progress)| {
             !matches!(progress, Progress::Aborted | Progress::TakenOver | Progress::Arrived)
                 && offer.order != Some(MigrationOrder::Preflight)
                 && offer.members.iter().any(|(member, _, held)| *member == uid && epoch <= *held)
