@@ -17,11 +17,27 @@ impl World {
         self.send_report("h1", reports);
     }
 
-    fn checking() -> World {
+    pub(super) fn checking() -> World {
         let mut world = World::for_migrations();
         world.migrate("m", &vm(), json!({"cold": true})).unwrap();
         world.migration_event("h2", "m", MigrationEvent::Ready("10.0.0.2:7090".into()));
         assert_eq!(world.orders("h1"), [MigrationOrder::Preflight]);
+        world
+    }
+
+    /// Completes a cold migration from its phase `Stopping`, except for the start of the guest on `h2`.
+    fn move_without_start(&mut self) {
+        self.report("h1");
+        self.lead();
+        self.migration_event("h1", "m", MigrationEvent::HandedOver);
+        self.migration_event("h2", "m", MigrationEvent::Arrived);
+        self.migration_event("h1", "m", MigrationEvent::Discarded);
+    }
+
+    pub(super) fn awaiting_restart() -> World {
+        let mut world = World::migrating(Stopping);
+        world.move_without_start();
+        assert_eq!((world.lead(), world.progress("m").phase), (0, CleaningUp));
         world
     }
 
@@ -150,11 +166,7 @@ fn guest_that_does_not_start_on_the_target_fails_the_migration_and_the_drain() {
     for outage in outages {
         let mut world = World::migrating(Stopping);
         world.drain(DrainFallback::Cold);
-        world.report("h1");
-        world.lead();
-        world.migration_event("h1", "m", MigrationEvent::HandedOver);
-        world.migration_event("h2", "m", MigrationEvent::Arrived);
-        world.migration_event("h1", "m", MigrationEvent::Discarded);
+        world.move_without_start();
         assert_eq!((world.lead(), &world.status(&host("h1"))["drain"]["settled"]), (0, &json!(false)));
         outage(&mut world);
         world.lead();

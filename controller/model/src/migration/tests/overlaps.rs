@@ -231,3 +231,46 @@ fn old_copy_becomes_an_orphan_when_the_migration_has_finished() {
         assert_eq!(world.apply(Command::Orphan(order)).is_ok(), phase == Finished);
     }
 }
+
+/// The waits of a cold migration that are no phases of their own.
+const COLD_WAITS: [fn() -> World; 2] = [World::checking, World::awaiting_restart];
+
+#[test]
+fn stop_during_a_cold_wait_is_not_reported_as_an_outage() {
+    for mut world in COLD_WAITS.map(|world| world()) {
+        world.instance_action(&vm(), InstanceAction::Stop).unwrap();
+        world.settle();
+        assert_eq!((world.power_state(&vm()).as_str(), world.state.in_flight().count()), ("off", 0));
+        assert_ne!(world.get(&migration("m")).migration().unwrap().guest, Some(crate::GuestImpact::LeftOff));
+    }
+}
+
+#[test]
+fn deletion_during_a_cold_wait_frees_both_hosts() {
+    for mut world in COLD_WAITS.map(|world| world()) {
+        world.deleted(&vm());
+        world.deleted(&volume("boot"));
+        world.settle();
+        assert_eq!(world.progress("m").phase, Finished);
+        assert_eq!(["h1", "h2"].map(|host| world.state.allocated(host)), [crate::Allocation::default(); 2]);
+    }
+}
+
+#[test]
+fn growth_and_snapshots_during_a_cold_wait_complete() {
+    for mut world in COLD_WAITS.map(|world| world()) {
+        world.updated(&volume("boot"), volume_spec(2));
+        world.created(&snapshot(), of_vm());
+        world.settle();
+        world.assert_runs_on(&vm(), "h2");
+        assert_eq!((world.state.allocated("h2").disk_mib, world.state.in_flight().count()), (4096, 0));
+    }
+}
+
+#[test]
+fn backup_during_a_preflight_check_postpones_the_shutdown() {
+    let mut world = World::checking();
+    world.created(&in_workspace(Kind::Backup, "b"), of_vm());
+    world.settle();
+    assert_eq!((world.progress("m").phase, world.power_state(&vm()).as_str()), (Queued, "on"));
+}

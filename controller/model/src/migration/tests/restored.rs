@@ -100,3 +100,18 @@ fn detached_volume_that_moved_counts_as_released() {
     world.resume().unwrap();
     assert!(world.detail(&vm()).leaving.is_empty());
 }
+
+#[test]
+fn restore_ends_a_preflight_check_and_the_wait_for_a_restart() {
+    for (mut world, actual, other) in
+        [(World::checking(), "h1", "h2"), (World::awaiting_restart(), "h2", "h1")]
+    {
+        world.restore_now();
+        world.inventory(actual, &[vm(), volume("boot")]);
+        world.inventory(other, &[]);
+        world.resume().unwrap();
+        world.settle();
+        world.assert_runs_on(&vm(), actual);
+        assert_eq!((world.progress("m").phase, world.orders("h1")), (Finished, Vec::new()));
+    }
+}
