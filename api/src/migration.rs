@@ -247,7 +247,7 @@ pub struct DrainEvent {
     pub migration: String,
     /// The kind of setback.
     pub kind: DrainEventKind,
-    /// Its cause.
+    /// The error message, or the reason for the fallback.
     pub message: String,
 }
 
@@ -293,14 +293,14 @@ pub struct MovePreview {
 pub struct PlannedMove {
     /// Full name of the resource.
     pub resource: String,
-    /// Whether it is an instance whose guest runs.
+    /// Whether the resource is a running instance.
     pub running: bool,
     /// The treatment.
     pub action: MoveAction,
-    /// The host that it would move to.
+    /// The target host.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target: Option<String>,
-    /// The reason why it would not move at once, or not without an interruption.
+    /// The reason why the migration would be delayed, cold or impossible.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
 }
@@ -309,14 +309,14 @@ pub struct PlannedMove {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MoveAction {
-    /// It would move while its guest keeps running.
+    /// Live migration: the guest keeps running.
     Live,
-    /// It would move without a running guest. A guest that runs now would be restarted.
+    /// Cold migration: a running guest is shut down, and starts again on the target host.
     Cold,
-    /// Its guest would be shut down until the host is uncordoned.
+    /// Shutdown: the guest stays off until the host is uncordoned.
     Shutdown,
-    /// The drain would decide after other work on it has ended.
+    /// No decision yet: another operation on the resource must finish first.
     Wait,
-    /// It would stay as it is.
+    /// No action: the resource stays on its host.
     Stay,
 }

@@ -266,10 +266,15 @@ impl State {
         (fits && object.incoming().is_none() && !object.is_deleting()).then_some(size)
     }
 
+    /// Returns all migrations, including the finished ones.
+    fn all_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
+        self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)))
+    }
+
     /// Returns the migrations of one instance or volume, newest first.
     fn attempts(&self, subject: Uuid) -> Vec<(&Arc<Object>, &MigrationDetail)> {
-        let all = self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)));
-        let mut attempts: Vec<_> = all.filter(|(_, detail)| detail.subject() == subject).collect();
+        let mut attempts: Vec<_> =
+            self.all_migrations().filter(|(_, detail)| detail.subject() == subject).collect();
         attempts.sort_by_key(|(object, _)| std::cmp::Reverse((object.created_at, object.changed_index)));
         attempts
     }

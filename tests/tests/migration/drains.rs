@@ -91,7 +91,7 @@ async fn locked_volume_is_shown_and_never_leaves_a_guest_off_unreported() {
     scenario.reconnect().await;
 }
 
-/// Restarts the agent of the guest's host, and waits until the tenant is asked for the key.
+/// Restarts the agent of the guest's host, and waits until the volume and the instance report `VolumeLocked`.
 async fn lock(scenario: &mut Scenario) {
     scenario.fixture.hosts[scenario.guest.host].restart_agent();
     for urn in [volume("data"), instance(NAME)] {

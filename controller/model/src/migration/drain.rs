@@ -117,20 +117,18 @@ fn next_attempt(
     fallback_reason: Option<String>,
 ) -> Result<DrainAction<'static>, String> {
     let cold = fallback_reason.is_some();
-    let cite = |(name, detail): &(&str, &MigrationDetail)| {
-        format!("{name}: {}", detail.progress.failure.as_deref().unwrap_or_default())
-    };
+    let reason = |detail: &MigrationDetail| detail.progress.failure.clone().unwrap_or_default();
     let alike: Vec<_> =
         failed.iter().filter(|(_, detail)| detail.progress.live == (is_on(subject) && !cold)).collect();
-    if let Some(last) = alike.first().filter(|_| alike.len() >= MAX_ATTEMPTS) {
-        return Err(format!("{MAX_ATTEMPTS} migrations failed ({})", cite(last)));
+    if let Some((name, last)) = alike.first().filter(|_| alike.len() >= MAX_ATTEMPTS) {
+        return Err(format!("{MAX_ATTEMPTS} migrations failed ({name}: {})", reason(last)));
     }
-    if let Some(attempt) =
+    if let Some((name, attempt)) =
         failed.iter().find(|(_, detail)| cold && detail.guest >= Some(GuestImpact::ShutDown))
     {
         return Err(format!(
-            "a cold migration failed, and a drain restarts a guest only once ({})",
-            cite(attempt)
+            "a cold migration failed, and a drain restarts a guest only once ({name}: {})",
+            reason(attempt)
         ));
     }
     let spec = MigrationSpec { resource: subject.urn.to_string(), cold, ..MigrationSpec::default() };

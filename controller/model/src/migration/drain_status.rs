@@ -1,6 +1,5 @@
 //! A drain as its operator sees it: the resources that are left, and the setbacks so far. Nothing here is stored.
 
-use rempart_api::Kind;
 use rempart_api::migration::{
     DrainEvent, DrainEventKind, DrainItem, DrainItemState, DrainStatus, FALLBACK_REASON, MigrationOutcome,
     MigrationPhase,
@@ -86,8 +85,8 @@ pub(crate) fn drain_events(state: &State, host: &str) -> Vec<DrainEvent> {
     let Some(drain) = state.host_detail(host).and_then(|host| host.drain.as_deref()) else {
         return Vec::new();
     };
-    let all = state.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)));
-    let mut own: Vec<_> = all
+    let mut own: Vec<_> = state
+        .all_migrations()
         .filter(|(_, MigrationDetail { progress, .. })| {
             progress.source == host
                 && (progress.phase != MigrationPhase::Finished || progress.since >= drain.since)

@@ -30,7 +30,7 @@ pub(crate) enum TransferBlocker<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum GuestOutage {
     Starting,
-    /// It will not start soon, for this reason.
+    /// The guest has failed to start, or has crashed. The text gives the cause.
     Failed(String),
 }
 

@@ -71,19 +71,10 @@ pub(crate) fn commands() -> Vec<Command> {
         off_cause: None,
         moved: Some(MovedVolume { pool }),
     });
-    let seen = HostSeen {
-        host: "h1".into(),
-        uid: uuid(4),
-        zone: "a".into(),
-        report: report(),
-        at: None,
-        key_sha256: None,
-        traits: Default::default(),
-    };
     let compare = CompareCommand { host: "h1".into(), things: moved.into() };
     own.map(|command| Command::Migration(Box::new(command)))
         .chain(drains)
-        .chain([Command::HostSeen(Box::new(seen)), Command::Compare(Box::new(compare))])
+        .chain([host_seen(MigrationTraits::default()), Command::Compare(Box::new(compare))])
         .collect()
 }
 
@@ -164,12 +155,7 @@ pub(crate) fn rows(objects: &[Object]) -> Vec<Object> {
     migrations.chain(others).collect()
 }
 
-fn traits() -> MigrationTraits {
-    MigrationTraits { preflight: true }
-}
-
-pub(crate) fn commands_of_version_5() -> Vec<Command> {
-    let migrations = vec![MigrationReport { uid: uuid(2), event: MigrationEvent::PreflightPassed }];
+fn host_seen(traits: MigrationTraits) -> Command {
     let seen = HostSeen {
         host: "h1".into(),
         uid: uuid(4),
@@ -177,8 +163,17 @@ pub(crate) fn commands_of_version_5() -> Vec<Command> {
         report: report(),
         at: None,
         key_sha256: None,
-        traits: traits(),
+        traits,
     };
+    Command::HostSeen(Box::new(seen))
+}
+
+fn traits() -> MigrationTraits {
+    MigrationTraits { preflight: true }
+}
+
+pub(crate) fn commands_of_version_5() -> Vec<Command> {
+    let migrations = vec![MigrationReport { uid: uuid(2), event: MigrationEvent::PreflightPassed }];
     let locked = VolumeReport {
         uid: uuid(5),
         generation: 1,
@@ -195,7 +190,7 @@ pub(crate) fn commands_of_version_5() -> Vec<Command> {
             uuid(2),
             "there is no other host".into(),
         ))),
-        Command::HostSeen(Box::new(seen)),
+        host_seen(traits()),
         Command::Report(ReportCommand { host: "h1".into(), objects: vec![ObjectReport::Volume(locked)] }),
     ];
     assert!(commands.iter().all(|command| command.since().0 == 5));

@@ -245,13 +245,10 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     }
     let in_state = |state| move |host: &&Host| host.2.host_state == state && !failover::has_fence(&host.2);
     // A reachable host has had its problem since libvirt last responded, not since its agent connected.
-    let since = |(name, _, host): &Host| match if host.host_state == HostState::NoHypervisor {
-        host.host.hypervisor.since
-    } else {
-        host.since
-    } {
-        Some(since) => format!("{name} for {}", age(since, facts.now)),
-        None => name.clone(),
+    let since = |(name, _, host): &Host| {
+        let start =
+            if host.host_state == HostState::NoHypervisor { host.host.hypervisor.since } else { host.since };
+        start.map_or_else(|| name.clone(), |start| format!("{name} for {}", age(start, facts.now)))
     };
     let of = |state| -> (Vec<String>, u64) {
         let these: Vec<&Host> = facts.hosts.iter().filter(in_state(state)).collect();
