@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
 import { explainPath } from "../api/path";
 import { isProtected } from "../api/protection";
-import type { Instance, Resource, Standing, Status } from "../api/resource";
+import type { Instance, Resource, Standing, Status, Volume } from "../api/resource";
 import { ApiMessage } from "../messages";
 import { t } from "../locales";
 import { ago } from "./format";
@@ -40,6 +40,12 @@ export function State({ view }: { view: Any }) {
   return (
     <>
       <Badge tone={tone}>{label}</Badge>
+      {(view as Volume).status?.locked && (
+        <>
+          {" "}
+          <Badge tone="bad">{t.volumeLocked}</Badge>
+        </>
+      )}
       {isProtected(view) && <small> {t.protectedFromDeletion}</small>}
     </>
   );

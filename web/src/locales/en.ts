@@ -158,6 +158,7 @@ export const en = {
     tenant: "tenant action required",
     operator: "operator action required",
   },
+  volumeLocked: "locked",
   protectedFromDeletion: "protected",
   plannedChanges: "Planned changes",
   planActions: {

@@ -163,6 +163,7 @@ export const fr: typeof en = {
     tenant: "action requise de l’organisation",
     operator: "action requise de l’opérateur",
   },
+  volumeLocked: "verrouillé",
   protectedFromDeletion: "protection activée",
   plannedChanges: "Modifications prévues",
   planActions: {

@@ -117,10 +117,32 @@ export const region: typeof en = {
     blocked:
       "L’évacuation est bloquée et des instances sont encore allumées. Corrigez les causes ci-dessous ou relancez-la avec une autre solution de repli.",
     done: "Aucune instance n’est allumée : l’hôte peut être redémarré. Réintégrez-le après la maintenance.",
+    leftOff:
+      "Plus aucune instance n’est allumée sur l’hôte, mais une migration a laissé une instance éteinte. Corrigez les causes ci-dessous avant de continuer.",
   },
   runningGuests: "Instances allumées",
   resourcesLeft: "Ressources restantes",
   drainItemStates: { waiting: "en attente", migrating: "migration en cours", blocked: "déplacement impossible", stopped: "arrêtée" },
+  drainEvents: "Incidents pendant l’évacuation",
+  drainEvent: "Incident",
+  drainEventKinds: {
+    "cold-fallback": "arrêt pour migration à froid",
+    "migration-failed": "échec de la migration",
+    "guest-left-off": "instance restée éteinte",
+  },
+  drainPreview: "Aperçu de l’évacuation",
+  drainPreviewHint: "Cet aperçu ne teste pas la connexion entre les hôtes. Une migration peut donc encore échouer.",
+  drainPreviewFailed: "Aperçu indisponible",
+  expectedEffect: "Effet prévu",
+  moveEffects: {
+    keepRunning: "reste allumée sur cet hôte",
+    shutdown: "arrêt",
+    restart: "migration avec redémarrage",
+    wait: "mise en attente",
+    stay: "reste sur cet hôte",
+    live: "migration à chaud",
+    cold: "migration à froid",
+  },
 
   // Failover
   failover: "Basculement",
@@ -192,7 +214,13 @@ export const region: typeof en = {
     "cleaning-up": "nettoyage",
     finished: "terminée",
   },
-  migrationOutcomes: { succeeded: "réussie", failed: "échouée", cancelled: "annulée", superseded: "abandonnée" },
+  migrationOutcomes: {
+    succeeded: "réussie",
+    failed: "échouée",
+    cancelled: "annulée",
+    superseded: "abandonnée",
+    guestLeftOff: "instance restée éteinte",
+  },
   cancelMigration: "Annuler la migration",
   cancelMigrationHint: "La ressource reste sur son hôte source, sauf si l’hôte cible a déjà pris le relais.",
 };

@@ -1,4 +1,4 @@
-// Host drains: the request with its fallback, and the progress that the server reports.
+// Host drains: the request with its fallback, and the progress and setbacks that the server reports.
 
 import { useState } from "preact/hooks";
 import { post } from "../../api/call";
@@ -12,12 +12,14 @@ import { Table } from "../../components/listing";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
+import { DrainPreview } from "./drain-preview";
 import { TenantResource } from "./tenant-resource";
 
 /** The states of the remaining resources, in the order in which they are listed. */
 const TONES = { blocked: "bad", migrating: "busy", waiting: "off", stopped: "off" } as const;
 const ORDER = Object.keys(TONES);
-const STAGE_TONES = { active: "busy", blocked: "bad", done: "good" };
+const STAGE_TONES = { active: "busy", blocked: "bad", leftOff: "bad", done: "good" };
+const EVENT_TONES = { "cold-fallback": "off", "migration-failed": "bad", "guest-left-off": "bad" } as const;
 
 /** Part of a host's status, which the OpenAPI document does not describe. */
 export interface DrainStatus {
@@ -26,6 +28,14 @@ export interface DrainStatus {
   settled: boolean;
   running: number;
   remaining: { resource: string; state: keyof typeof TONES; message: string }[];
+}
+
+/** A setback since the drain was last requested. The OpenAPI document does not describe it either. */
+export interface DrainEvent {
+  resource: string;
+  migration: string;
+  kind: keyof typeof EVENT_TONES;
+  message: string;
 }
 
 interface DrainButtonProps {
@@ -62,12 +72,16 @@ export function DrainButton({ host, current, kind, onDone }: DrainButtonProps) {
         options={Object.entries(t.fallbacks)}
         hint={t.fallbackHints[fallback]}
       />
+      <DrainPreview host={host.name} fallback={fallback} />
     </DialogButton>
   );
 }
 
-export function DrainProgress({ drain: { since, fallback, settled, running, remaining } }: { drain: DrainStatus }) {
-  const stage = !settled ? "active" : running ? "blocked" : "done";
+export function DrainProgress({ drain, events }: { drain: DrainStatus; events: DrainEvent[] }) {
+  const { since, fallback, settled, running, remaining } = drain;
+  // A drain that left a guest off has failed, even if the host is empty.
+  const hasLeftGuestOff = events.some(({ kind }) => kind === "guest-left-off");
+  const stage = !settled ? "active" : running ? "blocked" : hasLeftGuestOff ? "leftOff" : "done";
   return (
     <section>
       <h2>{t.drainProgress}</h2>
@@ -103,6 +117,35 @@ export function DrainProgress({ drain: { since, fallback, settled, running, rema
           ]}
         />
       )}
+      {events.length > 0 && <DrainEvents events={events} />}
     </section>
+  );
+}
+
+function DrainEvents({ events }: { events: DrainEvent[] }) {
+  return (
+    <>
+      <h2>{t.drainEvents}</h2>
+      <Table
+        caption={t.drainEvents}
+        rows={events}
+        keyOf={({ migration, kind }) => `${migration}/${kind}`}
+        columns={[
+          { title: t.resource, cell: ({ resource }) => <TenantResource of={resource} /> },
+          {
+            title: t.drainEvent,
+            cell: ({ kind, migration }) => (
+              <>
+                <Badge tone={EVENT_TONES[kind]}>{t.drainEventKinds[kind]}</Badge>
+                <small class="caption">
+                  <a href="/region/migrations">{migration}</a>
+                </small>
+              </>
+            ),
+          },
+          { title: t.details, cell: ({ message }) => <ApiMessage>{message}</ApiMessage> },
+        ]}
+      />
+    </>
   );
 }

@@ -9,7 +9,7 @@ import { mebibytes } from "../../components/format";
 import { Meter } from "../../components/meter";
 import { Badge, Explanation } from "../../components/state";
 import { t } from "../../locales/region";
-import type { DrainStatus } from "./drain";
+import type { DrainEvent, DrainStatus } from "./drain";
 import type { FailoverStatus } from "./failover";
 
 export const HOSTS = "rempart.fleet/v1/hosts";
@@ -31,6 +31,7 @@ interface HostStatus extends Status {
   instances: number;
   host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
   drain?: DrainStatus;
+  drainEvents?: DrainEvent[];
   failover?: FailoverStatus;
   bmc?: { trouble?: string };
 }

@@ -49,7 +49,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
             </p>
           )}
           {failover && <FailoverProgress failover={failover} />}
-          {drain && <DrainProgress drain={drain} />}
+          {drain && <DrainProgress drain={drain} events={view.status?.drainEvents ?? []} />}
           <HostedResources host={name} />
           <p>
             <ResourceLink view={view}>{t.editYaml}</ResourceLink>

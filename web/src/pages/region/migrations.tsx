@@ -23,7 +23,7 @@ type Migration = Resource<MigrationSpec> & { status: MigrationStatus };
 
 const ROWS = 30;
 const MIB = 2 ** 20;
-const TONES = { succeeded: "good", failed: "bad", cancelled: "off", superseded: "off" } as const;
+const TONES = { succeeded: "good", failed: "bad", cancelled: "off", superseded: "off", guestLeftOff: "bad" } as const;
 
 const columns: () => Column<Migration>[] = () => [
   { title: t.resource, cell: ({ status }) => <TenantResource of={status.subject} /> },
@@ -60,10 +60,12 @@ function Progress({ status: { phase, outcome, failure, sentBytes, totalBytes, co
         <Meter label={t.migrationPhases[phase]} used={sentBytes / MIB} limit={totalBytes / MIB} show={mebibytes} progress />
       </div>
     );
+  // The outcome says only whether the resource has moved. After a move, a failure means that the guest does not run.
+  const result = outcome === "succeeded" && failure ? "guestLeftOff" : outcome;
   return (
     <>
-      {phase === "finished" && outcome ? (
-        <Badge tone={TONES[outcome]}>{t.migrationOutcomes[outcome]}</Badge>
+      {phase === "finished" && result ? (
+        <Badge tone={TONES[result]}>{t.migrationOutcomes[result]}</Badge>
       ) : (
         <Badge tone="busy">{t.migrationPhases[phase]}</Badge>
       )}
