@@ -17,6 +17,7 @@ mod desired;
 mod drain;
 mod drain_status;
 mod due;
+mod gather;
 mod plan;
 mod preview;
 #[cfg(test)]
@@ -26,7 +27,7 @@ mod waits;
 use std::sync::Arc;
 
 use rempart_api::migration::{MigrationPhase, MigrationSupport};
-use rempart_api::{ErrorCode, Kind, Urn};
+use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use uuid::Uuid;
 
 pub use desired::{DesiredMigration, MigrationOrder};
@@ -34,6 +35,7 @@ pub(crate) use drain::{is_left_by_drain, subjects};
 pub(crate) use drain_status::drain_events;
 pub use drain_status::drain_status;
 pub use due::{DueMigration, due_migrations};
+pub(crate) use gather::{GatherStep, failed_targets, gather_step};
 pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
 pub use preview::{preview_drain, preview_migration};
@@ -66,6 +68,11 @@ pub(crate) enum MigrationStep {
 }
 
 impl Object {
+    /// Returns whether this instance or volume is placed on `host`.
+    pub(crate) fn is_on_host(&self, host: &str) -> bool {
+        self.placement().is_some_and(|placement| *placement.host == *host)
+    }
+
     /// Returns the placement that the object's migration would give it; `None` unless one is undecided.
     pub fn incoming(&self) -> Option<&IncomingPlacement> {
         self.work()?.incoming()
@@ -269,6 +276,15 @@ impl State {
     /// Returns all migrations, including the finished ones.
     fn all_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
         self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)))
+    }
+
+    /// Returns whether a decided migration of this instance or volume can be expected to finish soon.
+    pub(crate) fn is_finishing_migration(&self, subject: Uuid) -> bool {
+        self.attempts(subject).iter().any(|(migration, detail)| {
+            migration.status.state == Phase::Creating
+                && crate::overdue(self, migration).is_none()
+                && detail.loser().and_then(|host| self.host_detail(host)).is_some_and(|host| host.reachable)
+        })
     }
 
     /// Returns the migrations of one instance or volume, newest first.

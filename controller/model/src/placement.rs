@@ -6,6 +6,7 @@
 
 mod architecture;
 mod connectivity;
+mod gathering;
 mod space;
 
 use std::cell::RefCell;

@@ -1,4 +1,4 @@
-//! Tests backups, exports and a rebuild of an instance that has moved.
+//! Tests backups, exports, a rebuild and a clone of an instance that has moved.
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{WAIT_TIMEOUT, create_backup_target, instance, stdout_of, tenant_command, until};
@@ -7,6 +7,23 @@ use serde_json::json;
 use super::connection::{checksum_command, checksum_of_records};
 use super::scenario::{NAME, Scenario, host, rempart};
 use crate::traffic::fixture::{Fixture, Guest};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clone_gathers_its_volumes_from_two_hosts() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("safe")).await;
+    scenario.start_writing();
+    scenario.assert_undisturbed().await;
+    for line in [format!("snapshot create both --instance {NAME}"), format!("volume detach {NAME} data")] {
+        rempart(&scenario.fixture, &format!("{line} --timeout 120"));
+    }
+    let migration = scenario.request(json!({})).await;
+    assert_eq!(scenario.finished(&migration).await["outcome"], "succeeded");
+
+    // The two volumes are on different hosts now, and so are the parts of the snapshot.
+    let fixture = &scenario.fixture;
+    rempart(fixture, "run clone --snapshot both --no-start --no-network --timeout 120");
+    check_copy(&scenario, &instance("clone"), scenario.records).await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn migrated_instance_is_restored_exported_and_rebuilt() {

@@ -75,15 +75,23 @@ pub(super) fn explain_member(state: &State, object: &Object) -> Option<Explanati
     } else {
         "The instance will be moved to a host with capacity for its new size, and resized there."
     };
-    let moving = spec.resource.parse().ok().and_then(|uid| name_of(state.by_uid(uid)?));
-    let detail = moving.map(|migration| format!("See {migration}.")).unwrap_or_else(|| {
-        match MigrationPlan::new(state, &spec, cause)
-            .map_err(|refusal| refusal.detail)
-            .and_then(|plan| plan.choose())
+    let subject = state.by_uid(spec.resource.parse().ok()?)?;
+    let target = || MigrationPlan::of(state, subject, &spec, cause).and_then(|plan| plan.choose());
+    let (message, detail) = match name_of(subject).ok_or_else(target) {
+        Ok(migration) => (message.to_owned(), format!("See {migration}.")),
+        Err(Ok(host)) => (message.to_owned(), format!("The next attempt goes to host {host}.")),
+        Err(Err(why))
+            if cause == MigrationCause::Attachment && !state.is_finishing_migration(subject.uid) =>
         {
-            Ok(host) => format!("The next attempt goes to host {host}."),
-            Err(why) => format!("Blocked: {why}."),
+            let message = format!(
+                "Volume {} cannot be moved to the instance's host. It will be attached as soon as that is possible; check the \
+                 volume's state, or detach it.",
+                subject.urn.name()
+            );
+            (message, format!("Blocked: {why}."))
         }
-    });
-    Some(Explanation::new("AwaitingMigration", message, format!("{message} {detail}")))
+        Err(Err(why)) => (message.to_owned(), format!("Blocked: {why}.")),
+    };
+    let operator = format!("{message} {detail}");
+    Some(Explanation::new("AwaitingMigration", message, operator))
 }

@@ -4,11 +4,15 @@ use std::fmt::Write as _;
 
 use super::Explanation;
 use crate::kinds::Spec;
+use crate::migration::{GatherStep, failed_targets, gather_step};
 use crate::object::Object;
 use crate::placement::{MAX_NAMED_HOSTS, PlacementRule, PlacementVerdict, VerdictCache};
 use crate::state::State;
 
 pub(super) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Explanation {
+    if let Some(step) = gather_step(state, object) {
+        return explain_gathering(state, object, step);
+    }
     let verdict = verdicts.of(state, object);
     if verdict.host.is_some() {
         return Explanation::new(
@@ -42,6 +46,46 @@ pub(super) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
     );
     let operator = format!("{tenant} By host: {}.", by_name(&verdict));
     Explanation::new("NoHost", tenant, operator)
+}
+
+/// Explains an instance that cannot be placed where its volumes are.
+fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> Explanation {
+    let (reason, tenant, detail) = match step {
+        GatherStep::Move { volume, .. } | GatherStep::Wait(volume) => {
+            let mut message =
+                format!("Volume {} is being moved to a host that can run the instance.", volume.urn.name());
+            if !failed_targets(state, instance, volume).is_empty() {
+                message += " An earlier attempt failed; contact the operator if the instance keeps waiting.";
+            }
+            ("AwaitingMigration", message, "To follow the move, run: rempart list migrations".to_owned())
+        }
+        GatherStep::OtherZone { volume, zone } => {
+            let message = format!(
+                "Volume {} is stored in zone {zone}, and cannot move to another zone. Create the instance in that zone, or use a \
+                 volume that is restored from a backup.",
+                volume.urn.name()
+            );
+            return Explanation::new("NoHost", message.clone(), message);
+        }
+        GatherStep::Blocked { volume, why } => {
+            let message = format!(
+                "Volume {} cannot be moved to a host that can run the instance. It will be moved as soon as that is possible; \
+                 check the volume's state, or contact the operator.",
+                volume.urn.name()
+            );
+            ("NoHost", message, format!("Blocked: {why}."))
+        }
+        GatherStep::NoCapacity { demand, volumes } => {
+            let verdict = demand.gathering_verdict(state, &volumes);
+            let message = format!(
+                "No host can currently run this instance: {}. It will be placed as soon as one can, and its volumes will be moved there.",
+                counts(&verdict)
+            );
+            ("NoHost", message, format!("By host: {}.", by_name(&verdict)))
+        }
+    };
+    let operator = format!("{tenant} {detail}");
+    Explanation::new(reason, tenant, operator)
 }
 
 fn counts(verdict: &PlacementVerdict) -> String {

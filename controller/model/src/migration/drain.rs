@@ -81,14 +81,10 @@ pub(super) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
             None => waiting("a change is in progress"),
         };
     }
-    let mut attempts = state.attempts(subject.uid);
-    if attempts.iter().any(|(migration, detail)| {
-        migration.status.state == Phase::Creating
-            && crate::overdue(state, migration).is_none()
-            && detail.loser().and_then(|host| state.host_detail(host)).is_some_and(|host| host.reachable)
-    }) {
+    if state.is_finishing_migration(subject.uid) {
         return waiting("its last migration is finishing");
     }
+    let mut attempts = state.attempts(subject.uid);
     attempts.retain(|(migration, _)| migration.created_at >= drain.since);
     // An operator who cancels a migration does not ask for the fallback.
     let cancelled =

@@ -1,4 +1,4 @@
-//! The leader's work on migrations: advancing them, and creating those that drains, attachments and resizes need.
+//! The leader's work on migrations: advancing them, and creating those that new instances, drains, attachments and resizes need.
 
 use rempart_api::migration::{
     DrainFallback, FALLBACK_REASON, MigrationCause, MigrationOutcome, MigrationSpec,
@@ -7,6 +7,7 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::drain::{self, DrainAction};
+use super::gather::{self, GatherStep, gather_step};
 use super::{MigrationPlan, awaited_change};
 use crate::command::{Command, MigrationCommand, PutCommand};
 use crate::object::{Detail, Object};
@@ -94,7 +95,8 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
     if state.core().version < ClusterVersion::WITH_MIGRATIONS {
         return Vec::new();
     }
-    let mut due = Vec::new();
+    // This comes before the drains, which would move the same volume to a host that its instance may not fit on.
+    let mut due = Vec::from_iter(next_of_new_instances(state, now));
     for object in state.in_flight() {
         if state.migration_step(object).is_some() || state.awaited_size_that_fits(object).is_some() {
             due.push(DueMigration::Advance(object.uid));
@@ -114,6 +116,20 @@ pub fn due_migrations(state: &State, now: Timestamp) -> Vec<DueMigration> {
         due.extend(next_of_drain(state, object, now));
     }
     due
+}
+
+/// Returns the next migration that an unplaced instance needs. As in a drain, targets are chosen one at a time.
+fn next_of_new_instances(state: &State, now: Timestamp) -> Option<DueMigration> {
+    state.waiting().find_map(|instance| match gather_step(state, instance)? {
+        GatherStep::Move { volume, host } if may_retry(state, volume, now) => Some(DueMigration::Create {
+            name: volume.urn.name().to_owned(),
+            spec: gather::request(volume, &host),
+            host,
+            cause: MigrationCause::Attachment,
+            fallback_reason: None,
+        }),
+        _ => None,
+    })
 }
 
 /// Returns the next entry of a host's drain. Targets are chosen one at a time, so that each choice sees the last reservation.

@@ -12,7 +12,6 @@ use uuid::Uuid;
 
 use crate::apply::list_names;
 use crate::explain::is_on;
-use crate::kinds::Spec;
 use crate::object::{Detail, HostDetail, Object};
 use crate::placement::{self, Connectivity, PlacementRule, SpaceRequest};
 use crate::refusal::{FieldError, Refusal};
@@ -198,11 +197,7 @@ impl<'a> MigrationPlan<'a> {
         }
         let mut space = SpaceRequest::default();
         for (volume, pool) in &self.volumes {
-            let (Spec::BlockStorage(spec), Detail::Volume(detail)) = (&volume.spec, &volume.detail) else {
-                continue;
-            };
-            let is_shared = pool.as_ref().is_some_and(|pool| pool.id.is_some());
-            space.add(pool.as_ref(), if is_shared { 0 } else { spec.size_gb + detail.snapshots_gb });
+            space.add_moved(volume, pool.as_ref());
         }
         let is_attachment = self.cause == Some(MigrationCause::Attachment);
         placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
@@ -277,7 +272,7 @@ impl<'a> MigrationPlan<'a> {
     }
 }
 
-fn check_source(state: &State, host: &str) -> Result<(), String> {
+pub(super) fn check_source(state: &State, host: &str) -> Result<(), String> {
     match state.host_detail(host) {
         Some(detail) if !detail.reachable => Err(format!("its host {host} is unreachable")),
         Some(detail) if !detail.report.hypervisor.available => {

@@ -2,6 +2,7 @@
 
 mod awaited;
 mod drain;
+mod gather;
 mod harm;
 mod overlaps;
 mod phases;

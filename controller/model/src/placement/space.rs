@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::PlacementRule;
 use crate::kinds::Spec;
-use crate::object::Object;
+use crate::object::{Detail, Object};
 use crate::occupancy::{Allocation, HostOffer};
 use crate::state::State;
 
@@ -45,6 +45,14 @@ impl SpaceRequest {
             None => &mut self.local_mib,
         };
         *sum += u64::from(more_gb) << 10;
+    }
+
+    /// Adds a volume that moves into `pool`, with its snapshots. A volume that stays in its storage pool needs no space.
+    pub(crate) fn add_moved(&mut self, volume: &Object, pool: Option<&VolumePool>) {
+        if let (Spec::BlockStorage(spec), Detail::Volume(detail)) = (&volume.spec, &volume.detail) {
+            let is_shared = pool.is_some_and(|pool| pool.id.is_some());
+            self.add(pool, if is_shared { 0 } else { spec.size_gb + detail.snapshots_gb });
+        }
     }
 
     /// Returns the total in GB.

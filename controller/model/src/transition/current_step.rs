@@ -149,7 +149,12 @@ fn held(object: &Object) -> CurrentStep {
 fn of_instance(state: &State, object: &Object, instance: &InstanceDetail) -> Option<CurrentStep> {
     let at = |step| Some(CurrentStep { step, since: entered(object) });
     if instance.work.placement().is_none() {
-        return if object.is_deleting() { Some(held(object)) } else { at(Step::AwaitingHost) };
+        let is_gathering = state.core().version >= ClusterVersion::WITH_SAFE_DRAINS
+            && state
+                .linked(object, rempart_api::Kind::BlockStorage)
+                .any(|volume| volume.incoming().is_some());
+        let step = if is_gathering { Step::AwaitingMigration } else { Step::AwaitingHost };
+        return if object.is_deleting() { Some(held(object)) } else { at(step) };
     }
     if instance.work.observed().obstacle().is_some() {
         return Some(failing(object, instance.work.observed()));

@@ -15,6 +15,7 @@ use super::Planner;
 use super::lookup::{absolute, image_size_gb, invalid, named, relative, workspace_of};
 use crate::command::PutCommand;
 use crate::kinds::Spec;
+use crate::migration::{GatherStep, gather_step};
 use crate::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::permissions::VerbSet;
 use crate::placement;
@@ -174,12 +175,18 @@ impl Planner<'_> {
 
     /// Warns if no host could take a new instance. That is no refusal, because capacity changes and the instance waits for it.
     pub(super) fn warn_if_unplaceable(&mut self, urn: &Urn) {
-        let is_unplaceable = |instance: &Object| {
-            instance.placement().is_none() && placement::choose(self.state(), instance).is_none()
+        let Some(instance) = self.live(urn).filter(|instance| instance.placement().is_none()) else { return };
+        let warning = match gather_step(self.state(), &instance) {
+            None if placement::choose(self.state(), &instance).is_some() => return,
+            Some(GatherStep::Move { .. } | GatherStep::Wait(_)) => return,
+            None => format!(
+                "no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"
+            ),
+            Some(_) => format!(
+                "no host can currently run {urn} with its volumes, so it waits for one; its status gives the reason"
+            ),
         };
-        if self.live(urn).is_some_and(|instance| is_unplaceable(&instance)) {
-            self.warn(format!("no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"));
-        }
+        self.warn(warning);
     }
 
     /// Creates the instance or one of its parts, or reuses it if the request allows that.

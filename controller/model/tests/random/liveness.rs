@@ -7,7 +7,7 @@ use rempart_api::{Kind, Phase};
 use rempart_model::placement::{self, PlacementRule};
 use rempart_model::{Detail, HostAction, Object, Spec, State};
 
-use crate::changes::pending;
+use crate::changes::{is_lost, pending};
 use crate::world::World;
 
 /// Rounds in which every host receives, works and reports once. An instance is deleted in the first, and the resources that it used
@@ -132,6 +132,17 @@ fn check_converged(world: &World) {
             assert_eq!(phase, Phase::Pending, "{urn}");
             continue;
         }
+        // A lost volume cannot move, so the tenant has to detach it.
+        if instance
+            .awaited_volumes()
+            .iter()
+            .filter_map(|uid| state.by_uid(*uid))
+            .any(|volume| is_lost(volume))
+        {
+            let why = rempart_model::explain(state, object, &Default::default()).unwrap();
+            assert!(why.tenant.contains("detach it"), "{urn}: {why:?}");
+            continue;
+        }
         assert_eq!(phase, Phase::Active, "{urn}: {instance:?}");
         assert_eq!(instance.executed_power_generation, instance.power.generation, "{urn}");
         assert!(
@@ -143,6 +154,11 @@ fn check_converged(world: &World) {
     for waiting in state.waiting() {
         let placement::PlacementVerdict { host, refusals, .. } = placement::verdict(state, waiting);
         assert_eq!(host, None, "a host would take it");
+        // Volumes on several hosts are gathered, unless one of them is lost or in another zone.
+        let may_stay_apart = !world.has_migrations
+            || refusals.contains_key(&PlacementRule::Zone)
+            || state.objects().any(|volume| is_lost(volume));
+        assert!(may_stay_apart || !refusals.contains_key(&PlacementRule::VolumeReach), "{}", waiting.urn);
         use PlacementRule::{
             Cordoned, Disk, Firmware, Hypervisor, Joining, Memory, Revoked, Unreachable, Vcpus,
         };

@@ -180,6 +180,26 @@ fn source_that_fails_during_a_preflight_check_releases_its_guest() {
 }
 
 #[test]
+fn tenant_is_told_to_detach_a_volume_that_is_lost_before_it_arrives() {
+    let (round, fail) = (FailoverOperation::Round, FailoverOperation::Fail { host: 2, is_off: true });
+    let operations = [
+        Operation::InstanceAction { pick: 7, action: 1 },
+        Operation::Failover(round.clone()),
+        Operation::Failover(fail.clone()),
+        Operation::Migration(MigrationOperation::Migrate { pick: 33, cold: true }),
+        Operation::Failover(round.clone()),
+        Operation::Failover(round),
+        Operation::Failover(FailoverOperation::Return { host: 2 }),
+        Operation::Migration(MigrationOperation::AttachRemote { pick: 222 }),
+        Operation::Failover(fail),
+    ];
+    let state = run_scenario(World::with_failovers(), &operations).log.state;
+    let mut reasons =
+        state.objects().filter_map(|object| rempart_model::explain(&state, object, &Default::default()));
+    assert!(reasons.any(|why| why.tenant.starts_with("Volume v1 cannot be moved")));
+}
+
+#[test]
 fn random_restores_survive_failovers() {
     let length = LENGTH_WITH_WORKFLOWS;
     let lives = (vec(failover_operation(), 1..=length), 0..length / 2, 0..length / 2);

@@ -3,14 +3,15 @@
 pub(crate) mod protocol;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::sample::select;
 use rempart_api::migration::{DrainFallback, MigrationCause, MigrationOutcome, MigrationPhase};
 use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 use rempart_model::{
-    Command, Detail, DueMigration, HostAction, MigrationCommand, ObjectChange, Spec, choose_target,
-    drain_status, due_migrations,
+    Command, Detail, DueMigration, HostAction, MigrationCommand, Object, ObjectChange, Spec, State,
+    choose_target, drain_status, due_migrations,
 };
 use serde_json::json;
 
@@ -22,7 +23,7 @@ use crate::workflow::{WorkflowOperation, existing, workflow_operation};
 use crate::world::World;
 
 /// Events that the scenarios with migrations must cover. Rarer ones are only counted, because each repeated run takes seconds.
-pub(crate) const EXERCISED: [&str; 11] = [
+pub(crate) const EXERCISED: [&str; 12] = [
     "live handover",
     "cold handover",
     "transfer aborted",
@@ -32,6 +33,7 @@ pub(crate) const EXERCISED: [&str; 11] = [
     "migration superseded",
     "migration for a drain",
     "migration for an attachment",
+    "migration for a new instance",
     ErrorCode::Migrating.name(),
     ErrorCode::CannotMigrate.name(),
 ];
@@ -47,6 +49,8 @@ pub(crate) enum MigrationOperation {
     Drain { host: u8, fallback: DrainFallback, has_no_target: bool },
     /// An unattached volume is attached to an instance on another host.
     AttachRemote { pick: u8 },
+    /// An instance is created with all unattached volumes that have a host, after `cordon` has left service.
+    Gather { cordon: u8 },
     /// An instance is resized after its host has shrunk.
     Outgrow { pick: u8, choice: u16 },
     /// The leader proposes the entries that it found due last time, which may be outdated, and looks again.
@@ -68,6 +72,7 @@ pub(crate) fn migration_operation() -> impl Strategy<Value = Operation> {
         6 => (host(), fallback, any::<bool>()).prop_map(|(host, fallback, has_no_target)| M::Drain { host, fallback, has_no_target }),
         4 => pick().prop_map(|pick| M::AttachRemote { pick }),
         3 => (pick(), any::<u16>()).prop_map(|(pick, choice)| M::Outgrow { pick, choice }),
+        4 => host().prop_map(|cordon| M::Gather { cordon }),
         8 => Just(M::Lead),
         24 => (host(), link, any::<bool>()).prop_map(|(host, link, is_connected)| M::Step { host, link, is_connected }),
         20 => Just(M::Round),
@@ -83,6 +88,7 @@ pub(crate) fn migration_operation() -> impl Strategy<Value = Operation> {
 /// Returns the event to count for a change of a migration.
 pub(crate) fn event(change: &ObjectChange) -> Option<&'static str> {
     let progress = &change.after.as_ref()?.migration()?.progress;
+    let names_host = matches!(&change.after.as_ref()?.spec, Spec::Migration(spec) if spec.host.is_some());
     Some(match (progress.outcome, progress.phase, progress.cause) {
         (Some(MigrationOutcome::Succeeded), ..) => "migration succeeded",
         (Some(MigrationOutcome::Failed), ..) => "migration failed",
@@ -90,9 +96,18 @@ pub(crate) fn event(change: &ObjectChange) -> Option<&'static str> {
         (Some(MigrationOutcome::Superseded), ..) => "migration superseded",
         (None, MigrationPhase::Stopping, _) => "guest stopped for a migration",
         (None, _, MigrationCause::Drain) => "migration for a drain",
+        (None, _, MigrationCause::Attachment) if names_host => "migration for a new instance",
         (None, _, MigrationCause::Attachment) => "migration for an attachment",
         (None, _, MigrationCause::Resize) => "migration for a resize",
         (None, _, MigrationCause::Operator) => return None,
+    })
+}
+
+/// Returns the volumes that have a host and no instance.
+fn unattached(state: &State) -> impl Iterator<Item = &Arc<Object>> {
+    state.of_kind(Kind::BlockStorage).filter(|volume| {
+        volume.placement().is_some()
+            && state.referrers(&volume.urn).all(|user| user.urn.kind() != Kind::Instance)
     })
 }
 
@@ -156,6 +171,16 @@ impl World {
                 assert_eq!(preview.is_some(), drain_status(&self.log.state, &host).is_some());
             }
             MigrationOperation::AttachRemote { pick } => self.attach_remote(pick),
+            MigrationOperation::Gather { cordon } => {
+                self.host_action(&name_of_host(cordon), HostAction::Cordon);
+                let volumes: Vec<_> =
+                    unattached(&state).map(|volume| json!({"deviceRef": volume.urn})).collect();
+                let Some((boot, data)) = volumes.split_first() else { return };
+                let urn = Urn::in_workspace(Kind::Instance, "t1", "w1", "gathered");
+                let spec = json!({"skuRef": "s0", "zone": "a", "bootVolume": boot, "dataVolumes": data});
+                let put = self.put_command(urn, spec);
+                let _ = self.propose(Command::Put(Box::new(put)));
+            }
             MigrationOperation::Outgrow { pick, choice } => {
                 let instance = existing(&state, Kind::Instance, pick).and_then(|urn| state.get(&urn));
                 let Some(placement) = instance.and_then(|instance| instance.placement()) else { return };
@@ -190,10 +215,8 @@ impl World {
             return;
         };
         let host = instance.placement().map(|placement| &placement.host);
-        let Some(volume) = state.of_kind(Kind::BlockStorage).find(|volume| {
-            volume.placement().is_some_and(|placement| Some(&placement.host) != host)
-                && state.referrers(&volume.urn).all(|user| user.urn.kind() != Kind::Instance)
-        }) else {
+        let Some(volume) = unattached(&state).find(|volume| volume.placement().map(|at| &at.host) != host)
+        else {
             return;
         };
         let put = self.edited(&instance.urn, |spec| spec["dataVolumes"] = json!([{"deviceRef": volume.urn}]));
