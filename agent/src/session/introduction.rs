@@ -88,6 +88,7 @@ fn virtualization(survey: HypervisorSurvey) -> wire::Virtualization {
         reason: survey.reason,
         hypervisor_version: survey.hypervisor_version,
         libvirt_version: survey.libvirt_version,
+        cpu_vendor: survey.cpu_vendor,
         uefi: survey.uefi,
         guest_hardware: Some(wire::GuestHardware {
             machines: survey.guest_hardware.machine_types,

@@ -119,6 +119,8 @@ pub struct HypervisorSurvey {
     pub hypervisor_version: String,
     /// "9.0.0"
     pub libvirt_version: String,
+    /// The vendor of the host's CPU, such as "GenuineIntel".
+    pub cpu_vendor: String,
     /// Firmware for UEFI guests was found.
     pub uefi: bool,
     /// The virtual hardware available to guests.

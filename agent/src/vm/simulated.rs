@@ -174,6 +174,7 @@ impl Hypervisor for SimulatedHypervisor {
     fn survey(&self) -> Result<HypervisorSurvey, HypervisorError> {
         drop(self.available()?);
         Ok(HypervisorSurvey {
+            cpu_vendor: String::new(),
             acceleration: Acceleration::Emulation,
             reason: "this host is simulated: guests are not executed at all".into(),
             hypervisor_version: "simulated".into(),

@@ -66,6 +66,12 @@ impl HostFacts {
             capabilities,
         })
     }
+
+    /// Returns the CPU's vendor id, or an empty string if the kernel names none.
+    pub fn cpu_vendor(&self) -> &str {
+        let field = self.cpuinfo.lines().find_map(|line| line.strip_prefix("vendor_id")?.split_once(':'));
+        field.map_or("", |(_, vendor)| vendor.trim())
+    }
 }
 
 impl KvmDevice {

@@ -254,7 +254,7 @@ impl World {
             report,
             at: None,
             key_sha256: None,
-            traits: crate::MigrationTraits { preflight },
+            traits: crate::MigrationTraits { preflight, cpu_vendor: None },
         })));
     }
 

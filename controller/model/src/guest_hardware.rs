@@ -61,7 +61,10 @@ impl State {
         if virtualization.acceleration == Acceleration::Emulation {
             return None;
         }
-        if !offer.supports_cpu(guest.cpu_model) {
+        // Placement gives these models to guests of any host, even if libvirt lists none as usable, as it may inside a virtual machine.
+        let is_fallback = matches!(guest.cpu_model, CpuModel::Westmere | CpuModel::Qemu64)
+            && self.core().version >= ClusterVersion::WITH_SAFE_DRAINS;
+        if !is_fallback && !offer.supports_cpu(guest.cpu_model) {
             return Some(format!("CPU model {}", guest.cpu_model.name()));
         }
         let is_missing = |flag: &&str| offer.features().names().all(|offered| offered != *flag);
@@ -100,10 +103,15 @@ impl State {
                 })
             })
             .collect();
-        let mut machine_types = MachineType::NEWEST_FIRST.into_iter();
-        base.machine = machine_types
-            .find(|machine| offers.iter().all(|offer| offer.supports_machine_type(*machine)))
-            .unwrap_or(MachineType::Q35V7_2);
+        let newest_of = |offers: &[HostCapabilities<'_>]| {
+            let mut machine_types = MachineType::NEWEST_FIRST.into_iter();
+            machine_types.find(|machine| offers.iter().all(|offer| offer.supports_machine_type(*machine)))
+        };
+        // If the zone has no machine type in common, the guest must at least run on its own host, and on those like it.
+        let hardware = report.and_then(|report| report.virtualization.guest_hardware.as_deref());
+        let own = newest_of(&[HostCapabilities { hardware, newest_cpu: None }])
+            .filter(|_| self.core().version >= ClusterVersion::WITH_SAFE_DRAINS);
+        base.machine = newest_of(&offers).or(own).unwrap_or(MachineType::Q35V7_2);
         if !emulated {
             let mut models = CpuModel::NEWEST_FIRST.into_iter();
             base.cpu_model =

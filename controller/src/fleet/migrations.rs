@@ -75,7 +75,25 @@ pub(super) fn traits(state: &State, hello: &proto::Hello) -> MigrationTraits {
     if state.core().version < ClusterVersion::WITH_SAFE_DRAINS {
         return MigrationTraits::default();
     }
-    MigrationTraits { preflight: hello.migration.is_some_and(|support| support.preflight) }
+    MigrationTraits {
+        preflight: hello.migration.is_some_and(|support| support.preflight),
+        cpu_vendor: hello.virtualization.as_ref().and_then(guest_cpu_vendor),
+    }
+}
+
+/// Returns the CPU vendor that a host's guests see. An emulated CPU is the same on every host, so it has none.
+fn guest_cpu_vendor(host: &proto::Virtualization) -> Option<String> {
+    /// The length of the vendor id in CPUID.
+    const VENDOR_LENGTH: usize = 12;
+    let vendor = match host.cpu_vendor.as_str() {
+        _ if host.acceleration() != proto::Acceleration::Kvm => return None,
+        // Agents before 0.4.0 name only the virtualisation extension.
+        "" if host.reason.starts_with("CPU flags have vmx") => "GenuineIntel",
+        "" if host.reason.starts_with("CPU flags have svm") => "AuthenticAMD",
+        "" => return None,
+        reported => reported,
+    };
+    Some(vendor.chars().filter(char::is_ascii_graphic).take(VENDOR_LENGTH).collect())
 }
 
 /// Removes the locks from a report unless the cluster version can store them. Returns whether it removed any.
@@ -109,4 +127,23 @@ pub(super) fn reports(observed: &[proto::MigrationObserved]) -> Vec<MigrationRep
         Some(MigrationReport { uid: Uuid::parse_str(&observed.uid).ok()?, event })
     };
     observed.iter().filter_map(report).take(500).collect()
+}
+
+#[test]
+fn cpu_vendor_is_known_for_every_agent_with_kvm() {
+    use proto::Acceleration::{Emulation, Kvm};
+    for (acceleration, reported, extension, expected) in [
+        (Kvm, "HygonGenuine", "svm", Some("HygonGenuine")),
+        (Kvm, "", "svm", Some("AuthenticAMD")),
+        (Kvm, "", "vmx", Some("GenuineIntel")),
+        (Emulation, "GenuineIntel", "vmx", None),
+    ] {
+        let host = proto::Virtualization {
+            acceleration: acceleration.into(),
+            cpu_vendor: reported.into(),
+            reason: format!("CPU flags have {extension}, /dev/kvm exists"),
+            ..Default::default()
+        };
+        assert_eq!(guest_cpu_vendor(&host).as_deref(), expected);
+    }
 }

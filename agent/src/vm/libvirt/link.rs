@@ -88,6 +88,7 @@ impl LibvirtLink {
             reason: verdict.reason,
             hypervisor_version: format!("QEMU {}", Version(self.connect.get_hyp_version()?)),
             libvirt_version: Version(self.connect.get_lib_version()?).to_string(),
+            cpu_vendor: found.cpu_vendor().to_owned(),
             uefi: uefi.is_some(),
             guest_hardware: GuestHardware { machine_types, cpu_models, cpu_features },
         };

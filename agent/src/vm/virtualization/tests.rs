@@ -120,3 +120,16 @@ fn device_check_opens_the_file() {
     assert_eq!(KvmDevice::open(&directory.path().join("kvm")), KvmDevice::Missing);
     assert!(matches!(KvmDevice::open(directory.path()), KvmDevice::Refused(_)));
 }
+
+#[test]
+fn cpu_vendor_is_read_from_cpuinfo() {
+    for (cpuinfo, vendor) in [(INTEL, "GenuineIntel"), (NESTED_AMD, "AuthenticAMD"), ("", "")] {
+        let facts = HostFacts {
+            cpuinfo: cpuinfo.into(),
+            device: KvmDevice::Available,
+            implementations: Vec::new(),
+            capabilities: String::new(),
+        };
+        assert_eq!(facts.cpu_vendor(), vendor);
+    }
+}

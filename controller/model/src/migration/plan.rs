@@ -256,6 +256,13 @@ impl<'a> MigrationPlan<'a> {
         if let Some(missing) = self.state.missing_hardware(host, hardware) {
             return Err(format!("no support for {missing}"));
         }
+        // A guest's kernel chooses instructions and registers by vendor when it boots, and would crash after the handover.
+        if let (Some(from), Some(to)) = (&source.traits.cpu_vendor, &target.traits.cpu_vendor)
+            && self.live
+            && from != to
+        {
+            return Err(format!("its CPU vendor is {to} instead of {from}, so the guest can only move cold"));
+        }
         let needed =
             Connectivity::required(self.state, self.subject).min(Connectivity::of_host(&source.report));
         if Connectivity::of_host(&target.report) < needed {

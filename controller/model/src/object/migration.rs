@@ -71,6 +71,9 @@ pub struct MigrationTraits {
     /// Whether its agent runs preflight checks and reports locked volumes, as agents do from release 0.4.0 on.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub preflight: bool,
+    /// The CPU vendor that its guests see, such as "GenuineIntel". `None` if they are emulated.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub cpu_vendor: Option<String>,
 }
 
 impl MigrationTraits {

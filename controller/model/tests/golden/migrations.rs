@@ -169,7 +169,7 @@ fn host_seen(traits: MigrationTraits) -> Command {
 }
 
 fn traits() -> MigrationTraits {
-    MigrationTraits { preflight: true }
+    MigrationTraits { preflight: true, cpu_vendor: None }
 }
 
 pub(crate) fn commands_of_version_5() -> Vec<Command> {
@@ -192,6 +192,7 @@ pub(crate) fn commands_of_version_5() -> Vec<Command> {
         ))),
         host_seen(traits()),
         Command::Report(ReportCommand { host: "h1".into(), objects: vec![ObjectReport::Volume(locked)] }),
+        host_seen(MigrationTraits { cpu_vendor: Some("GenuineIntel".into()), ..traits() }),
     ];
     assert!(commands.iter().all(|command| command.since().0 == 5));
     commands

@@ -493,7 +493,10 @@ impl World {
             at: Some(self.log.now()),
             key_sha256: foreign.or(own),
             // One host has an agent of 0.3.0.
-            traits: rempart_model::MigrationTraits { preflight: self.has_migrations && host != "h2" },
+            traits: rempart_model::MigrationTraits {
+                preflight: self.has_migrations && host != "h2",
+                cpu_vendor: None,
+            },
         };
         if self.propose(Command::HostSeen(Box::new(seen))).is_ok() && self.has_failovers {
             self.connect(host);

@@ -157,8 +157,8 @@ fn other_operations_overlap_with_the_move() {
     let operations: [(Operation, Option<&str>); 7] = [
         (|world| world.deleted(&new()), None),
         (|world| _ = world.instance_action(&new(), InstanceAction::Stop).unwrap(), Some("h2")),
-        (|world| _ = world.updated(&new(), instance_with("large", json!({}))), Some("h2")),
-        (|world| _ = world.updated(&volume("small"), volume_spec(9)), Some("h2")),
+        (|world| world.updated(&new(), instance_with("large", json!({}))), Some("h2")),
+        (|world| world.updated(&volume("small"), volume_spec(9)), Some("h2")),
         (
             |world| {
                 let spec = json!({"blockStorageRef": "block-storages/small"});

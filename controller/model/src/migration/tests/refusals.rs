@@ -1,6 +1,7 @@
 //! The reasons that a dry run gives, and the choice of the target.
 
 use rempart_api::fleet::{Acceleration, GuestHardware};
+use rempart_api::migration::DrainFallback;
 
 use super::*;
 
@@ -11,18 +12,67 @@ fn assert_cannot_move(world: &mut World, options: Value, reason: &str) {
     refused(outcome, RefusalClass::Conflict, reason);
 }
 
+fn hardware(machine: &str, cpu_model: &str) -> Box<GuestHardware> {
+    let (machines, cpu_models) = (vec![machine.into()], vec![cpu_model.into()]);
+    Box::new(GuestHardware { machines, cpu_models, cpu_features: Vec::new() })
+}
+
+#[test]
+fn guest_can_move_to_a_host_like_its_own_whatever_else_the_zone_has() {
+    let offers = [("pc-q35-7.2", "486"), ("pc-q35-7.2", "EPYC"), ("pc-q35-10.0", "Haswell-noTSX")];
+    for (twin, third) in offers.into_iter().flat_map(|twin| offers.map(|third| (twin, third))) {
+        let mut world = World::for_migrations();
+        world.join("h3", "a", migrating_host());
+        for (name, (machine, model)) in [("h1", twin), ("h2", twin), ("h3", third)] {
+            world.change_host(name, |host| {
+                host.virtualization.guest_hardware = Some(hardware(machine, model))
+            });
+        }
+        let new = world.run_on("h1", "new", json!({}));
+        world.migrate("m", &new, json!({"host": "h2"})).unwrap();
+    }
+}
+
+#[test]
+fn target_needs_the_cpu_model() {
+    let mut world = World::for_migrations();
+    for name in ["h1", "h2"] {
+        world.change_host(name, |host| {
+            host.virtualization.guest_hardware = Some(hardware("pc-q35-7.2", "EPYC"))
+        });
+    }
+    let new = world.run_on("h1", "new", json!({}));
+    world.join("h2", "a", migrating_host());
+    refused(world.migrate("m", &new, json!({})), RefusalClass::Conflict, "no support for CPU model EPYC");
+}
+
+#[test]
+fn guest_moves_between_cpu_vendors_only_cold() {
+    let mut world = World::for_migrations();
+    for (name, vendor) in [("h1", "GenuineIntel"), ("h2", "AuthenticAMD")] {
+        world.done(Command::HostSeen(Box::new(crate::HostSeen {
+            host: name.into(),
+            uid: world.get(&host(name)).uid,
+            zone: "a".into(),
+            report: migrating_host(),
+            at: None,
+            key_sha256: None,
+            traits: crate::MigrationTraits { preflight: true, cpu_vendor: Some(vendor.into()) },
+        })));
+    }
+    assert_cannot_move(&mut world, json!({}), "its CPU vendor is AuthenticAMD instead of GenuineIntel");
+    for (fallback, host) in [(DrainFallback::None, "h1"), (DrainFallback::Cold, "h2")] {
+        world.host_action("h1", HostAction::Drain(fallback)).unwrap();
+        world.settle();
+        world.assert_runs_on(&vm(), host);
+    }
+    assert!(world.migrations().iter().all(|progress| !progress.live));
+}
+
 #[test]
 fn refusal_names_the_property_that_the_target_lacks() {
-    fn hardware(machine: &str, cpu_model: &str) -> Box<GuestHardware> {
-        let (machines, cpu_models) = (vec![machine.into()], vec![cpu_model.into()]);
-        Box::new(GuestHardware { machines, cpu_models, cpu_features: Vec::new() })
-    }
     type Change = fn(&mut HostReport);
-    let cases: [(Change, &str); 8] = [
-        (
-            |host| host.virtualization.guest_hardware = Some(hardware("pc-q35-7.2", "qemu64")),
-            "no support for CPU model",
-        ),
+    let cases: [(Change, &str); 7] = [
         (
             |host| host.virtualization.guest_hardware = Some(hardware("pc-q35-2.4", "Westmere")),
             "no support for machine type",
