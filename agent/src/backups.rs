@@ -17,11 +17,13 @@ mod probe;
 mod repositories;
 mod tasks;
 
+use crate::desired::Object;
 use crate::disk::DiskError;
 use crate::disk::driver::RestoreDestination;
 use crate::disk::nbd::NbdWriter;
 use crate::disk::volumes::Volumes;
 use crate::durable;
+use crate::execute::SharedLedger;
 use crate::identity::Controllers;
 use crate::stop::StopSignal;
 use ipnet::IpNet;
@@ -40,6 +42,24 @@ use uuid::Uuid;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// Delay between attempts to reach the leader.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// Interval at which a backup checks whether its volume is leaving. It is far shorter than a migration and a second backup.
+const MIGRATION_POLL: Duration = Duration::from_millis(100);
+
+/// Waits until a migration holds a volume of `task`. This host must then stop storing it: the new host stores the same backup, and
+/// afterwards deletes its snapshot, which this host could still be reading in a shared storage pool.
+async fn until_migrating(task: &wire::Task, ledger: &SharedLedger) {
+    let volumes = task.disks.iter().filter_map(|disk| disk.vault.as_ref()?.volume_uid.parse().ok());
+    let volumes: Vec<Object> = volumes.map(Object::Volume).collect();
+    loop {
+        // The ledger's lock may be held during a write to disk.
+        let ledger = ledger.clone();
+        let snapshot = tokio::task::spawn_blocking(move || ledger.lock().snapshot()).await;
+        if snapshot.is_ok_and(|ledger| volumes.iter().any(|volume| ledger.is_held(*volume))) {
+            return;
+        }
+        tokio::time::sleep(MIGRATION_POLL).await;
+    }
+}
 
 /// Shared context for backups and restores. Cheap to clone.
 #[derive(Clone)]
@@ -74,21 +94,21 @@ impl Backups {
     }
 
     /// Runs backup tasks until shutdown.
-    pub async fn run(self) {
-        tokio::join!(self.serve(false), self.serve(true));
+    pub async fn run(self, ledger: SharedLedger) {
+        tokio::join!(self.serve(&ledger, false), self.serve(&ledger, true));
     }
 
     /// Serves the tasks for either operators' targets or tenants' buckets.
-    async fn serve(&self, of_tenants: bool) {
+    async fn serve(&self, ledger: &SharedLedger, of_tenants: bool) {
         loop {
             let next = async {
                 match self.next(of_tenants).await {
                     Ok(wire::NextResponse { task, probe }) => {
                         // Spawned so that a panic, whatever a bucket responds, ends only this backup and not later ones.
-                        let this = self.clone();
+                        let (this, ledger) = (self.clone(), ledger.clone());
                         let working = async move {
                             match (task, probe) {
-                                (Some(task), _) => Box::pin(this.work(task, of_tenants)).await,
+                                (Some(task), _) => Box::pin(this.work(task, &ledger, of_tenants)).await,
                                 (None, Some(probe)) => Box::pin(this.probe(probe, of_tenants)).await,
                                 (None, None) => {}
                             }
@@ -124,7 +144,7 @@ impl Backups {
         timeout(REQUEST_TIMEOUT, call).await.map_err(|_| "no response".to_owned())?
     }
 
-    async fn work(&self, task: wire::Task, of_tenants: bool) {
+    async fn work(&self, task: wire::Task, ledger: &SharedLedger, of_tenants: bool) {
         let (work, start) = (task.work(), Instant::now());
         let name = match work {
             wire::Work::Store => "store",
@@ -142,7 +162,15 @@ impl Backups {
             }
         };
         let size_bytes = task.disks.iter().map(|disk| disk.size_bytes).sum();
-        let done = repositories::with_timeout(of_tenants, size_bytes, working).await;
+        let done = tokio::select! {
+            biased;
+            () = until_migrating(&task, ledger), if work == wire::Work::Store => None,
+            done = repositories::with_timeout(of_tenants, size_bytes, working) => Some(done),
+        };
+        let Some(done) = done else {
+            tracing::info!(backup = task.backup_uid, "a backup starts again after its volume's migration");
+            return tokio::time::sleep(RETRY_DELAY).await;
+        };
         let outcome = if done.is_ok() { "ok" } else { "failed" };
         metrics::counter!("rempart_agent_backup_tasks_total", "task" => name, "outcome" => outcome)
             .increment(1);

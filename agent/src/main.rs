@@ -188,7 +188,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let backups =
         Backups::new(controllers.clone(), volumes.clone(), arguments.backup_mib_per_second, stop.clone())
             .allowing(arguments.bucket_networks);
-    tokio::spawn(backups.clone().run());
+    tokio::spawn(backups.clone().run(ledger.clone()));
     let disks = Arc::new(LocalDisks {
         volumes: volumes.clone(),
         images: host.images.clone(),

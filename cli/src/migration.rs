@@ -27,6 +27,9 @@ use crate::workflow::with_full_names;
 
 const LIST_RESOURCES: &str = "To list the instances of all tenants: rempart fleet instances";
 
+/// Time for a guest to start again after a failed cold migration.
+const RESTART_WAIT_SECONDS: u64 = 30;
+
 /// Arguments of `migrate`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -145,7 +148,17 @@ pub(crate) async fn migrate(session: &Session<'_>, format: Format, args: &Migrat
             || progress.outcome.is_some_and(|outcome| outcome != MigrationOutcome::Succeeded)
     };
     let followed = follow(session, &urn, args.wait_options, is_over).await;
-    let (view, progress) = followed.map_err(|failure| failure.next(continues))?;
+    let (view, mut progress) = followed.map_err(|failure| failure.next(continues))?;
+    if args.cold && progress.phase != MigrationPhase::Finished {
+        // Only a finished migration says whether the guest that it shut down runs again.
+        let brief = WaitOptions { no_wait: false, timeout: Some(RESTART_WAIT_SECONDS) };
+        match follow(session, &urn, brief, |progress| progress.phase == MigrationPhase::Finished).await {
+            Ok((_, finished)) => progress = finished,
+            Err(_) => session
+                .screen
+                .note("The migration has not finished its cleanup, and the guest may still be off."),
+        }
+    }
     if progress.outcome != Some(MigrationOutcome::Succeeded) {
         let why = progress.failure.as_deref().unwrap_or_default();
         let message = sanitise(&format!("{moving} stays on host {}: {why}", progress.source));

@@ -79,7 +79,13 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         modify(session, &instance, |body| update_data_volumes(body, &instance, &wanted, attach)).await?;
     // Controllers never keep a key, so it can be sent only once the attachment has given the volume a host.
     if let Some(key) = &key {
-        unlock(session, &change.volumes, key).await?;
+        for (name, urn) in change.volumes.iter().zip(&wanted) {
+            if session.get(urn).await?.status.is_some_and(|status| status["customerKey"] == true) {
+                unlock(session, std::slice::from_ref(name), key).await?;
+            } else {
+                session.screen.note(&format!("{} does not use your key.", full_name(urn)));
+            }
+        }
     }
     let word = if attach { "attached to" } else { "detached from" };
     let names: Vec<String> = wanted.iter().map(full_name).collect();

@@ -150,7 +150,10 @@ impl BackupDispatcher {
             let is_busy = || {
                 holds.values().flat_map(|hold| &hold.volumes).any(|volume| detail.contains_volume(*volume))
             };
+            let is_moving =
+                state.by_uid(detail.first.volume_uid).is_some_and(|volume| state.is_transferring(volume));
             let is_eligible = required_host.is_none_or(|required_host| required_host == worker.host)
+                && !(task == BackupTask::Store && is_moving)
                 && detail.bucket.is_some() == worker.of_tenants
                 && (worker.knows_generations || detail.stored_generation().is_none());
             (is_eligible && (may_overlap || !is_busy())).then_some((&**object, Some(task)))

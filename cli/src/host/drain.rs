@@ -108,7 +108,9 @@ async fn preview(session: &Session<'_>, format: Format, urn: &Urn, fallback: Dra
     };
     let host = full_name(urn);
     session.screen.note(&match (running(MoveAction::Stay), running(MoveAction::Wait)) {
-        (0, 0) => format!("{host} can be drained. Nothing was changed."),
+        (0, 0) => format!(
+            "{host} can be drained. Nothing was changed. The connections between hosts were not tested."
+        ),
         (0, waiting) => {
             format!("The drain of {host} would first wait for {}. Nothing was changed.", guests(waiting))
         }
@@ -194,14 +196,19 @@ fn state_name(state: DrainItemState) -> &'static str {
     }
 }
 
-/// Counts a drain's resources by state: `2 migrating, 5 waiting`.
+/// Counts a drain's resources by state: `2 migrating, 5 waiting`. While nothing moves, adds the reason of the first that waits.
 fn progress(drain: &DrainStatus) -> String {
     use DrainItemState::{Blocked, Migrating, Stopped, Waiting};
     let count = |state| {
         let count = drain.remaining.iter().filter(|item| item.state == state).count();
         (count > 0).then(|| format!("{count} {}", state_name(state)))
     };
-    [Migrating, Waiting, Blocked, Stopped].into_iter().filter_map(count).collect::<Vec<_>>().join(", ")
+    let counts =
+        [Migrating, Waiting, Blocked, Stopped].into_iter().filter_map(count).collect::<Vec<_>>().join(", ");
+    match drain.remaining.iter().find(|item| item.state == Waiting).filter(|_| count(Migrating).is_none()) {
+        Some(waiting) => format!("{counts} ({})", describe(waiting)),
+        None => counts,
+    }
 }
 
 /// Formats a resource that is left on a host, with the reason.

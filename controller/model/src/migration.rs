@@ -141,6 +141,12 @@ impl State {
         unfinished.any(|detail| detail.members.iter().any(|member| member.uid == uid))
     }
 
+    /// Returns whether an instance or volume is being sent to another host. Its own host does nothing else for it meanwhile.
+    pub fn is_transferring(&self, member: &Object) -> bool {
+        let migration = member.incoming().and_then(|incoming| self.by_uid(incoming.migration)?.migration());
+        migration.is_some_and(|detail| detail.progress.phase == MigrationPhase::Transferring)
+    }
+
     /// Returns whether `object` has moved away from `host` for good, so that a copy there is an orphan like any other.
     pub(crate) fn has_left(&self, object: &Object, host: &str) -> bool {
         self.core.version >= ClusterVersion::WITH_MIGRATIONS

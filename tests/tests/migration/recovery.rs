@@ -1,12 +1,48 @@
 //! Tests backups, exports, a rebuild and a clone of an instance that has moved.
 
+use std::path::Path;
+use std::process::Command;
+
 use rempart_api::{Kind, Urn};
-use rempart_tests::{WAIT_TIMEOUT, create_backup_target, instance, stdout_of, tenant_command, until};
+use rempart_tests::{Agent, WAIT_TIMEOUT, create_backup_target, instance, stdout_of, tenant_command, until};
 use serde_json::json;
 
 use super::connection::{checksum_command, checksum_of_records};
 use super::scenario::{NAME, Scenario, host, rempart};
 use crate::traffic::fixture::{Fixture, Guest};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_follows_its_guest_instead_of_holding_the_migration_up() {
+    // A slow backup is still running when the transfer begins.
+    let slow = |agent: &mut Agent, _: &Path| {
+        agent.environment.push(("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "1".to_owned()))
+    };
+    let mut scenario = Scenario::open(Fixture::open_with(1, slow).await, "le500", Some("safe")).await;
+    let target = create_backup_target(&scenario.fixture.operator, "main").await;
+    scenario.start_writing();
+    scenario.assert_undisturbed().await;
+    let (records, away) = (scenario.records, scenario.fixture.dir.path().join("away"));
+    std::fs::rename(target.path(), &away).expect("the target is gone");
+    rempart(&scenario.fixture, &format!("backup create late --instance {NAME} --no-wait"));
+    scenario.migrate(json!({})).await;
+    scenario.fixture.log_progress("the guest has moved although its backup fails");
+
+    // The backup counts as failing until a retry has succeeded, so the next migration interrupts that retry.
+    std::fs::rename(&away, target.path()).expect("the target is back");
+    until("the retry to store data", 2 * WAIT_TIMEOUT, || {
+        !stdout_of(Command::new("find").arg(target.path()).args(["-type", "f", "-size", "+20k"])).is_empty()
+    })
+    .await;
+    let source = scenario.guest.host;
+    scenario.migrate(json!({})).await;
+    let fixture = &scenario.fixture;
+    let log = fixture.hosts[source].daemon.as_ref().expect("it runs").log();
+    assert!(log.contains("a backup starts again"));
+    let backup = fixture.in_workspace(Kind::Backup, "late");
+    fixture.wait_for_status(&backup, "to be stored", |status| status["state"] == "active").await;
+    rempart(fixture, "backup restore late late --no-network --timeout 120");
+    check_copy(&scenario, &instance("late"), records).await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clone_gathers_its_volumes_from_two_hosts() {

@@ -1,10 +1,13 @@
 //! Keys that tenants hold. The first one that a volume is given is its key for life; any other is refused before a host sees it.
 
+use rempart_api::Kind;
+
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::UnlockCommand;
 use crate::object::Detail;
 use crate::refusal::{FieldError, Refusal};
+use crate::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn unlock(&mut self, command: &UnlockCommand) -> Outcome {
@@ -16,6 +19,14 @@ impl Tx {
                 "{urn} does not need to be unlocked: its SKU does not use customer-key encryption"
             )));
         };
+        let awaits_placement = volume.placement().is_none()
+            && self.state.core.version >= ClusterVersion::WITH_SAFE_DRAINS
+            && self.state.referrers(urn).any(|user| user.urn.kind() == Kind::Instance);
+        if awaits_placement {
+            return Err(Refusal::conflict(format!(
+                "{urn} is not on a host yet, because its instance is still pending; unlock it once the instance asks for the key"
+            )));
+        }
         if volume.placement().is_none() || volume.uid != command.uid {
             return Err(Refusal::conflict(format!(
                 "{urn} is not on a host yet; attach it to an instance, then unlock it"

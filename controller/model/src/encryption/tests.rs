@@ -89,6 +89,20 @@ fn instance_is_not_failed_while_unlocked_volume_provisions() {
 }
 
 #[test]
+fn volume_of_a_pending_instance_is_unlocked_later() {
+    let mut world = World::for_migrations();
+    put_sku(&mut world, "customer-key").unwrap();
+    world.created(&volume("new"), volume_spec(1));
+    world.created(&instance("new"), instance_with("new", json!({"zone": "b"})));
+    let unlock = crate::UnlockCommand {
+        urn: volume("new"),
+        uid: world.get(&volume("new")).uid,
+        key: Default::default(),
+    };
+    refused(world.apply(Command::Unlock(Box::new(unlock))), crate::RefusalClass::Conflict, "still pending");
+}
+
+#[test]
 fn first_customer_key_is_permanent_and_delete_needs_none() {
     use crate::{CustomerKey, RefusalClass, UnlockCommand};
     let unlock = |world: &mut World, name: &str, recipient: &str| {

@@ -20,10 +20,19 @@ pub(super) fn explain(state: &State, object: &Object, own: Option<Explanation>) 
     if own.as_ref().is_some_and(|own| !REPLACED.contains(&own.reason.as_str())) {
         return own;
     }
-    let Some(name) = state.locked_volume(object).map(|volume| volume.urn.name()) else { return own };
+    state.locked_volume(object).map(request_key).or(own)
+}
+
+/// Returns the request for a volume's key, if work on that volume waits for it.
+pub(super) fn explain_obstacle(volume: &Object) -> Option<Explanation> {
+    volume.work()?.observed().obstacle()?.awaits_key().then(|| request_key(volume))
+}
+
+fn request_key(volume: &Object) -> Explanation {
+    let name = volume.urn.name();
     let message = format!(
         "Volume {name} is locked. A running guest keeps its access, but starts, snapshots, backups and moves to another host need \
          your key. Unlock it: rempart volume unlock {name} --key-file FILE"
     );
-    Some(Explanation::new("VolumeLocked", message.clone(), message))
+    Explanation::new("VolumeLocked", message.clone(), message)
 }

@@ -76,6 +76,9 @@ pub(super) fn explain_member(state: &State, object: &Object) -> Option<Explanati
         "The instance will be moved to a host with capacity for its new size, and resized there."
     };
     let subject = state.by_uid(spec.resource.parse().ok()?)?;
+    if let Some(locked) = super::locked::explain_obstacle(subject) {
+        return Some(locked);
+    }
     let target = || MigrationPlan::of(state, subject, &spec, cause).and_then(|plan| plan.choose());
     let (message, detail) = match name_of(subject).ok_or_else(target) {
         Ok(migration) => (message.to_owned(), format!("See {migration}.")),

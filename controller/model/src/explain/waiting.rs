@@ -68,6 +68,9 @@ fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> 
             return Explanation::new("NoHost", message.clone(), message);
         }
         GatherStep::Blocked { volume, why } => {
+            if let Some(locked) = super::locked::explain_obstacle(volume) {
+                return locked;
+            }
             let message = format!(
                 "Volume {} cannot be moved to a host that can run the instance. It will be moved as soon as that is possible; \
                  check the volume's state, or contact the operator.",

@@ -103,11 +103,11 @@ impl<'a> MigrationPlan<'a> {
             _ => vec![subject],
         };
         check_source(state, source)?;
-        std::iter::once(subject).chain(volumes.iter().copied()).try_for_each(check_member)?;
-        let live = is_on(subject) && !spec.cold;
         if is_on(subject) {
             check_unlocked(state, subject)?;
         }
+        std::iter::once(subject).chain(volumes.iter().copied()).try_for_each(check_member)?;
+        let live = is_on(subject) && !spec.cold;
         if let Some(volume) = state.held_volume(subject)
             && live
             && state.core.version >= ClusterVersion::WITH_SAFE_DRAINS

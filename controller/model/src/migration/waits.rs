@@ -114,11 +114,11 @@ impl State {
         let will_stop = detail.guest.is_some() && !progress.live && progress.phase < MigrationPhase::Stopping;
         let mut members =
             self.members_of(detail).filter(|member| !will_stop || self.held_volume(member).is_none());
-        members.find_map(|member| self.work_on(member)).map(TransferBlocker::Work)
+        members.find_map(|member| self.work_on(member, detail)).map(TransferBlocker::Work)
     }
 
     /// Returns the object whose work on `member` must end on the current host.
-    fn work_on<'a>(&'a self, member: &'a Object) -> Option<&'a Object> {
+    fn work_on<'a>(&'a self, member: &'a Object, detail: &MigrationDetail) -> Option<&'a Object> {
         match &member.detail {
             Detail::Instance(instance) if !is_settled(instance) => return Some(member),
             Detail::Volume(volume) if !volume.work.is_done() => return Some(member),
@@ -128,9 +128,17 @@ impl State {
             }
             _ => {}
         }
+        // A backup's snapshot moves with its volume, so the target can store it. That wastes the source's work, so the migration waits,
+        // but not for a failing backup, nor while its guest is off. Agents of 0.3.0 would keep storing it beside the target.
+        let can_follow = |backup: &Object| {
+            self.runs_preflight(&detail.progress.source)
+                && (detail.progress.phase == MigrationPhase::Stopping
+                    || TransferBlocker::Work(backup).is_stalled(self))
+        };
         // A snapshot that is not taken yet can be taken on either host.
         let reader = self.referrers(&member.urn).find_map(|user| match &user.detail {
             Detail::Snapshot(snapshot) if snapshot.restore.is_none() => self.pending_clone_of(user),
+            Detail::Backup(_) if can_follow(user) => None,
             _ => user.is_copy_in_flight().then_some(user),
         });
         reader.map(|reader| &**reader)

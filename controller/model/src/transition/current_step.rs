@@ -29,16 +29,12 @@ pub struct CurrentStep {
 pub fn current_step(state: &State, object: &Object) -> Option<CurrentStep> {
     let own = own_step(state, object)?;
     // A host does nothing else for the members of a migration, so the steps' own deadlines must not run.
-    let is_transferring = |member: &Object| {
-        let migration = member.incoming().and_then(|incoming| state.by_uid(incoming.migration)?.migration());
-        migration.is_some_and(|detail| detail.progress.phase == MigrationPhase::Transferring)
-    };
     let captured = if let Detail::Image(image) = &object.detail { image.source } else { None };
     let mut volumes = object.snapshot_volumes().iter().map(|member| member.uid).chain(captured);
     let is_held = own.step.info().owner == super::StepOwner::Agent
         && own.step != Step::Failing
-        && (is_transferring(object)
-            || volumes.any(|uid| state.by_uid(uid).is_some_and(|volume| is_transferring(volume))));
+        && (state.is_transferring(object)
+            || volumes.any(|uid| state.by_uid(uid).is_some_and(|volume| state.is_transferring(volume))));
     Some(if is_held { CurrentStep { step: Step::AwaitingMigration, ..own } } else { own })
 }
 

@@ -120,6 +120,22 @@ fn volume_that_cannot_move_is_named() {
 }
 
 #[test]
+fn volume_that_needs_its_key_to_move_asks_for_it() {
+    let mut world = World::scattered();
+    world.host_action("h2", HostAction::Cordon).unwrap();
+    world.updated(&volume("large"), volume_spec(6));
+    let mut reports = world.converged_reports("h2");
+    for report in &mut reports {
+        if let crate::ObjectReport::Volume(volume) = report {
+            volume.failure = failure("VolumeLocked");
+        }
+    }
+    world.send_report("h2", reports);
+    world.request_instance("large", &[]);
+    world.assert_tenant_reads("VolumeLocked", "rempart volume unlock large");
+}
+
+#[test]
 fn volume_in_another_zone_is_named() {
     let mut world = World::scattered();
     world.join("h3", "b", migrating_host());

@@ -82,18 +82,39 @@ fn queued_migration_is_listed_as_waiting_and_fails_once_the_work_stalls() {
 
 #[test]
 fn migration_waits_for_a_backup_only_while_that_works() {
-    let mut world = World::migrating(Preparing);
+    for agent in ["0.3.0", "0.4.0"] {
+        let mut world = World::migrating(Preparing);
+        world.change_host("h1", |host| host.agent_version = agent.into());
+        let backup = in_workspace(Kind::Backup, "b");
+        world.created(&backup, json!({"instanceRef": "instances/vm"}));
+        world.settle();
+        assert_eq!(world.limit_of(&migration("m")), 6 * 3600);
+        let event = crate::BackupEvent::Failed(failure("TargetUnreachable").unwrap());
+        world.done(Command::Backup(crate::BackupCommand {
+            host: "h1".into(),
+            backup: world.get(&backup).uid,
+            event,
+        }));
+        world.settle();
+        if agent == "0.3.0" {
+            assert!(world.time_out().ends_with("backups/b"));
+        } else {
+            world.assert_runs_on(&vm(), "h2");
+        }
+    }
+}
+
+#[test]
+fn backup_does_not_keep_a_guest_off() {
+    let mut world = World::migrating(Stopping);
     let backup = in_workspace(Kind::Backup, "b");
     world.created(&backup, json!({"instanceRef": "instances/vm"}));
     world.settle();
-    assert_eq!(world.limit_of(&migration("m")), 6 * 3600);
-    let event = crate::BackupEvent::Failed(failure("TargetUnreachable").unwrap());
-    world.done(Command::Backup(crate::BackupCommand {
-        host: "h1".into(),
-        backup: world.get(&backup).uid,
-        event,
-    }));
-    assert!(world.time_out().ends_with("backups/b"));
+    world.assert_runs_on(&vm(), "h2");
+    assert_eq!(
+        crate::backup_task(&world.state, world.get(&backup)),
+        Some((crate::BackupTask::Store, Some("h2")))
+    );
 }
 
 #[test]
