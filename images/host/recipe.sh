@@ -8,6 +8,8 @@ PACKAGES+=(
     apparmor libvirt-daemon-system libvirt-clients
     qemu-system-x86 qemu-utils ovmf nftables
     postgresql-15
+    # For a storage pool that the servers share.
+    nfs-kernel-server
 )
 # Space for nested guests.
 SPARE_MIB=1500

@@ -13,11 +13,15 @@ pub fn has_own_mounts() -> bool {
     is_unshared(&["--mount", "--propagation", "private"])
 }
 
-/// Like [`has_own_mounts`], for a network namespace. Its loopback device is down.
+/// Like [`has_own_mounts`], for a network namespace. Its loopback device is down, and it reaches no package mirror, so `prepare`
+/// runs beforehand, outside it.
 ///
 /// # Panics
 /// When the test fails there.
-pub fn has_own_network() -> bool {
+pub fn has_own_network(prepare: impl FnOnce()) -> bool {
+    if std::env::var_os(IN_NAMESPACE_VARIABLE).is_none() {
+        prepare();
+    }
     is_unshared(&["--net"])
 }
 

@@ -83,7 +83,14 @@ impl StoragePool {
     fn id(&self) -> io::Result<Uuid> {
         let (volumes, file) = (self.volumes_dir(), self.directory.join("id"));
         rustix::fs::access(&volumes, Access::WRITE_OK).map_err(|errno| {
-            let hint = "check that the pool is mounted and writable; a new pool needs that directory";
+            let hint = match errno {
+                // Only a file server can deny root this permission.
+                rustix::io::Errno::ACCESS => {
+                    "if this is an NFS export with root_squash, set its anonuid and anongid to those of libvirt-qemu, and make that \
+                     user the owner of the pool's directories"
+                }
+                _ => "check that the pool is mounted and writable; a new pool needs that directory",
+            };
             io::Error::other(format!("{}: {errno}; {hint}", volumes.display()))
         })?;
         let read = || {

@@ -8,6 +8,7 @@
 //! here, and after a crash behind it, the guest has executed nothing that the target lacks.
 
 use super::channel::{Cancelled, Layout, Purpose};
+use super::cpu_check::CpuCheck;
 use super::libvirt_paths::MigrationSocket;
 use super::mirror::{Mirror, MirrorTarget};
 use super::relay::{self, TargetComplete};
@@ -43,6 +44,20 @@ pub(super) enum Event {
     Ended(Result<(), HypervisorError>),
 }
 
+/// The link between a transfer and the relay of its control connection.
+#[derive(Clone)]
+pub(super) struct ControlLink {
+    events: mpsc::Sender<Event>,
+    cpu_check: CpuCheck,
+}
+
+impl ControlLink {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Event>) {
+        let (events, receiver) = mpsc::channel();
+        (Self { events, cpu_check: CpuCheck::default() }, receiver)
+    }
+}
+
 impl Migrations {
     pub(super) fn send_guest(
         self: &Arc<Self>,
@@ -59,11 +74,11 @@ impl Migrations {
             .qemu(instance)?
             .ok_or_else(|| MigrationError::Other("the guest has stopped".to_owned()))?;
         let definition = self.definition_on_target(guest, mirror, layout)?;
-        let (events, event) = mpsc::channel();
+        let (link, event) = ControlLink::new();
         libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         let mut relays = JoinSet::new();
         let mut listen = |purpose| {
-            let socket = self.start_relay(migration, instance, purpose, &mut relays, events.clone());
+            let socket = self.start_relay(migration, instance, purpose, &mut relays, link.clone());
             socket.map(|socket| socket.libvirt_path)
         };
         let request = SendRequest {
@@ -79,9 +94,10 @@ impl Migrations {
         let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
         migrator.allow_pause(instance, pause_ms)?;
         let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
-        std::thread::Builder::new()
-            .name("migration".to_owned())
-            .spawn(move || events.send(Event::Ended(migrator.send(instance, &request))).is_ok())?;
+        std::thread::Builder::new().name("migration".to_owned()).spawn(move || {
+            let outcome = link.cpu_check.run(|| migrator.send(instance, &request));
+            _ = link.events.send(Event::Ended(outcome));
+        })?;
         std::thread::scope(|scope| {
             let (_watching, ended) = mpsc::channel();
             let watcher =
@@ -214,12 +230,12 @@ impl Migrations {
         instance: Uuid,
         purpose: Purpose,
         relays: &mut JoinSet<()>,
-        events: mpsc::Sender<Event>,
+        link: ControlLink,
     ) -> Result<MigrationSocket> {
         let socket = self.socket(migration, instance, purpose);
         let listener = socket.bind(self.context.migrator.qemu_owner()?)?;
         listener.set_nonblocking(true)?;
-        relays.spawn_on(self.clone().relay(migration.clone(), purpose, listener, events), &self.runtime);
+        relays.spawn_on(self.clone().relay(migration.clone(), purpose, listener, link), &self.runtime);
         Ok(socket)
     }
 
@@ -229,18 +245,18 @@ impl Migrations {
         migration: Migration,
         purpose: Purpose,
         listener: std::os::unix::net::UnixListener,
-        events: mpsc::Sender<Event>,
+        link: ControlLink,
     ) {
         let Ok(listener) = tokio::net::UnixListener::from_std(listener) else { return };
         let mut connections = JoinSet::new();
         while let Ok((local, _)) = listener.accept().await {
-            let (migrations, migration, events) = (self.clone(), migration.clone(), events.clone());
+            let (migrations, migration, link) = (self.clone(), migration.clone(), link.clone());
             connections.spawn(async move {
                 let open = move || migrations.open(&migration, purpose, migrations.cancelled(migration.uid));
                 let relayed = match tokio::task::spawn_blocking(open).await {
                     Ok(Ok(peer)) if purpose == Purpose::Control => {
-                        relay::control(local, peer.stream, |complete| {
-                            drop(events.send(Event::Complete(complete)))
+                        relay::control(local, peer.stream, &link.cpu_check, |complete| {
+                            drop(link.events.send(Event::Complete(complete)))
                         })
                         .await
                     }

@@ -4,11 +4,12 @@
 //! its [`MirrorTarget`] when a connection is opened, so a migration that cannot work is refused before the guest has any overlay.
 
 use super::channel::Purpose;
+use super::live::ControlLink;
 use super::{MigrationError, Migrations, Result};
 use crate::desired::migration::Migration;
 use crate::vm::GuestDisk;
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use tokio::task::JoinSet;
 
 /// The overlays of a running guest, which QEMU mirrors to the target.
@@ -53,7 +54,7 @@ impl Migrations {
         let (migrator, mut relays) = (&self.context.migrator, JoinSet::new());
         self.context.libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
         let socket =
-            self.start_relay(migration, instance, Purpose::Control, &mut relays, mpsc::channel().0)?;
+            self.start_relay(migration, instance, Purpose::Control, &mut relays, ControlLink::new().0)?;
         if socket.by_short_path(|path| Ok(migrator.peer_uses_apparmor(path)))?? {
             return Err(MigrationError::AgentTooOld("target"));
         }

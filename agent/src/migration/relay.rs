@@ -5,6 +5,7 @@
 //! own QEMU. The handover happens in between. libvirt's framing and procedure numbers are part of its stable wire protocol.
 
 use super::channel::Stream;
+use super::cpu_check::CpuCheck;
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,7 +19,9 @@ const MAX_MESSAGE_BYTES: u32 = 32 << 20;
 /// Size of a message's length, program, version, procedure, type, serial and status.
 const HEADER_BYTES: u32 = 28;
 const REMOTE_PROGRAM: u32 = 0x2000_8086;
+const MIGRATE_PREPARE3_PARAMS: u32 = 303;
 const MIGRATE_FINISH3_PARAMS: u32 = 306;
+const CALL: u32 = 0;
 const REPLY: u32 = 1;
 const OK: u32 = 0;
 
@@ -53,14 +56,25 @@ pub(super) async fn bytes(mut local: UnixStream, mut peer: Box<dyn Stream>) -> i
 pub(super) async fn control(
     mut local: UnixStream,
     peer: Box<dyn Stream>,
+    cpu_check: &CpuCheck,
     complete: impl Fn(TargetComplete),
 ) -> io::Result<()> {
     let client = local.as_fd().try_clone_to_owned()?;
     let ((mut calls, mut to_client), (mut replies, mut to_target)) = (local.split(), tokio::io::split(peer));
+    let calling = async {
+        loop {
+            let mut message = read_message(&mut calls).await?;
+            if has_header(&message, MIGRATE_PREPARE3_PARAMS, CALL) {
+                cpu_check.edit_prepare_call(&mut message);
+            }
+            to_target.write_all(&message).await?;
+            to_target.flush().await?;
+        }
+    };
     let replying = async {
         loop {
             let message = read_message(&mut replies).await?;
-            if is_finish_reply(&message) {
+            if has_header(&message, MIGRATE_FINISH3_PARAMS, REPLY) {
                 let (forward, forwarded) = oneshot::channel();
                 complete(TargetComplete { client: client.try_clone()?, forward });
                 forwarded.await.map_err(|_| io::Error::other("the handover was abandoned"))?;
@@ -69,7 +83,7 @@ pub(super) async fn control(
         }
     };
     tokio::select! {
-        ended = tokio::io::copy(&mut calls, &mut to_target) => ended.map(drop),
+        ended = calling => ended,
         ended = replying => ended,
     }
 }
@@ -77,7 +91,7 @@ pub(super) async fn control(
 async fn read_message(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
     if !(HEADER_BYTES..=MAX_MESSAGE_BYTES).contains(&length) {
-        return Err(io::Error::other("the target does not speak libvirt's protocol"));
+        return Err(io::Error::other("the peer does not speak libvirt's protocol"));
     }
     let mut message = vec![0; length as usize];
     message[..4].copy_from_slice(&length.to_be_bytes());
@@ -85,8 +99,9 @@ async fn read_message(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u
     Ok(message)
 }
 
-fn is_finish_reply(message: &[u8]) -> bool {
+/// Returns whether `message` is a call, or a successful reply, of `procedure`.
+fn has_header(message: &[u8], procedure: u32, message_type: u32) -> bool {
     let (words, _) = message.as_chunks::<4>();
     let word = |position: usize| words.get(position).copied().map(u32::from_be_bytes);
-    [1, 3, 4, 6].map(word) == [REMOTE_PROGRAM, MIGRATE_FINISH3_PARAMS, REPLY, OK].map(Some)
+    [1, 3, 4, 6].map(word) == [REMOTE_PROGRAM, procedure, message_type, OK].map(Some)
 }

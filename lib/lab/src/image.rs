@@ -34,17 +34,19 @@ pub fn sha256_of(bytes: &[u8]) -> String {
 /// # Errors
 /// If the build fails; the error includes the output of `images/build`.
 pub fn built_image(name: &str) -> anyhow::Result<PathBuf> {
-    let cache = std::env::var_os("REMPART_IMAGE_CACHE")
-        .map_or_else(|| "/var/cache/rempart/images".into(), PathBuf::from);
-    let output = Command::new(repository().join("images/build"))
-        .arg(name)
-        .env("REMPART_IMAGE_CACHE", &cache)
-        .output()
-        .context("running images/build")?;
+    let output =
+        Command::new(repository().join("images/build")).arg(name).output().context("running images/build")?;
     if !output.status.success() {
         bail!("images/build {name} failed:\n{}", String::from_utf8_lossy(&output.stderr));
     }
-    Ok(cache.join(format!("{name}.qcow2")))
+    Ok(cached_image(name))
+}
+
+/// Returns the path at which [`built_image`] leaves an image.
+pub fn cached_image(name: &str) -> PathBuf {
+    let cache = std::env::var_os("REMPART_IMAGE_CACHE")
+        .map_or_else(|| "/var/cache/rempart/images".into(), PathBuf::from);
+    cache.join(format!("{name}.qcow2"))
 }
 
 /// Builds `tiny` if it is not in the cache.

@@ -1,22 +1,27 @@
 //! Tests that drains stop no guest for a move that cannot work, and that the CLI reports every guest that ends up off.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use rempart_tests::{binary, instance, stdout_of, tenant_command, volume};
+use rempart_tests::{WAIT_TIMEOUT, binary, instance, stdout_of, tenant_command, until, volume};
 use serde_json::{Value, json};
 
 use super::scenario::{NAME, Scenario, host, rempart};
 use crate::traffic::fixture::Fixture;
 
-/// Runs `rempart` as the operator, with `HOST` for the guest's host, and checks its exit code and its notes.
-#[track_caller]
-fn operate(scenario: &Scenario, line: &str, code: i32, expected: &[&str]) {
+/// Returns `rempart` as the operator, with `HOST` for the guest's host.
+fn operator_command(scenario: &Scenario, line: &str) -> Command {
     let (fixture, line) = (&scenario.fixture, line.replace("HOST", host(scenario.guest.host).name()));
     let mut command = tenant_command(&fixture.cluster, fixture.dir.path(), &line);
     command.env("REMPART_TOKEN", fixture.cluster.layout.token("operator").expect("a token"));
-    let output = command.output().expect("it runs");
+    command
+}
+
+/// Runs an [`operator_command`], and checks its exit code and its notes.
+#[track_caller]
+fn operate(scenario: &Scenario, line: &str, code: i32, expected: &[&str]) {
+    let output = operator_command(scenario, line).output().expect("it runs");
     let notes = String::from_utf8_lossy(&output.stderr);
-    fixture.log_progress(&format!("rempart {line}\n{notes}"));
+    scenario.fixture.log_progress(&format!("rempart {line}\n{notes}"));
     assert!(
         output.status.code() == Some(code) && expected.iter().all(|part| notes.contains(part)),
         "{}",
@@ -31,7 +36,7 @@ fn nft(rules: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closed_port_stops_no_guest_and_a_hung_guest_gets_the_fallback() {
     // The agents reach each other over loopback, so the firewall rule needs a network namespace of the test's own.
-    if !rempart_tests::has_own_network() {
+    if !rempart_tests::has_own_network(|| _ = rempart_tests::tiny_image().expect("the image is built")) {
         return;
     }
     stdout_of(Command::new("ip").args(["link", "set", "lo", "up"]));
@@ -89,6 +94,22 @@ async fn locked_volume_is_shown_and_never_leaves_a_guest_off_unreported() {
     operate(&scenario, update, 1, &["it could not move: volume data is locked", "left 1 guest off"]);
     rempart(&scenario.fixture, "volume unlock data --key-file key");
     scenario.reconnect().await;
+
+    // The source loses the key during the transfer, so the guest can start on neither host.
+    let mut migrate = operator_command(&scenario, "migrate acme/w/web --cold --bandwidth 1");
+    let migrate = migrate.stderr(Stdio::piped()).spawn().expect("it starts");
+    until("the transfer to begin", WAIT_TIMEOUT, || {
+        stdout_of(&mut operator_command(&scenario, "list migrations")).contains("transferring")
+    })
+    .await;
+    lock(&mut scenario).await;
+    let notes = String::from_utf8(migrate.wait_with_output().expect("it ends").stderr).expect("text");
+    assert!(notes.contains("its guest is off"), "{notes}");
+
+    // One key may accompany volumes that need it and volumes that do not.
+    scenario.fixture.put(&volume("plain"), json!({ "sizeGB": 1, "skuRef": "skus/le500" })).await;
+    rempart(&scenario.fixture, &format!("volume attach {NAME} plain data --key-file key --no-wait"));
+    scenario.wait_until_settled("on").await;
 }
 
 /// Restarts the agent of the guest's host, and waits until the volume and the instance report `VolumeLocked`.

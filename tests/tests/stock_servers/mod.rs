@@ -1,10 +1,13 @@
 //! Tests on two stock Debian servers with the agent's package, KVM, AppArmor and a QEMU that is not root. The hosts of the other tests
 //! have none of these, so every feature that touches QEMU, libvirt or the host adds its case here.
 //!
-//! The servers are emulated and take minutes to start, so all cases share one test: `make soak PART=stock-servers`.
+//! The servers are emulated and take minutes to start, so cases share a test where they can.
 
 pub(crate) mod emulator;
+mod guest;
 mod migration;
+mod nfs;
+mod releases;
 mod servers;
 
 use servers::{SERVERS, StockServers};
@@ -12,11 +15,28 @@ use servers::{SERVERS, StockServers};
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-servers"]
 async fn guests_work_under_kvm_and_apparmor() {
-    if !rempart_tests::has_own_network() {
-        return;
-    }
-    let servers = StockServers::start().await;
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     migration::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 15 minutes: make soak PART=stock-debian-13"]
+async fn guest_moves_between_debian_12_and_13() {
+    let Some(servers) = StockServers::start(["host", "host-13"]).await else { return };
+    releases::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-nfs"]
+async fn guest_moves_on_nfs_with_root_squash() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    nfs::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+fn assert_no_denials(servers: &StockServers) {
     for server in SERVERS {
         let journal = servers.on(server, "journalctl --no-pager --quiet _TRANSPORT=kernel _TRANSPORT=audit");
         assert!(journal.contains("apparmor=\"STATUS\""), "the journal has no message of AppArmor");

@@ -1,12 +1,15 @@
 //! Two emulated servers that run the agent's package, on a bridge in the test's network namespace. The controller runs natively,
 //! which saves minutes.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rempart_tests::{Daemon, binary, built_image, run, stdout_of, tiny_image, until, until_some};
+use rempart_tests::{
+    Daemon, binary, built_image, cached_image, has_own_network, run, stdout_of, tiny_image, until, until_some,
+};
 
 use super::emulator::emulator;
 
@@ -14,13 +17,8 @@ use super::emulator::emulator;
 pub(super) const SERVERS: [usize; 2] = [1, 2];
 const TIMEOUT: Duration = Duration::from_secs(900);
 
-const NETWORK: &str = "192.0.2";
+pub(super) const NETWORK: &str = "192.0.2";
 const CONTROLLER: &str = "192.0.2.254:7080";
-
-/// The emulated CPU lacks the flag `vme`, so libvirt lists no CPU model as usable, although guests run with Westmere.
-const OFFER_WESTMERE: &str = "virsh domcapabilities >/dev/null
-    sed -i \"/type='kvm' name='Westmere' /s/usable='no'/usable='yes'/\" /var/cache/libvirt/qemu/capabilities/*.xml
-    systemctl restart libvirtd";
 
 const RESOURCES: &str = "
 metadata: {kind: tenant, name: main}
@@ -41,16 +39,22 @@ pub(super) struct StockServers {
 }
 
 impl StockServers {
-    pub(super) async fn start() -> StockServers {
-        let image = built_image("host").expect("the image of the servers");
+    /// Starts the servers from these images: `host` is Debian 12, and `host-13` is Debian 13.
+    ///
+    /// The test runs again in a network namespace of its own, and only that run gets the servers.
+    pub(super) async fn start(images: [&str; 2]) -> Option<StockServers> {
+        let build = |name: &str| _ = built_image(name).expect("the image is built");
+        if !has_own_network(|| BTreeSet::from([images[0], images[1], "tiny"]).into_iter().for_each(build)) {
+            return None;
+        }
         let dir = tempfile::tempdir().expect("a directory");
         let mut servers = StockServers { daemons: Vec::new(), dir, started: Instant::now() };
         servers.run(&format!(
             "ssh-keygen -q -t ed25519 -N '' -f key; ip link set lo up; ip link add servers up type bridge
              ip address add {NETWORK}.254/24 dev servers"
         ));
-        for server in SERVERS {
-            servers.boot(server, &image);
+        for (server, image) in SERVERS.into_iter().zip(images) {
+            servers.boot(server, &cached_image(image));
         }
         servers.start_controller().await;
         let packages = crate::install::packages(&servers.dir.path().join("packages"));
@@ -69,7 +73,7 @@ impl StockServers {
             }
         });
         servers.log_progress("both servers have joined");
-        servers
+        Some(servers)
     }
 
     fn boot(&mut self, server: usize, image: &Path) {
@@ -117,7 +121,7 @@ impl StockServers {
         self.on(
             server,
             &format!(
-                "{OFFER_WESTMERE}; dpkg -i /root/agent.deb; (umask 077; echo {token} >/root/token)
+                "dpkg -i /root/agent.deb; (umask 077; echo {token} >/root/token)
              systemctl set-environment REMPART_AGENT_MIGRATION_PAUSE_MS=5000
              rempart-agent join --token-file /root/token --memory-mib 2048"
             ),
