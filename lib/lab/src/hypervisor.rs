@@ -60,6 +60,11 @@ impl Hypervisor {
         format!("qemu+unix:///system?socket={}/run/libvirt-sock", self.dir.display())
     }
 
+    /// Returns the directory that libvirtd and QEMU see as `/etc/libvirt`.
+    pub fn config_dir(&self) -> PathBuf {
+        self.dir.join("etc")
+    }
+
     /// Ends libvirtd; guests keep running.
     ///
     /// # Errors

@@ -1,10 +1,11 @@
-//! Measures live migrations, compared with `virsh migrate` of the same guest.
+//! Measures live migrations, compared with `virsh migrate --tls` of the same guest.
 
 #![allow(clippy::print_stdout)] // figures are printed
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use rempart_tests::{Qemu, WAIT_TIMEOUT};
+use rempart_tests::{Qemu, WAIT_TIMEOUT, stdout_of};
 use serde_json::json;
 
 use super::connection::Connection;
@@ -75,6 +76,20 @@ async fn measure(scenario: &mut Scenario, bandwidth: Option<u32>) -> [f64; 3] {
     median(&rounds)
 }
 
+/// Gives both hosts' QEMU the certificates for mutual TLS, which the agents use too.
+fn install_certificates(fixture: &Fixture) {
+    let script = r#"
+        issue() { openssl req -x509 -newkey rsa:2048 -nodes "$@"; }
+        issue -subj /CN=ca -keyout ca-key.pem -out ca-cert.pem
+        for role in server client; do
+            issue -subj /CN=$role -keyout $role-key.pem -out $role-cert.pem -CA ca-cert.pem -CAkey ca-key.pem \
+                -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:192.168.70.1,IP:192.168.70.2
+        done
+        cp ./*.pem "$1""#;
+    let [first, second] = [0, 1].map(|position| fixture.hosts[position].hypervisor.config_dir());
+    stdout_of(Command::new("sh").args(["-ec", script, "sh"]).arg(second).current_dir(first));
+}
+
 /// Returns the medians of the time and the pause with libvirt alone.
 fn measure_virsh(scenario: &mut Scenario, bandwidth: Option<u32>) -> [f64; 2] {
     // In effect unlimited, because libvirt would keep an earlier limit.
@@ -85,8 +100,17 @@ fn measure_virsh(scenario: &mut Scenario, bandwidth: Option<u32>) -> [f64; 2] {
         let ([source, target], hosts) = (copies(scenario, from), &scenario.fixture.hosts);
         let (uri, address) = (hosts[1 - from].hypervisor.uri(), format!("tcp://192.168.70.{}", 2 - from));
         let switch = time_switch(source, target);
-        let arguments =
-            ["migrate", "--live", "--p2p", "--unsafe", &bandwidth, &scenario.guest.uid, &uri, &address];
+        let arguments = [
+            "migrate",
+            "--live",
+            "--p2p",
+            "--unsafe",
+            "--tls",
+            &bandwidth,
+            &scenario.guest.uid,
+            &uri,
+            &address,
+        ];
         hosts[from].hypervisor.virsh(&arguments).expect("libvirt moves it");
         rounds.push(switch.join().expect("it moves"));
         scenario.guest.host = 1 - from;
@@ -113,14 +137,15 @@ async fn live_migration_compared_with_virsh() {
         shared.push(measure(&mut scenario, bandwidth).await);
     }
 
-    // Both hypervisors see the source's files, so libvirt alone can move the guest, in clear text.
+    // Both hypervisors see the source's files, so libvirt alone can move the guest.
+    install_certificates(&scenario.fixture);
     scenario.fixture.hosts.iter_mut().for_each(|host| host.daemon.take().expect("it runs").kill());
     for (bandwidth, [time, pause, silence]) in BANDWIDTHS.into_iter().zip(shared) {
         let [bare_time, bare_pause] = measure_virsh(&mut scenario, bandwidth);
         println!(
             "shared pool, MiB/s {bandwidth:?}: {time:.2} s, paused for {pause:.3} s, network silent for {silence:.3} s"
         );
-        println!("  virsh migrate: {bare_time:.2} s, paused for {bare_pause:.3} s");
+        println!("  virsh migrate --tls: {bare_time:.2} s, paused for {bare_pause:.3} s");
         println!("  {:.2} times the time, {:.2} times the pause", time / bare_time, pause / bare_pause);
     }
 }
