@@ -51,6 +51,8 @@ async fn blocked_drain_shows_its_reason(fixture: &Fixture, axe: &str) {
     browser.click("Hosts").await;
     browser.click("Drain").await;
     browser.sees("No guest is shut down").await;
+    // The dialog previews the drain.
+    browser.sees("there is no other host").await;
     browser.click("Drain").await;
     browser.sees("The drain is blocked").await;
     browser.sees("there is no other host").await;

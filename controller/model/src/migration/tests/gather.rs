@@ -195,3 +195,43 @@ fn other_operations_overlap_with_the_move() {
         assert!(world.state.in_flight().all(|object| object.urn.kind() == Kind::Host), "{number}");
     }
 }
+
+#[test]
+fn restored_control_plane_continues_wherever_the_volumes_are() {
+    // The backup is taken during the move. By the restore, `h2` has one volume, both, or also the guest.
+    let arrivals = [volume("large"), volume("small"), new()];
+    for (count, order) in (1..=3).flat_map(|count| [(count, ["h1", "h2"]), (count, ["h2", "h1"])]) {
+        let mut world = World::scattered();
+        world.request_instance("small", &["large"]);
+        world.lead();
+        world.restore_now();
+        let left: Vec<Urn> =
+            [vm(), volume("boot")].into_iter().chain((count == 1).then(|| volume("small"))).collect();
+        for host in order {
+            world.inventory(host, if host == "h2" { &arrivals[..count] } else { &left });
+        }
+        world.resume().unwrap();
+        world.clock += 600_000;
+        world.settle_and_place();
+        assert_eq!(world.get(&new()).status.state, Phase::Active, "{count} {order:?}");
+        assert!(arrivals.iter().all(|urn| world.host_of(urn) == world.host_of(&new())), "{count} {order:?}");
+        if count == 3 {
+            world.assert_runs_on(&new(), "h2");
+        }
+    }
+}
+
+#[test]
+fn target_that_fails_is_replaced() {
+    let mut world = World::scattered();
+    world.join("h3", "a", migrating_host());
+    world.host_action("h1", HostAction::Cordon).unwrap();
+    world.request_instance("small", &[]);
+    world.lead();
+    world.disconnect("h2");
+    world.settle();
+    world.clock += 600_000;
+    world.settle_and_place();
+    world.assert_runs_on(&new(), "h3");
+    assert_eq!(world.migrations()[0].target, "h2");
+}

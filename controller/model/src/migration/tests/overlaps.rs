@@ -274,3 +274,16 @@ fn backup_during_a_preflight_check_postpones_the_shutdown() {
     world.settle();
     assert_eq!((world.progress("m").phase, world.power_state(&vm()).as_str()), (Queued, "on"));
 }
+
+#[test]
+fn rebuild_is_refused_during_a_preflight_check_and_follows_a_cold_move() {
+    for (mut world, expected) in
+        [(World::checking(), Some(ErrorCode::Migrating)), (World::awaiting_restart(), None)]
+    {
+        let refusal = world.workflow(&vm(), "rebuild", json!({"image": "debian-12"})).err();
+        assert_eq!(refusal.map(|refusal| refusal.code), expected.map(Some));
+        world.settle();
+        world.assert_runs_on(&vm(), "h2");
+        assert_eq!((world.progress("m").phase, world.progress("m").failure), (Finished, None));
+    }
+}

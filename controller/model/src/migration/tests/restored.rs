@@ -4,12 +4,12 @@ use super::*;
 use crate::command::{CompareCommand, InventoryItem, InventoryKind, MovedVolume, ResumeCommand};
 
 impl World {
-    fn restore_now(&mut self) {
+    pub(super) fn restore_now(&mut self) {
         self.restore(&self.state.clone());
     }
 
     /// Reports the inventory of a host that has these objects, with running guests. Volumes on `h2` have moved there.
-    fn inventory(&mut self, host: &str, urns: &[Urn]) {
+    pub(super) fn inventory(&mut self, host: &str, urns: &[Urn]) {
         let item = |urn: &Urn| {
             let is_instance = urn.kind() == Kind::Instance;
             InventoryItem {
@@ -27,7 +27,7 @@ impl World {
         self.done(Command::Compare(Box::new(CompareCommand { host: host.into(), things })));
     }
 
-    fn resume(&mut self) -> Outcome {
+    pub(super) fn resume(&mut self) -> Outcome {
         self.apply(Command::Resume(ResumeCommand::default()))
     }
 }
