@@ -157,14 +157,19 @@ pub(super) async fn wait_until_drained(
     })
     .await?;
     drain.remaining.iter().for_each(|item| session.screen.note(&describe(item)));
-    if drain.running > 0 {
-        let guests = guests(drain.running);
-        return Err(Failure::failed(format!("{host} still runs {guests}")).next(next_step(drain.fallback)));
-    }
     let left_off = shown.take().iter().filter(|event| event.kind == DrainEventKind::GuestLeftOff).count();
     if left_off > 0 {
         return Err(Failure::failed(format!("the drain of {host} left {} off", guests(left_off as u64)))
-            .next("Remove the causes above, or repeat the command to continue regardless"));
+            .next(if drain.running > 0 {
+                "Do not reboot the host yet. Remove the causes above and repeat the command"
+            } else {
+                "Remove the causes above, or repeat the command to continue regardless"
+            }));
+    }
+    // This count includes the guests that a failed migration left off here, because they start as soon as they can.
+    if drain.running > 0 {
+        let guests = guests(drain.running);
+        return Err(Failure::failed(format!("{host} still runs {guests}")).next(next_step(drain.fallback)));
     }
     session.screen.note(&match drain.remaining.len() {
         0 => format!("{host} is drained and empty."),

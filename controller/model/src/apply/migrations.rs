@@ -24,8 +24,8 @@ use crate::refusal::Refusal;
 use crate::transition::{Step, current_step};
 use crate::version::ClusterVersion;
 
-/// Number of finished migrations that are kept.
-const MAX_FINISHED: usize = 500;
+/// Number of finished migrations that are kept. Unit tests need a minute to reach the real number.
+const MAX_FINISHED: usize = if cfg!(test) { 50 } else { 500 };
 const SOURCE_FENCED: &str = "its source failed and was fenced";
 
 impl Tx {
@@ -340,8 +340,18 @@ impl Tx {
         self.change_migration(uid, |detail| detail.progress.phase = MigrationPhase::Finished);
         let finished =
             self.state.of_kind(Kind::Migration).filter(|object| object.status.state != Phase::Creating);
-        let mut finished: Vec<_> =
-            finished.map(|object| (object.changed_index, object.urn.clone())).collect();
+        // A drain derives its decisions from its setbacks. If it forgot one, it could restart the same guest again.
+        let is_setback_of_drain = |object: &Object| {
+            let setback = object
+                .migration()
+                .filter(|detail| detail.guest.is_some() && detail.progress.failure.is_some());
+            let drain =
+                setback.and_then(|detail| self.state.host_detail(&detail.progress.source)?.drain.as_deref());
+            drain.is_some_and(|drain| object.created_at >= drain.since)
+        };
+        let mut finished: Vec<_> = finished
+            .map(|object| ((is_setback_of_drain(object), object.changed_index), object.urn.clone()))
+            .collect();
         finished.sort_unstable();
         for (_, urn) in finished.iter().rev().skip(MAX_FINISHED) {
             self.remove(urn);

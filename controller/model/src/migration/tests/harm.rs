@@ -192,3 +192,20 @@ fn shutdown_fallback_waits_out_a_short_failure_of_the_guest() {
     world.clock += 120_000;
     assert_eq!(world.lead(), 1);
 }
+
+#[test]
+fn drain_remembers_a_cancellation_however_many_migrations_follow() {
+    let mut world = World::for_migrations();
+    world.join("h3", "a", migrating_host());
+    let other = world.volume_on("h2", "other");
+    world.drain(DrainFallback::Cold);
+    world.migrate("m", &vm(), json!({})).unwrap();
+    world.cancel("m").unwrap();
+    world.settle();
+    for name in (0..50).map(|number| format!("other-{number}")) {
+        world.migrate(&name, &other, json!({})).unwrap();
+        world.cancel(&name).unwrap();
+        world.migration_event("h3", &name, MigrationEvent::Discarded);
+    }
+    assert_eq!((world.migrations().len(), world.lead()), (50, 0));
+}
