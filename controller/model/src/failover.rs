@@ -11,6 +11,7 @@
 
 mod capacity;
 mod evacuation;
+mod obstacle;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -86,6 +87,15 @@ impl State {
             Detail::Host(detail) => Some((host.urn.name(), &**detail)),
             _ => None,
         })
+    }
+
+    /// Returns the ids of a host's storage pools. A host omits the id of one that it cannot reach, but its volumes still have it.
+    pub fn pools_of_host(&self, host: &str) -> BTreeSet<Uuid> {
+        let reported = self.host_detail(host).into_iter().flat_map(|detail| &detail.report.pools);
+        reported
+            .filter_map(|pool| pool.id)
+            .chain(self.on_host(host).filter_map(|volume| volume.pool()?.id))
+            .collect()
     }
 
     /// Returns a host's fence.

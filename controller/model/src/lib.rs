@@ -97,7 +97,7 @@ pub use object::{
     BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange, PendingSize,
     SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
 };
-pub use object::{BlocklistEntry, Fence};
+pub use object::{BlocklistEntry, Fence, FenceObstacle};
 pub use occupancy::Allocation;
 pub use orphans::orphans;
 pub use permissions::{VerbSet, Visibility, system_roles};

@@ -34,6 +34,7 @@ pub use desired::{DesiredMigration, MigrationOrder};
 pub(crate) use drain::{is_left_by_drain, subjects};
 pub(crate) use drain_status::drain_events;
 pub use drain_status::drain_status;
+pub(crate) use due::storable;
 pub use due::{DueMigration, due_migrations};
 pub(crate) use gather::{GatherStep, failed_targets, gather_step};
 pub use plan::choose_target;

@@ -29,7 +29,7 @@ mod work;
 
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, TargetDetail};
 pub use cpu::{CpuFeatures, CpuModel};
-pub use fence::{BlocklistEntry, Fence};
+pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
@@ -385,6 +385,9 @@ pub struct HostDetail {
     /// Set from the start of a failover until the host is back and has no stale guests.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub fence: Option<Box<Fence>>,
+    /// The reason why the fencing of this outage makes no progress.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub fence_obstacle: Option<FenceObstacle>,
     /// Present if the spec has a BMC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bmc: Option<rempart_api::failover::BmcStatus>,

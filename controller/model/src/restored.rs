@@ -229,6 +229,7 @@ fn forget_host(object: &mut Object, restored_at: Timestamp) {
     let Detail::Host(host) = &mut object.detail else { return };
     // Old orders may have been carried out, and the objects may have returned since.
     host.orders.clear();
+    host.fence_obstacle = None;
     if host.reachable {
         (host.reachable, host.since) = (false, Some(restored_at));
         object.status.enter(Phase::Error, restored_at);

@@ -27,7 +27,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{BatchStep, Command, HostAction, HostCommand, ObjectReport};
+use crate::command::{BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport};
 use crate::kinds::Spec;
 
 /// A cluster version. Defaults to the first if absent from stored data.
@@ -130,6 +130,9 @@ impl ClusterVersion {
     /// The first with preflight checks, locked volumes, and migrations that time out or await the restart of their guest.
     pub const WITH_SAFE_DRAINS: ClusterVersion = ClusterVersion(5);
 
+    /// The first that records why an unreachable host is not fenced.
+    pub const WITH_FENCE_OBSTACLES: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -192,6 +195,9 @@ impl Command {
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {
                 ClusterVersion::WITH_SAFE_DRAINS
+            }
+            Self::Failover(command) if matches!(command.step, FailoverStep::Obstructed(..)) => {
+                ClusterVersion::WITH_FENCE_OBSTACLES
             }
             Self::Failover(_)
             | Self::Host(HostCommand {

@@ -14,7 +14,7 @@ use rempart_model::workflow::Secrets;
 use rempart_model::{Detail, FailoverStep, HostDetail, Object, PowerOffCause, Spec};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::failover::propose;
+use super::failover::{is_dead, propose};
 use super::liveness::Liveness;
 use crate::fleet::Fleet;
 use crate::raft::Node;
@@ -88,7 +88,9 @@ impl Bmcs<'_> {
         let (urn, name) = (host.urn.clone(), host.urn.name());
         let Detail::Host(detail) = &host.detail else { return (urn, CHECK_INTERVAL) };
         // The host may have been back since it was fenced.
-        if task == Task::PowerOff(PowerOffCause::UncoveredVolumes) && !self.liveness.is_dead(name).await {
+        if task == Task::PowerOff(PowerOffCause::UncoveredVolumes)
+            && !is_dead(self.node, self.replica, &self.liveness, name).await
+        {
             return (urn, Duration::ZERO);
         }
         let trouble = self.call(&host, detail, task).await.err();

@@ -6,11 +6,13 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use rempart_api::{Kind, Urn};
-use rempart_model::{Command, FailoverCommand, FailoverStep, Fence, HostDetail, evacuation_order};
+use rempart_model::{
+    Command, FailoverCommand, FailoverStep, Fence, FenceObstacle, HostDetail, evacuation_order,
+};
 use rempart_proto::agent::v1::{FencingAction, FencingRequest};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::liveness::Liveness;
+use super::liveness::{Liveness, Verdict};
 use crate::fleet::Fleet;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
@@ -69,7 +71,7 @@ impl Failovers<'_> {
     }
 
     async fn fence_if_dead(&self, host: &str) {
-        if !self.liveness.is_dead(host).await {
+        if !is_dead(self.node, self.replica, &self.liveness, host).await {
             return;
         }
         let changed_index =
@@ -90,18 +92,20 @@ impl Failovers<'_> {
                 ..FencingRequest::default()
             };
             let peers = self.liveness.peers(&self.replica.state(), host, |peer| peer.has_pool(*pool));
+            let mut outcome = Err("no other host has access to Ceph".to_owned());
             for peer in peers.iter().take_while(|_| !is_back()) {
-                match self.fleet.request_fencing(peer, request.clone(), CEPH_TIMEOUT).await {
-                    Some(Ok(())) => {
-                        self.propose(host, FailoverStep::Blocklisted { fence: fence.id, pool: *pool }).await;
-                        break;
-                    }
-                    outcome => tracing::warn!(
-                        host,
-                        peer,
-                        ?outcome,
-                        "failed to add the host to Ceph's blocklist; retrying"
-                    ),
+                let reply = self.fleet.request_fencing(peer, request.clone(), CEPH_TIMEOUT).await;
+                outcome = reply.unwrap_or_else(|| Err(format!("host {peer} did not reply in time")));
+                let Err(error) = &outcome else { break };
+                tracing::warn!(host, peer, error, "failed to add the host to Ceph's blocklist; retrying");
+            }
+            match outcome {
+                Ok(()) => {
+                    self.propose(host, FailoverStep::Blocklisted { fence: fence.id, pool: *pool }).await
+                }
+                Err(error) => {
+                    record_obstacle(self.node, self.replica, host, FenceObstacle::blocklist_failed(&error))
+                        .await
                 }
             }
         }
@@ -148,6 +152,23 @@ impl Failovers<'_> {
 
     async fn propose(&self, host: &str, step: FailoverStep) {
         propose(self.node, self.replica, host, step).await;
+    }
+}
+
+/// Returns whether a host's peers confirm that it is dead, and records the reason if they do not.
+pub(super) async fn is_dead(node: &Node, replica: &Replica, liveness: &Liveness<'_>, host: &str) -> bool {
+    match liveness.probe(host).await {
+        Verdict::Dead => return true,
+        Verdict::Unconfirmed(obstacle) => record_obstacle(node, replica, host, obstacle).await,
+        Verdict::NotSuspect => {}
+    }
+    false
+}
+
+async fn record_obstacle(node: &Node, replica: &Replica, host: &str, obstacle: FenceObstacle) {
+    let step = replica.state().obstacle_step(host, obstacle);
+    if let Some(step) = step {
+        propose(node, replica, host, step).await;
     }
 }
 

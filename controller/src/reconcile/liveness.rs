@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use rempart_model::{HostDetail, State};
+use rempart_model::{FenceObstacle, HostDetail, State};
 use rempart_proto::agent::v1::{FencingAction, FencingRequest};
 use tokio::time::Instant;
 
@@ -16,6 +16,16 @@ const SUSPECT_AFTER: Duration = HEARTBEAT_INTERVAL.saturating_mul(2);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Number of peers that probe a host, and that are tried in turn to blocklist it.
 const PEERS: usize = 3;
+
+/// The result of probing a host.
+pub(super) enum Verdict {
+    /// Neither the leader nor its peers reach the host, and nothing holds its failover back.
+    Dead,
+    /// The host is silent, but its peers have not confirmed that it is dead.
+    Unconfirmed(FenceObstacle),
+    /// The leader has heard from the host, or its failover is held.
+    NotSuspect,
+}
 
 /// One leadership's view of which hosts are alive.
 pub(super) struct Liveness<'a> {
@@ -35,15 +45,14 @@ impl<'a> Liveness<'a> {
         self.silence(host) >= SUSPECT_AFTER
     }
 
-    /// Returns whether neither the leader nor its peers reach a host, and nothing holds its failover back.
-    pub(super) async fn is_dead(&self, host: &str) -> bool {
+    /// Has the peers of a silent host probe it.
+    pub(super) async fn probe(&self, host: &str) -> Verdict {
         let state = self.replica.state();
         let suspect = state.hosts().find(|(name, _)| *name == host).filter(|_| self.is_suspect(&state, host));
-        let Some((_, detail)) = suspect else { return false };
+        let Some((_, detail)) = suspect else { return Verdict::NotSuspect };
         // Other hosts may have no route to its storage network, and could not take its instances either.
-        let peers = self.peers(&state, host, |peer| {
-            detail.report.pools.iter().filter_map(|pool| pool.id).any(|pool| peer.has_pool(pool))
-        });
+        let pools = state.pools_of_host(host);
+        let peers = self.peers(&state, host, |peer| pools.iter().any(|pool| peer.has_pool(*pool)));
         let request = FencingRequest {
             action: FencingAction::Probe.into(),
             addresses: detail.probe_addresses().iter().map(ToString::to_string).collect(),
@@ -52,13 +61,19 @@ impl<'a> Liveness<'a> {
         drop(state);
         let probes =
             peers.iter().map(|peer| self.fleet.request_fencing(peer, request.clone(), PROBE_TIMEOUT));
-        let verdicts: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
-        !verdicts.is_empty()
-            && verdicts.len() * 2 >= peers.len()
-            && verdicts.iter().all(Result::is_ok)
-            // A session that has not timed out yet would mark the host as reachable again.
-            && !self.fleet.is_connected(host)
-            && self.is_suspect(&self.replica.state(), host)
+        let replies: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
+        // A session that has not timed out yet would mark the host as reachable again.
+        if self.fleet.is_connected(host) || !self.is_suspect(&self.replica.state(), host) {
+            Verdict::NotSuspect
+        } else if peers.is_empty() {
+            Verdict::Unconfirmed(FenceObstacle::NoPeer)
+        } else if replies.iter().any(Result::is_err) {
+            Verdict::Unconfirmed(FenceObstacle::Responds)
+        } else if replies.len() * 2 < peers.len() {
+            Verdict::Unconfirmed(FenceObstacle::PeersSilent)
+        } else {
+            Verdict::Dead
+        }
     }
 
     /// Returns the other hosts that have been heard from most recently.

@@ -94,7 +94,9 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
                 FailoverStep::Evacuate { urn, recovery: true, .. } => ("recover", urn.to_string()),
                 FailoverStep::PoweredOff(_) => ("confirm-off", host),
                 FailoverStep::Lift => ("unfence", host),
-                FailoverStep::Lifted(_) | FailoverStep::BmcChecked { .. } => return None,
+                FailoverStep::Lifted(_) | FailoverStep::Obstructed(..) | FailoverStep::BmcChecked { .. } => {
+                    return None;
+                }
             }
         }
         Command::Migration(command) => match &**command {

@@ -129,6 +129,8 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         now.unix_ms() - since.unix_ms() >= LONG_WAIT_MS
     };
     let failover = failover_capacity(state);
+    let fence_obstacles: Vec<_> =
+        state.hosts().filter_map(|(host, _)| Some((host, state.fence_obstacle(host)?))).collect();
     let facts = findings::FindingInputs {
         now,
         list: &list,
@@ -136,6 +138,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         zones: &zones,
         pools: &pools,
         failover: &failover,
+        fence_obstacles: &fence_obstacles,
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),

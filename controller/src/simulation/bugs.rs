@@ -24,7 +24,7 @@ pub(super) const OF_MIGRATIONS: [&str; 3] =
 
 /// Bugs of failovers, each with a seed that finds it. Every ordinary test run verifies them.
 pub(super) const OF_FAILOVERS: [(&str, u64); 2] =
-    [("restart-before-the-proof", 6), ("lifted-under-a-stale-guest", 3)];
+    [("restart-before-the-proof", 5), ("lifted-under-a-stale-guest", 5)];
 
 /// Bugs that take several seeds to find.
 pub(super) const SLOW: [&str; 18] = [

@@ -4,6 +4,7 @@
 //! These runs have no client load, because one failover takes most of an ordinary run's time.
 
 mod agents;
+mod liveness;
 pub(super) mod sessions;
 
 use std::net::IpAddr;
@@ -55,11 +56,11 @@ fn ceph_address(host: &str) -> IpAddr {
 }
 
 /// Returns the Ceph pool as host `hN` reports it.
-pub(super) fn ceph_pool(host: &str) -> HostPool {
+pub(super) fn ceph_pool(host: &str, is_lost: bool) -> HostPool {
     HostPool {
         name: "ceph".into(),
-        id: Some(Uuid::from_u128(2)),
-        trouble: String::new(),
+        id: (!is_lost).then_some(Uuid::from_u128(2)),
+        trouble: if is_lost { "timed out" } else { "" }.to_owned(),
         disk: DiskUsage { size_mib: 1 << 20, free_mib: 1 << 20, ..DiskUsage::default() },
         ceph: Some(CephHealth::default()),
         client_addresses: vec![ceph_address(host)],
@@ -102,6 +103,7 @@ impl World {
         self.fencing.has_faults = false;
         injector.heal_all(self);
         self.log_event("healed");
+        self.check_dead_host_is_fenced();
         self.converge();
     }
 

@@ -70,6 +70,8 @@ pub(super) struct Host {
     migrations: MigrationRecords,
     supports_migrations: bool,
     pub(super) has_ceph: bool,
+    /// Whether its last check of Ceph has failed.
+    has_lost_ceph: bool,
     pub(super) outage: Option<Outage>,
     /// Whether Ceph refuses the host, so that its guests cannot write.
     pub(super) is_blocklisted: bool,
@@ -100,6 +102,7 @@ impl Host {
             migrations: MigrationRecords::default(),
             supports_migrations: false,
             has_ceph: false,
+            has_lost_ceph: false,
             outage: None,
             is_blocklisted: false,
             awaits_confirmation: false,
@@ -118,6 +121,11 @@ impl Host {
         (self.supports_migrations, self.is_known, self.waits_until_ms) = (true, false, None);
     }
 
+    /// Makes the host report that its checks of Ceph fail, or that they succeed again.
+    pub(super) fn set_ceph_lost(&mut self, is_lost: bool) {
+        (self.has_lost_ceph, self.is_known, self.waits_until_ms) = (is_lost, false, None);
+    }
+
     /// Returns whether the agent runs, with or without the controllers.
     pub(super) fn is_working(&self) -> bool {
         !matches!(self.outage, Some(Outage::PowerCut | Outage::Frozen))
@@ -125,7 +133,7 @@ impl Host {
 
     /// Returns the host's introduction. `uid` is used if the host is new.
     pub(super) fn hello(&self, uid: Uuid, now_ms: u64) -> HostSeen {
-        let pools = self.has_ceph.then(|| ceph_pool(&self.name)).into_iter().collect();
+        let pools = self.has_ceph.then(|| ceph_pool(&self.name, self.has_lost_ceph)).into_iter().collect();
         HostSeen {
             host: self.name.clone(),
             uid,

@@ -2,8 +2,9 @@
 
 use std::process::Command;
 
-use rempart_tests::run;
+use rempart_tests::{run, tenant_command};
 use rustix::process::Signal;
+use serde_json::Value;
 
 use super::site::{CEPH_SKU, Site};
 
@@ -86,6 +87,35 @@ async fn thawed_host_cannot_write_after_a_failover() {
     site.scenario.assert_undisturbed().await;
     assert_eq!(read(&mut site), "fresh");
     write_with_new_qemu(&site, frozen).expect("the fence is lifted");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_that_loses_ceph_before_it_dies_is_fenced() {
+    let mut site = Site::open(2, 1, CEPH_SKU, None).await;
+    let failed = site.scenario.guest.host;
+    site.write_records(5);
+    // The hosts must have no other storage pool in common, by which they would count as peers.
+    std::fs::remove_dir(site.scenario.fixture.dir.path().join("nas/volumes")).expect("it is empty");
+    let has_no_pool = |status: &Value| (0..2).all(|pool| status["host"]["pools"][pool]["id"].is_null());
+    (0..2).for_each(|position| site.set_storage_link(position, false));
+    for position in 0..2 {
+        site.wait_for_host(position, has_no_pool).await;
+    }
+    let cut = site.cut_power();
+
+    let reason = "is not fenced, because no other host has access to its storage pools";
+    site.wait_for_host(failed, |status| status.to_string().contains(reason)).await;
+    let fixture = &site.scenario.fixture;
+    for line in ["status".to_owned(), format!("host show h{}", failed + 1)] {
+        let mut command = tenant_command(&fixture.cluster, fixture.dir.path(), &line);
+        command.env("REMPART_TOKEN", fixture.cluster.layout.token("operator").expect("a token"));
+        let text = String::from_utf8(command.output().expect("it runs").stdout).expect("text");
+        assert!(text.contains(reason), "{line}: {text}");
+    }
+
+    site.set_storage_link(1 - failed, true);
+    site.wait_for_restart(cut).await;
+    site.assert_fenced(failed).await;
 }
 
 /// Returns a command line that writes and syncs a word of five letters.

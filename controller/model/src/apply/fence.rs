@@ -7,17 +7,24 @@ use rempart_api::{Kind, Urn};
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{FailoverCommand, FailoverStep, HostName, InstanceReport};
-use crate::object::{Detail, Fence, HostDetail};
+use crate::object::{Detail, Fence, FenceObstacle, HostDetail};
 use crate::refusal::Refusal;
 
 impl Tx {
     pub(super) fn failover(&mut self, FailoverCommand { host, step }: &FailoverCommand) -> Outcome {
         match step {
             FailoverStep::Fence(changed_index) => self.begin_fence(host, *changed_index)?,
-            FailoverStep::Blocklisted { fence: id, pool } => self.change_fence(host, |fence| {
-                let is_current = fence.id == *id;
-                if let Some(entry) = fence.blocklists.get_mut(pool).filter(|_| is_current) {
-                    entry.confirmed = true;
+            FailoverStep::Blocklisted { fence: id, pool } => self.change_host(host, |detail| {
+                let fence = detail.fence.as_mut().filter(|fence| fence.id == *id);
+                if let Some(entry) = fence.and_then(|fence| fence.blocklists.get_mut(pool)) {
+                    (entry.confirmed, detail.fence_obstacle) = (true, None);
+                }
+            }),
+            FailoverStep::Obstructed(since, obstacle) => self.change_host(host, |detail| {
+                // Retries must not fill the log, so Ceph's first error stays until the blocklist has accepted an entry.
+                let is_kept = matches!(detail.fence_obstacle, Some(FenceObstacle::BlocklistFailed(_)));
+                if !detail.reachable && detail.since == Some(*since) && !is_kept {
+                    detail.fence_obstacle = Some(obstacle.clone());
                 }
             }),
             FailoverStep::PoweredOff(since) => self.powered_off(host, *since)?,
@@ -51,7 +58,7 @@ impl Tx {
         }
         self.host_unreachable(&HostName { host: host.to_owned(), changed_index: None })?;
         let fence = self.new_fence(host);
-        self.change_host(host, |detail| detail.fence = Some(fence));
+        self.change_host(host, |detail| (detail.fence, detail.fence_obstacle) = (Some(fence), None));
         Ok(())
     }
 

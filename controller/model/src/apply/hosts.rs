@@ -139,7 +139,7 @@ impl Tx {
             host.since = Some(self.now);
         }
         let rebooted = !host.report.boot_id.is_empty() && host.report.boot_id != seen.report.boot_id;
-        host.reachable = true;
+        (host.reachable, host.fence_obstacle) = (true, None);
         if let Some(fence) = &mut host.fence {
             (fence.confirmed_by, fence.power_off, fence.recovering) = (None, false, false);
         }

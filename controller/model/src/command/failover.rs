@@ -4,6 +4,8 @@ use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::object::FenceObstacle;
+
 /// See [`super::Command::Failover`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -49,4 +51,6 @@ pub enum FailoverStep {
     Lift,
     /// The host has removed the blocklist entries of the fence with this id.
     Lifted(u64),
+    /// An attempt to fence the host has failed. Ignored unless the host has been unreachable since this time.
+    Obstructed(Timestamp, FenceObstacle),
 }

@@ -119,7 +119,10 @@ fn format_size(mib: u64) -> String {
 /// Explains the host object itself, for operators.
 pub(super) fn explain(state: &State, object: &Object, host: &HostDetail) -> Option<Explanation> {
     let name = object.urn.name();
-    let both = |reason, message: String| Some(Explanation::new(reason, message.clone(), message));
+    let both = |reason, mut message: String| {
+        message.extend(state.fence_obstacle(name).map(|obstacle| format!(" {}", obstacle.describe(name))));
+        Some(Explanation::new(reason, message.clone(), message))
+    };
     match host_state(object, host) {
         HostState::Revoked => both(
             "Revoked",

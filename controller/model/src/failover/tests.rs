@@ -1,6 +1,7 @@
 //! Tests of fencing and evacuation. `protocol` covers the orders of events.
 
 mod interruptions;
+mod obstacles;
 mod overlaps;
 mod power_off;
 mod protocol;

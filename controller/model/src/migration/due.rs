@@ -85,7 +85,7 @@ impl DueMigration {
 }
 
 /// Returns a reason, which may quote a host's error, in a form that is valid as an annotation.
-fn storable(reason: &str) -> String {
+pub(crate) fn storable(reason: &str) -> String {
     let kept = reason.char_indices().take_while(|(at, _)| *at < MAX_REASON_BYTES);
     kept.map(|(_, character)| if character.is_control() { ' ' } else { character }).collect()
 }

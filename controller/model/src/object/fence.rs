@@ -45,3 +45,17 @@ pub struct BlocklistEntry {
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub confirmed: bool,
 }
+
+/// The reason why the leader's last attempt to fence an unreachable host failed. Recorded from cluster version 5 on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum FenceObstacle {
+    /// Another host still reaches it.
+    Responds,
+    /// No connected host has access to its storage pools, so none can probe it.
+    NoPeer,
+    /// Too few of the hosts that were asked to probe it have replied.
+    PeersSilent,
+    /// It was not added to Ceph's blocklist, for this reason.
+    BlocklistFailed(String),
+}

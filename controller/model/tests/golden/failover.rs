@@ -67,3 +67,13 @@ pub(crate) fn rows(known: &[Object]) -> Vec<Object> {
     };
     samples.map(fenced).into()
 }
+
+pub(crate) fn commands_of_version_5() -> [Command; 4] {
+    use rempart_model::FenceObstacle::{BlocklistFailed, NoPeer, PeersSilent, Responds};
+    [Responds, NoPeer, PeersSilent, BlocklistFailed("timed out".into())].map(|obstacle| {
+        Command::Failover(Box::new(FailoverCommand {
+            host: "h1".into(),
+            step: FailoverStep::Obstructed(time(3), obstacle),
+        }))
+    })
+}

@@ -184,7 +184,7 @@ pub(crate) fn commands_of_version_5() -> Vec<Command> {
         snapshots: None,
         locked: true,
     };
-    let commands = vec![
+    let mut commands = vec![
         Command::Migration(Box::new(MigrationCommand::Report { host: "h1".into(), migrations })),
         Command::Migration(Box::new(MigrationCommand::ShutDownBecause(
             uuid(2),
@@ -194,6 +194,7 @@ pub(crate) fn commands_of_version_5() -> Vec<Command> {
         Command::Report(ReportCommand { host: "h1".into(), objects: vec![ObjectReport::Volume(locked)] }),
         host_seen(MigrationTraits { cpu_vendor: Some("GenuineIntel".into()), ..traits() }),
     ];
+    commands.extend(crate::failover::commands_of_version_5());
     assert!(commands.iter().all(|command| command.since().0 == 5));
     commands
 }

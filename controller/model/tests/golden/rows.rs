@@ -219,6 +219,7 @@ fn objects() -> Vec<Object> {
                     orders: BTreeMap::new(),
                     addresses: Default::default(),
                     traits: Default::default(),
+                    fence_obstacle: None,
                 })),
                 Kind::Nic => Detail::Nic(Box::new(NicDetail {
                     mac_requested: false,

@@ -90,6 +90,7 @@ pub(crate) fn event(step: &FailoverStep, changes: &[ObjectChange]) -> &'static s
         FailoverStep::Evacuate { .. } => "failed over",
         FailoverStep::PoweredOff(_) => "powered off",
         FailoverStep::BmcChecked { .. } => "BMC checked",
+        FailoverStep::Obstructed(..) => "fence obstructed",
         FailoverStep::Lift => "fence lifting",
         FailoverStep::Lifted(_) => "fence lifted",
     }

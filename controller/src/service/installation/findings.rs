@@ -26,6 +26,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) pools: &'a [PoolStatus],
     /// The ability to absorb the loss of a host.
     pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
+    /// The hosts that the leader fails to fence, each with the reason.
+    pub(super) fence_obstacles: &'a [(&'a str, &'a rempart_model::FenceObstacle)],
     pub(super) overdue: &'a [OverdueResource],
     /// Instances that have waited for a host for longer than a moment.
     pub(super) waiting_long: usize,

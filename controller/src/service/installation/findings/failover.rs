@@ -3,6 +3,7 @@
 use rempart_api::failover::{FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{HostState, HostStatus};
 use rempart_api::installation::{Finding, Urgency};
+use rempart_model::FenceObstacle;
 
 use super::{FindingInputs, add_finding, names};
 
@@ -18,6 +19,21 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
         }
     }
     check_holds(facts, findings);
+    for (host, obstacle) in facts.fence_obstacles {
+        let (urgency, next) = match obstacle {
+            // Its guests still run, so no failover is missing.
+            FenceObstacle::Responds => {
+                (Urgency::Note, "If this persists, check on the host: journalctl -u rempart-agent".to_owned())
+            }
+            _ => (
+                Urgency::Now,
+                format!(
+                    "If this persists, check Ceph, or power the host off and run: rempart host fence {host}"
+                ),
+            ),
+        };
+        add_finding(findings, urgency, "failover-held", obstacle.describe(host), next);
+    }
     if !facts.failover.unfenceable_hosts.is_empty() {
         let message = format!(
             "Hosts without an address of their own in Ceph are not fenced automatically: {}.",

@@ -100,6 +100,7 @@ impl Fixture {
         collect(&FindingInputs {
             pools: &self.pools,
             failover: &self.failover,
+            fence_obstacles: &[],
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
