@@ -5,6 +5,7 @@
 
 use rempart_api::compute::PowerState;
 use rempart_api::migration::MigrationPhase;
+use uuid::Uuid;
 
 use crate::apply::is_settled;
 use crate::object::{Detail, MigrationDetail, Object, OffCause, Preflight};
@@ -131,7 +132,10 @@ impl State {
         // A backup's snapshot moves with its volume, so the target can store it. That wastes the source's work, so the migration waits,
         // but not for a failing backup, nor while its guest is off. Agents of 0.3.0 would keep storing it beside the target.
         let can_follow = |backup: &Object| {
+            // One host stores all volumes of a backup, including one that has been detached since.
+            let is_member = |uid: Uuid| detail.members.iter().any(|member| member.uid == uid);
             self.runs_preflight(&detail.progress.source)
+                && backup.snapshot_volumes().iter().all(|volume| is_member(volume.uid))
                 && (detail.progress.phase == MigrationPhase::Stopping
                     || TransferBlocker::Work(backup).is_stalled(self))
         };

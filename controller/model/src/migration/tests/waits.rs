@@ -6,6 +6,15 @@ use super::*;
 use crate::drain_status;
 
 impl World {
+    fn fail_backup(&mut self, backup: &Urn) {
+        let event = crate::BackupEvent::Failed(failure("TargetUnreachable").unwrap());
+        self.done(Command::Backup(crate::BackupCommand {
+            host: "h1".into(),
+            backup: self.get(backup).uid,
+            event,
+        }));
+    }
+
     /// Returns a world in which the guest of `vm` does not release the detached volume `data`.
     fn with_hung_guest() -> World {
         let mut world = World::for_migrations();
@@ -89,12 +98,7 @@ fn migration_waits_for_a_backup_only_while_that_works() {
         world.created(&backup, json!({"instanceRef": "instances/vm"}));
         world.settle();
         assert_eq!(world.limit_of(&migration("m")), 6 * 3600);
-        let event = crate::BackupEvent::Failed(failure("TargetUnreachable").unwrap());
-        world.done(Command::Backup(crate::BackupCommand {
-            host: "h1".into(),
-            backup: world.get(&backup).uid,
-            event,
-        }));
+        world.fail_backup(&backup);
         world.settle();
         if agent == "0.3.0" {
             assert!(world.time_out().ends_with("backups/b"));
@@ -152,4 +156,25 @@ fn overdue_transfer_in_the_only_slot_is_named_for_the_other_guests() {
     world.expire(&migration("m"));
     let status = drain_status(&world.state, "h1").unwrap();
     assert!(status.settled && status.running == 2, "{status:?}");
+}
+
+#[test]
+fn failing_backup_keeps_its_volumes_on_one_host() {
+    for subject in [vm(), volume("data")] {
+        let mut world = World::for_migrations();
+        world.created(&volume("data"), volume_spec(1));
+        world.updated(&vm(), instance_with("boot", data_volumes(&["data"])));
+        world.instance_action(&vm(), InstanceAction::Stop).unwrap();
+        world.settle();
+        let backup = in_workspace(Kind::Backup, "b");
+        world.created(&backup, json!({"instanceRef": "instances/vm"}));
+        world.settle();
+        world.fail_backup(&backup);
+        world.updated(&vm(), instance_spec("boot"));
+        world.settle();
+        world.migrate("m", &subject, json!({})).unwrap();
+        world.settle();
+        assert_eq!(world.host_of(&volume("boot")), world.host_of(&volume("data")), "{subject}");
+        assert!(world.time_out().ends_with("backups/b"));
+    }
 }
