@@ -70,7 +70,7 @@ pub(crate) enum MigrationStep {
 
 impl Object {
     /// Returns whether this instance or volume is placed on `host`.
-    pub(crate) fn is_on_host(&self, host: &str) -> bool {
+    pub fn is_on_host(&self, host: &str) -> bool {
         self.placement().is_some_and(|placement| *placement.host == *host)
     }
 
@@ -138,8 +138,7 @@ impl State {
 
     /// Returns whether an object is a member of an unfinished migration. If so, both hosts may still have a copy of it.
     pub fn is_in_unfinished_migration(&self, uid: Uuid) -> bool {
-        let mut unfinished = self.migrations.iter().filter_map(|(_, urn)| self.get(urn)?.migration());
-        unfinished.any(|detail| detail.members.iter().any(|member| member.uid == uid))
+        self.unfinished_migrations().any(|(_, detail)| detail.members.iter().any(|member| member.uid == uid))
     }
 
     /// Returns whether an instance or volume is being sent to another host. Its own host does nothing else for it meanwhile.
@@ -280,6 +279,12 @@ impl State {
         (fits && object.incoming().is_none() && !object.is_deleting()).then_some(size)
     }
 
+    /// Returns each unfinished migration twice, because the index lists it under both hosts.
+    fn unfinished_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
+        let objects = self.migrations.iter().filter_map(|(_, urn)| self.get(urn));
+        objects.filter_map(|object| Some((object, object.migration()?)))
+    }
+
     /// Returns all migrations, including the finished ones.
     fn all_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
         self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)))
@@ -287,8 +292,9 @@ impl State {
 
     /// Returns whether a decided migration of this instance or volume can be expected to finish soon.
     pub(crate) fn is_finishing_migration(&self, subject: Uuid) -> bool {
-        self.attempts(subject).iter().any(|(migration, detail)| {
-            migration.status.state == Phase::Creating
+        self.unfinished_migrations().any(|(migration, detail)| {
+            detail.subject() == subject
+                && migration.status.state == Phase::Creating
                 && crate::overdue(self, migration).is_none()
                 && detail.loser().and_then(|host| self.host_detail(host)).is_some_and(|host| host.reachable)
         })

@@ -133,6 +133,11 @@ pub(crate) struct HostOffer<'a> {
 }
 
 impl HostOffer<'_> {
+    /// Returns the offer of the host with this name, if it exists.
+    pub(crate) fn named<'a>(state: &'a State, host: &str) -> Option<HostOffer<'a>> {
+        HostOffer::of(state.get(&Urn::global(Kind::Host, host))?)
+    }
+
     /// Returns the offer of `host`; `None` if the object is not a host.
     pub(crate) fn of(host: &Object) -> Option<HostOffer<'_>> {
         let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail) else { return None };

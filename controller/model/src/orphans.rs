@@ -33,7 +33,7 @@ pub fn orphans(state: &State) -> Orphans {
 }
 
 fn on_host(state: &State, host: &str, detail: &HostDetail) -> Vec<Orphan> {
-    let is_on_host = |object: &Object| object.placement().is_some_and(|placement| *placement.host == *host);
+    let is_on_host = |object: &Object| object.is_on_host(host);
     // An object bound to this host since the report is no orphan; the host's next report will drop it.
     let bound = |left: &&Leftover| state.by_uid(left.uid).is_some_and(|object| is_on_host(object));
     let left = detail.report.leftovers.iter().filter(|left| !bound(left));

@@ -222,9 +222,8 @@ pub(crate) fn takes_migration(
     host: &str,
     ignore_cordon: bool,
 ) -> Result<(), PlacementRule> {
-    let offer_of = |host: &str| HostOffer::of(state.get(&Urn::global(Kind::Host, host))?);
-    let source = subject.placement().and_then(|placement| offer_of(&placement.host));
-    let (source, offer) = source.zip(offer_of(host)).ok_or(PlacementRule::Unknown)?;
+    let source = subject.placement().and_then(|placement| HostOffer::named(state, &placement.host));
+    let (source, offer) = source.zip(HostOffer::named(state, host)).ok_or(PlacementRule::Unknown)?;
     let instance = if let Detail::Instance(instance) = &subject.detail { Some(instance) } else { None };
     let (vcpus, memory_mib) = instance.and_then(|instance| instance.largest_size()).unwrap_or_default();
     let demand = PlacementDemand {
@@ -261,7 +260,7 @@ pub fn choose(state: &State, instance: &Object) -> Option<String> {
 /// Like [`choose`], for a demand. Tries schedulable hosts starting with the emptiest, which usually fits.
 pub fn choose_for(state: &State, demand: &PlacementDemand) -> Option<String> {
     let fits = |host: &str| {
-        let offer = HostOffer::of(state.get(&Urn::global(Kind::Host, host))?)?;
+        let offer = HostOffer::named(state, host)?;
         check(state, demand, host, offer, state.allocated(host)).ok()?;
         Some(offer.connectivity.min(demand.connectivity))
     };
@@ -386,8 +385,7 @@ fn check(
 
 /// Returns whether `host` can give this many additional vCPUs and MiB of memory to one of its instances.
 pub(crate) fn has_capacity(state: &State, host: &str, (vcpus, memory_mib): (u32, u64)) -> bool {
-    let found = state.get(&Urn::global(Kind::Host, host));
-    let Some(offer) = found.and_then(|host| HostOffer::of(host)) else { return false };
+    let Some(offer) = HostOffer::named(state, host) else { return false };
     let allocated = state.allocated(host);
     // A request for no increase always fits, however full the host is.
     (vcpus == 0 || allocated.vcpus + u64::from(vcpus) <= offer.vcpus)

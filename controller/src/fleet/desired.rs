@@ -84,9 +84,7 @@ pub(super) fn delta(
     // A target that is told to take over gets the members with that order, whatever their last change was.
     let members = state.migrations_of(host).flat_map(|(_, migration)| &migration.members);
     let members = members.filter_map(|member| state.by_uid(member.uid));
-    local.extend(
-        members.filter(|member| member.placement().is_some_and(|placement| *placement.host == *host)),
-    );
+    local.extend(members.filter(|member| member.is_on_host(host)));
     remote.into_iter().for_each(|urn| sent.forget(urn));
     // In the same message as the objects and networks that depend on them.
     let migrations = changed_migrations(fleet, state, host, sent)?;
@@ -120,8 +118,7 @@ fn partition_by_host<'a>(
     let (mut local, mut remote) = (Vec::new(), Vec::new());
     // Networks are not placed on a host, and are sent separately.
     for urn in changed.iter().filter(|urn| urn.kind() != Kind::Network) {
-        let is_on_host =
-            |object: &&Arc<Object>| object.placement().is_some_and(|placement| *placement.host == *host);
+        let is_on_host = |object: &&Arc<Object>| object.is_on_host(host);
         match state.get(urn).filter(is_on_host) {
             Some(object) => local.push(object),
             None => remote.push(urn),

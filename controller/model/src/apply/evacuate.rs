@@ -29,8 +29,7 @@ impl Tx {
         recovery: bool,
     ) -> Result<(), Refusal> {
         let state = self.state.clone();
-        let subject =
-            state.get(urn).filter(|subject| subject.placement().is_some_and(|at| *at.host == *host));
+        let subject = state.get(urn).filter(|subject| subject.is_on_host(host));
         let evacuation = subject.and_then(|subject| Evacuation::due(&state, subject));
         let evacuation = evacuation.filter(|due| due.is_recovery == recovery).ok_or_else(stale_step)?;
         evacuation.verify(target).map_err(Refusal::conflict)?;

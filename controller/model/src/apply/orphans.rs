@@ -42,8 +42,7 @@ impl Tx {
     pub(super) fn release_from_host(&mut self, command: &ReleaseCommand) -> Outcome {
         let ReleaseCommand { host, uid } = command;
         let object = self.state.by_uid(*uid);
-        let object =
-            object.filter(|object| object.placement().is_some_and(|placement| *placement.host == **host));
+        let object = object.filter(|object| object.is_on_host(host));
         let Some(mut object) = object.map(|object| (**object).clone()) else {
             let message = format!("no resource with uid {uid} is bound to host {host}");
             return Err(Refusal::new(RefusalClass::NotFound, message));

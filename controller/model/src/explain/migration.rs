@@ -79,22 +79,22 @@ pub(super) fn explain_member(state: &State, object: &Object) -> Option<Explanati
     if let Some(locked) = super::locked::explain_obstacle(subject) {
         return Some(locked);
     }
-    let target = || MigrationPlan::of(state, subject, &spec, cause).and_then(|plan| plan.choose());
-    let (message, detail) = match name_of(subject).ok_or_else(target) {
-        Ok(migration) => (message.to_owned(), format!("See {migration}.")),
-        Err(Ok(host)) => (message.to_owned(), format!("The next attempt goes to host {host}.")),
-        Err(Err(why))
-            if cause == MigrationCause::Attachment && !state.is_finishing_migration(subject.uid) =>
-        {
+    let awaiting = |message: &str, detail: String| {
+        Some(Explanation::new("AwaitingMigration", message, format!("{message} {detail}")))
+    };
+    if let Some(migration) = name_of(subject) {
+        return awaiting(message, format!("See {migration}."));
+    }
+    match MigrationPlan::of(state, subject, &spec, cause).and_then(|plan| plan.choose()) {
+        Ok(host) => awaiting(message, format!("The next attempt goes to host {host}.")),
+        Err(why) if cause == MigrationCause::Attachment && !state.is_finishing_migration(subject.uid) => {
             let message = format!(
                 "Volume {} cannot be moved to the instance's host. It will be attached as soon as that is possible; check the \
                  volume's state, or detach it.",
                 subject.urn.name()
             );
-            (message, format!("Blocked: {why}."))
+            awaiting(&message, format!("Blocked: {why}."))
         }
-        Err(Err(why)) => (message.to_owned(), format!("Blocked: {why}.")),
-    };
-    let operator = format!("{message} {detail}");
-    Some(Explanation::new("AwaitingMigration", message, operator))
+        Err(why) => awaiting(message, format!("Blocked: {why}.")),
+    }
 }

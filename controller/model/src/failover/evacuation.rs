@@ -40,9 +40,8 @@ impl<'a> Evacuation<'a> {
     pub(crate) fn due(state: &'a State, subject: &'a Object) -> Option<Self> {
         let host = &*subject.placement()?.host;
         let is_recovering = state.fence_of(host)?.recovering;
-        let is_user_here = |user: &std::sync::Arc<Object>| {
-            user.urn.kind() == Kind::Instance && user.placement().is_some_and(|at| *at.host == *host)
-        };
+        let is_user_here =
+            |user: &std::sync::Arc<Object>| user.urn.kind() == Kind::Instance && user.is_on_host(host);
         let volumes = state.volumes_moving_with(subject);
         let is_recovery = state.failover_priority(subject) == FailoverPriority::Off;
         let is_due = (!is_recovery || is_recovering)

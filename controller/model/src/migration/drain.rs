@@ -41,7 +41,7 @@ pub(super) enum DrainAction<'a> {
 pub(crate) fn subjects<'a>(state: &'a State, host: &'a str) -> impl Iterator<Item = &'a Object> {
     let is_attached_here = move |volume: &Object| {
         let mut users = state.referrers(&volume.urn).filter(|user| user.urn.kind() == Kind::Instance);
-        users.any(|user| user.placement().is_some_and(|placement| *placement.host == *host))
+        users.any(|user| user.is_on_host(host))
     };
     state.on_host(host).map(|object| &**object).filter(move |object| !is_attached_here(object))
 }

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 
 use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationSpec};
-use rempart_api::{Kind, Phase, Urn};
+use rempart_api::{Kind, Phase};
 
 use super::MigrationPlan;
 use super::plan::check_source;
@@ -49,7 +49,7 @@ pub(crate) fn gather_step<'a>(state: &'a State, instance: &'a Object) -> Option<
         return None;
     }
     for volume in volumes.iter().filter(|volume| volume.pool().is_none()) {
-        let zone = HostOffer::of(state.get(&Urn::global(Kind::Host, &volume.placement()?.host))?)?.zone;
+        let zone = HostOffer::named(state, &volume.placement()?.host)?.zone;
         if zone != spec.zone.as_str() {
             return Some(GatherStep::OtherZone { volume, zone });
         }

@@ -50,12 +50,12 @@ pub struct BlocklistEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum FenceObstacle {
-    /// Another host still reaches it.
+    /// The host still responds to a peer's probe.
     Responds,
-    /// No connected host has access to its storage pools, so none can probe it.
+    /// No connected peer shares a storage pool with the host, so none can probe it.
     NoPeer,
-    /// Too few of the hosts that were asked to probe it have replied.
+    /// Fewer than half of the peers have replied to the probe request.
     PeersSilent,
-    /// It was not added to Ceph's blocklist, for this reason.
+    /// Blocklisting the host in Ceph failed with this error.
     BlocklistFailed(String),
 }

@@ -1,6 +1,6 @@
 //! The hosts that could run a new instance if its volumes were moved there. `crate::migration::gather` moves them.
 
-use rempart_api::{Kind, Urn};
+use rempart_api::Kind;
 
 use super::{Connectivity, PlacementDemand, PlacementRule, PlacementVerdict, check, size};
 use crate::object::Object;
@@ -46,8 +46,7 @@ impl PlacementDemand {
         volumes: &[&Object],
         name: &'a str,
     ) -> Result<GatheringHost<'a>, PlacementRule> {
-        let offer = state.get(&Urn::global(Kind::Host, name)).and_then(|host| HostOffer::of(host));
-        let offer = offer.ok_or(PlacementRule::Unknown)?;
+        let offer = HostOffer::named(state, name).ok_or(PlacementRule::Unknown)?;
         let mut demand = PlacementDemand { volume_hosts: Vec::new(), ..self.clone() };
         for volume in volumes.iter().filter(|volume| !volume.is_on_host(name)) {
             demand.space.add_moved(volume, volume.pool());

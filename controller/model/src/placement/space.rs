@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use rempart_api::fleet::VolumePool;
-use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::PlacementRule;
@@ -62,7 +61,7 @@ impl SpaceRequest {
 
     /// Checks that `host` has this space.
     pub(crate) fn check_on(&self, state: &State, host: &str) -> Result<(), PlacementRule> {
-        let offer = state.get(&Urn::global(Kind::Host, host)).and_then(|host| HostOffer::of(host));
+        let offer = HostOffer::named(state, host);
         self.check(state, offer.ok_or(PlacementRule::Unknown)?, state.allocated(host))
     }
 
