@@ -3,6 +3,10 @@
 //! Invariants: the host leaves Ceph's blocklist only while it has the current desired state, and uses no volume that has moved
 //! away; it does so once for each fence, so a delayed request cannot undo a later one.
 
+mod watches;
+
+pub use watches::SubstituteWatches;
+
 use crate::admission::AdmissionState;
 use crate::config::MIGRATION_PORT;
 use crate::layout::DataDir;
@@ -58,12 +62,9 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
         match (action, pool) {
             (FencingAction::Blocklist, Some(pool)) => {
                 tracing::warn!(?addresses, "adding a failed host to Ceph's blocklist");
-                addresses
-                    .into_iter()
-                    .try_for_each(|address| pool.blocklist(address))
-                    .map_err(|error| error.to_string())
+                pool.blocklist(&addresses).map_err(|error| error.to_string())
             }
-            (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence),
+            (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence, &addresses),
             // The server was reinstalled without the storage pool.
             (FencingAction::Unblock, None) => Ok(()),
             _ => Err("this host does not have the storage pool, or does not know the request".to_owned()),
@@ -90,7 +91,7 @@ async fn first_to_respond(
     tokio::time::timeout(limit, probes.join_next()).await.ok()??.ok()
 }
 
-fn unblock(context: &SessionContext, pool: &CephPool, fence: u64) -> Result<(), String> {
+fn unblock(context: &SessionContext, pool: &CephPool, fence: u64, fenced: &[IpAddr]) -> Result<(), String> {
     let mut lifted = context.fencing.lifted.lock().unwrap_or_else(PoisonError::into_inner);
     if lifted.contains(&(fence, pool.id)) {
         return Ok(());
@@ -101,12 +102,9 @@ fn unblock(context: &SessionContext, pool: &CephPool, fence: u64) -> Result<(), 
     if let Some(volume) = stale_volume(context) {
         return Err(format!("it may still use volume {volume}, which has moved to another host"));
     }
-    pool.leave_blocklist().map_err(|error| error.to_string())?;
+    context.ceph.leave_blocklist(pool, fenced).map_err(|error| error.to_string())?;
     tracing::info!(pool = pool.pool, "left Ceph's blocklist");
     lifted.insert((fence, pool.id));
-    // The host would otherwise still report the entry once its fence is gone.
-    context.ceph.recheck();
-    context.notify.notify_one();
     Ok(())
 }
 
@@ -119,6 +117,16 @@ fn stale_volume(context: &SessionContext) -> Option<Uuid> {
     };
     let mut unlisted = ledger.volumes.iter().filter(|(_, record)| !record.listed).map(|(uid, _)| *uid);
     unlisted.find(|uid| context.fencing.data.rbd_link(*uid).is_symlink() && !is_idle(uid))
+}
+
+/// Has the reconciler observe and report each change of a storage pool in Ceph, without waiting for its next poll.
+pub async fn publish_pool_changes(context: SessionContext) {
+    loop {
+        context.ceph.changed().await;
+        let ledger = context.ledger.clone();
+        _ = tokio::task::spawn_blocking(move || ledger.lock().note_all()).await;
+        context.notify.notify_one();
+    }
 }
 
 /// Tells the ledger whether this host is on Ceph's blocklist, which it may learn without the controllers. Ends with the reconciler.

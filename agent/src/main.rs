@@ -176,7 +176,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let underlay = network.as_ref().map(underlay);
     let plane = network.map(|network| DataPlane::new(network, tokio::runtime::Handle::current()));
     let networks = plane.map(|plane| Networks::new(plane, ledger.clone()));
-    let ceph = CephPools::new(host.data.pools_dir(), arguments.host.clone());
+    let ceph = CephPools::new(host.data.pools_dir(), arguments.host.clone(), boot_id.clone());
     let volumes = Volumes {
         data: host.data.clone(),
         keys: ledger.keys().clone(),
@@ -205,6 +205,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         ledger: ledger.clone(),
         networks: networks.clone(),
     };
+    fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     let address = arguments.migration.address(arguments.network.tunnel_address);
@@ -253,6 +254,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         consoles,
         stop: stop.clone(),
     };
+    tokio::spawn(fencing::publish_pool_changes(context.clone()));
     tokio::spawn(fencing::follow_blocklist(context.clone()));
     // Never stopped, so that metrics stay available during shutdown.
     let (_serving, serves) = watch::channel(false);

@@ -122,6 +122,8 @@ struct PendingReport {
     sent: Instant,
     /// The objects that the report declares gone.
     removals: Vec<Removal>,
+    /// The storage pools, if the report lists them.
+    pools: Option<wire::Pools>,
 }
 
 impl Session {
@@ -194,6 +196,10 @@ impl Session {
                     self.unacknowledged.pop_front_if(|report| report.sequence <= sequence)
                 {
                     removals.extend(report.removals);
+                    if let Some(reported) = report.pools {
+                        let ceph = self.context.ceph.clone();
+                        tokio::task::spawn_blocking(move || ceph.set_reported(&reported.pools));
+                    }
                 }
                 if !removals.is_empty() {
                     let (ledger, notify) = (self.context.ledger.clone(), self.context.notify.clone());
@@ -275,6 +281,7 @@ impl Session {
                 sequence: self.sequence,
                 sent: Instant::now(),
                 removals,
+                pools: observed.pools.clone(),
             });
             self.send(wire::agent_message::Message::Observed(observed)).await?;
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
+use std::process::Child;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer};
@@ -33,6 +34,19 @@ pub struct ImageSnapshot {
     /// Time of the snapshot, to the second.
     #[serde(rename = "timestamp", deserialize_with = "unix_ms")]
     pub taken_unix_ms: i64,
+}
+
+/// A process that watches an image. It ends when this value is dropped, or its parent exits.
+#[derive(Debug)]
+pub struct ImageWatch(Option<Child>);
+
+impl Drop for ImageWatch {
+    fn drop(&mut self) {
+        // Waiting closes its input, on which it unregisters. Ceph would list a killed process for 30 s more.
+        if let Some(mut child) = self.0.take() {
+            std::thread::spawn(move || child.wait());
+        }
+    }
 }
 
 /// The output of `rbd status`.
@@ -92,6 +106,11 @@ impl CephPool {
                 .ok_or(CephError::Unreadable { command: "rbd status".to_owned(), cause })
         };
         status.watchers.iter().map(address).collect()
+    }
+
+    /// Makes Ceph list this host among an image's watchers, without waiting for that.
+    pub fn watch(&self, image: &str) -> Result<ImageWatch, CephError> {
+        self.access().call("rbd", &["watch", image]).start().map(|child| ImageWatch(Some(child)))
     }
 
     /// Returns the ranges of a snapshot that were written or discarded since the snapshot `since`, or ever. Reads no data.

@@ -16,6 +16,7 @@ mod maintenance;
 mod monitors;
 mod pool;
 mod setup;
+mod source_addresses;
 mod status;
 mod tool;
 
@@ -23,7 +24,7 @@ pub use blocklist::entry as blocklist_entry;
 pub use command::{CephCommand, run};
 pub use connect::{ConnectArguments, connect};
 pub use error::CephError;
-pub use images::{ImageInfo, ImageSnapshot};
+pub use images::{ImageInfo, ImageSnapshot, ImageWatch};
 pub use pool::CephPool;
 pub use setup::SetupArguments;
 pub use status::{Health, PoolStatus};

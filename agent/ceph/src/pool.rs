@@ -68,6 +68,11 @@ impl CephPool {
         })
     }
 
+    /// Returns the connection's directory.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
     /// Returns the path of the `ceph.conf` for `rbd`, `qemu-img` and `qemu-nbd`. They also need [`CephPool::user`].
     pub fn config_file(&self) -> PathBuf {
         self.directory.join(CONFIG_FILE)

@@ -1,6 +1,6 @@
 //! Capacity and health of a storage pool. Only the monitors are queried, so unresponsive OSDs do not delay the result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -27,8 +27,8 @@ pub struct PoolStatus {
     pub free_bytes: u64,
     /// The health of the whole cluster.
     pub health: Health,
-    /// An address of this host that is on the blocklist, so that it cannot use the pool.
-    pub blocklisted: Option<IpAddr>,
+    /// The addresses at which all clients are blocked.
+    pub blocklist: BTreeSet<IpAddr>,
 }
 
 /// The health of a Ceph cluster, with the codes of its failing checks. Muted checks and the flags of a maintenance are ignored.
@@ -129,10 +129,7 @@ impl CephPool {
             used_bytes: bytes.stored,
             free_bytes: bytes.max_avail,
             health: cluster.health.summarise(),
-            blocklisted: self
-                .client_addresses()
-                .into_iter()
-                .find(|address| blocklist::is_listed(&output.stdout, *address)),
+            blocklist: blocklist::addresses_in(&output.stdout),
         })
     }
 

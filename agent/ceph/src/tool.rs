@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{Read, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -126,17 +126,21 @@ impl ToolCall {
             .map_err(|error| CephError::Unreadable { command, cause: error.to_string() })
     }
 
+    /// Starts a program that runs until its standard input is closed, and discards its output.
+    pub(crate) fn start(mut self) -> Result<Child, CephError> {
+        self.spawn(Stdio::null)
+    }
+
+    fn spawn(&mut self, output: fn() -> Stdio) -> Result<Child, CephError> {
+        let program = self.command.get_program().display().to_string();
+        let spawned = self.command.stdin(Stdio::piped()).stdout(output()).stderr(output()).spawn();
+        spawned.map_err(|cause| CephError::NotStarted { package: package_of(&program), program, cause })
+    }
+
     /// Runs the program, and kills it at the deadline.
     pub(crate) fn output(mut self) -> Result<ToolOutput, CephError> {
         let started = Instant::now();
-        let program = self.command.get_program().display().to_string();
-        let spawned =
-            self.command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let mut child = spawned.map_err(|cause| CephError::NotStarted {
-            package: package_of(&program),
-            program: program.clone(),
-            cause,
-        })?;
+        let mut child = self.spawn(Stdio::piped)?;
         let pipes = [read_in_background(child.stdout.take()), read_in_background(child.stderr.take())];
         if let Some(mut stdin) = child.stdin.take() {
             // A program that exits without reading reports its own error.
@@ -151,7 +155,7 @@ impl ToolCall {
             thread::spawn(move || child.wait());
             return Err(CephError::TimedOut { command: self.description, timeout: self.timeout });
         };
-        let status = child.wait().map_err(CephError::at(&program))?;
+        let status = child.wait().map_err(CephError::at(self.command.get_program()))?;
         if status.success() {
             return Ok(ToolOutput { stdout, stderr });
         }

@@ -2,19 +2,27 @@
 //!
 //! Invariant: the reconciler never waits for Ceph. Each pool is checked by a thread of its own, and callers get the last result.
 
+mod addresses;
+
 use super::volume::VolumeMetadata;
 use super::{DiskError, usage};
 use crate::desired::{Volume, VolumePool};
-use rempart_ceph::{CephPool, Health, PoolStatus};
+use addresses::AddressHistory;
+use rempart_ceph::{CephError, CephPool, Health, PoolStatus};
 use rempart_proto::agent::v1 as wire;
-use std::collections::{BTreeMap, HashMap};
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
 use uuid::Uuid;
 
 /// Minimum interval between the checks of a usable pool.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// Time for which the start of a guest waits until the controllers know a new address of this host.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
+const REPORT_POLL: Duration = Duration::from_millis(50);
 
 /// The connected pools. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -23,7 +31,11 @@ pub struct CephPools {
     directory: PathBuf,
     /// This host's name, which is also that of its bucket in Ceph's CRUSH map.
     host: String,
+    boot_id: String,
     checks: Arc<Mutex<Checks>>,
+    /// This host's addresses, by the directory of the connection.
+    addresses: Arc<Mutex<BTreeMap<PathBuf, AddressHistory>>>,
+    changes: Arc<Notify>,
     pub(super) metadata: MetadataCache,
 }
 
@@ -32,6 +44,8 @@ struct Checks {
     /// Whether the host is drained; `None` until the controllers have sent that.
     drained: Option<bool>,
     pools: BTreeMap<String, PoolCheck>,
+    /// See [`CephPools::take_unblocked`].
+    unblocked: bool,
 }
 
 #[derive(Debug, Default)]
@@ -44,14 +58,14 @@ struct PoolCheck {
 
 impl CephPools {
     /// Creates the handle for the connections in `directory`.
-    pub fn new(directory: PathBuf, host: String) -> Self {
-        Self { directory, host, ..Self::default() }
+    pub fn new(directory: PathBuf, host: String, boot_id: String) -> Self {
+        Self { directory, host, boot_id, ..Self::default() }
     }
 
     /// Starts the checks that are due, and returns the last status of each pool; `None` if one has none yet.
     pub fn statuses(&self) -> Option<Vec<wire::Pool>> {
         let names: Vec<_> = self.names().collect();
-        let Checks { drained, pools } = &mut *lock(&self.checks);
+        let Checks { drained, pools, .. } = &mut *lock(&self.checks);
         pools.retain(|name, _| names.contains(name));
         for name in names {
             let check = pools.entry(name.clone()).or_default();
@@ -65,7 +79,77 @@ impl CephPools {
                 check.is_running = thread.spawn(move || this.check(&name, change)).is_ok();
             }
         }
-        pools.values().map(|check| Some(check.last.as_ref()?.1.clone())).collect()
+        let with_addresses = |(name, check): (&String, &PoolCheck)| {
+            let own = self.with_history(&self.path(name), |history| history.since_boot());
+            let client_addresses = own.iter().map(IpAddr::to_string).collect();
+            Some(wire::Pool { client_addresses, ..check.last.as_ref()?.1.clone() })
+        };
+        pools.iter().map(with_addresses).collect()
+    }
+
+    /// Resolves when a pool has become usable or unusable, or this host has a new address.
+    pub async fn changed(&self) {
+        self.changes.notified().await;
+    }
+
+    /// Returns every address that a client on this host may have in a pool's cluster.
+    pub fn own_addresses(&self, pool: &CephPool) -> BTreeSet<IpAddr> {
+        let current = pool.source_addresses();
+        self.with_history(pool.directory(), |history| {
+            if history.add(&current) {
+                self.changes.notify_one();
+            }
+            history.since_boot()
+        })
+    }
+
+    /// Notes that the controllers have recorded these statuses. Blocks.
+    pub fn set_reported(&self, statuses: &[wire::Pool]) {
+        for status in statuses {
+            let addresses = status.client_addresses.iter().filter_map(|text| text.parse().ok());
+            self.with_history(&self.path(&status.name), |history| history.set_reported(addresses));
+        }
+    }
+
+    /// Waits until the controllers know the address that a new client would have. A fence would otherwise miss that client.
+    pub(super) fn wait_until_fenceable(&self, pool: &CephPool) -> Result<(), DiskError> {
+        self.own_addresses(pool);
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        while let Some(address) = self.with_history(pool.directory(), |history| history.unreported()) {
+            if Instant::now() >= deadline {
+                let cause = format!(
+                    "the controllers do not know this host's address {address} yet; restore its connection to them"
+                );
+                return Err(DiskError::Pool { name: pool.pool.clone(), cause });
+            }
+            std::thread::sleep(REPORT_POLL);
+        }
+        Ok(())
+    }
+
+    /// Removes this host from the blocklist, with those of the `fenced` addresses that it had before a reboot. Waits for Ceph.
+    ///
+    /// The other fenced addresses belong to a server that this one has replaced, whose stale guests may still exist.
+    pub fn leave_blocklist(&self, pool: &CephPool, fenced: &[IpAddr]) -> Result<(), CephError> {
+        let mut own = self.own_addresses(pool);
+        self.with_history(pool.directory(), |history| {
+            own.extend(fenced.iter().filter(|address| history.contains(**address)))
+        });
+        pool.unblock(&own)?;
+        // The host would otherwise still report the entry once its fence is gone.
+        self.names().for_each(|name| self.check(&name, None));
+        lock(&self.checks).unblocked = true;
+        Ok(())
+    }
+
+    /// Returns whether this host has left a blocklist since the last call.
+    pub fn take_unblocked(&self) -> bool {
+        std::mem::take(&mut lock(&self.checks).unblocked)
+    }
+
+    fn with_history<T>(&self, directory: &Path, work: impl FnOnce(&mut AddressHistory) -> T) -> T {
+        let load = || AddressHistory::load(directory, &self.boot_id);
+        work(lock(&self.addresses).entry(directory.to_owned()).or_insert_with(load))
     }
 
     /// Sets or clears `noout` for this host's OSDs, in the background.
@@ -83,11 +167,6 @@ impl CephPools {
                 *entry = CacheEntry { epoch: volume.epoch, loaded: None };
             }
         }
-    }
-
-    /// Checks every pool now. Unlike the other methods, it waits for Ceph.
-    pub fn recheck(&self) {
-        self.names().for_each(|name| self.check(&name, None));
     }
 
     /// Returns the connection to the pool with this id.
@@ -111,7 +190,7 @@ impl CephPools {
     }
 
     /// Returns the connection to a volume's pool. Fails if it leads to another pool, or the last check failed.
-    pub(super) fn usable(&self, wanted: &VolumePool) -> Result<CephPool, DiskError> {
+    pub(crate) fn usable(&self, wanted: &VolumePool) -> Result<CephPool, DiskError> {
         let unusable = |cause: String| DiskError::Pool { name: wanted.name.clone(), cause };
         let pool = CephPool::load(&self.path(&wanted.name)).map_err(|error| unusable(error.to_string()))?;
         if pool.id != wanted.id {
@@ -136,9 +215,9 @@ impl CephPools {
             }
             matches!(outcome, Ok(Ok(())))
         });
-        let addresses = pool.as_ref().map(CephPool::client_addresses).unwrap_or_default();
-        let status =
-            pool.and_then(|pool| Ok(report(pool.id, pool.status().map_err(|error| error.to_string())?)));
+        let own = pool.as_ref().map(|pool| self.own_addresses(pool)).unwrap_or_default();
+        let status = pool
+            .and_then(|pool| Ok(report(pool.id, &own, pool.status().map_err(|error| error.to_string())?)));
         let unusable = |trouble| wire::Pool {
             trouble,
             ceph: Some(wire::CephHealth::default()),
@@ -146,11 +225,15 @@ impl CephPools {
         };
         let is_answered = status.is_ok();
         let mut status = wire::Pool { name: name.to_owned(), ..status.unwrap_or_else(unusable) };
-        status.client_addresses = addresses.iter().map(ToString::to_string).collect();
-        if let Some(check) = lock(&self.checks).pools.get_mut(name) {
-            // A lost route ends neither the guests' connections nor a fence.
-            if let Some((_, last)) = check.last.take().filter(|_| !is_answered) {
-                (status.client_addresses, status.blocklisted) = (last.client_addresses, last.blocklisted);
+        let Checks { pools, unblocked, .. } = &mut *lock(&self.checks);
+        if let Some(check) = pools.get_mut(name) {
+            let last = check.last.take().map(|(_, last)| last);
+            let was_blocklisted = last.as_ref().is_some_and(|last| last.blocklisted);
+            // A lost route does not end a fence.
+            status.blocklisted |= was_blocklisted && !is_answered;
+            *unblocked |= was_blocklisted && !status.blocklisted;
+            if last.is_none_or(|last| last.id != status.id) {
+                self.changes.notify_one();
             }
             let drained = if drained.is_some() { passed_on } else { check.drained };
             *check = PoolCheck { is_running: false, last: Some((Instant::now(), status)), drained };
@@ -158,8 +241,9 @@ impl CephPools {
     }
 }
 
-fn report(id: Uuid, PoolStatus { used_bytes, free_bytes, health, blocklisted }: PoolStatus) -> wire::Pool {
-    if let Some(address) = blocklisted {
+fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus) -> wire::Pool {
+    let PoolStatus { used_bytes, free_bytes, health, blocklist } = status;
+    if let Some(&address) = own.intersection(&blocklist).next() {
         let trouble = format!(
             "this host is on Ceph's blocklist; if no failover is being lifted, stop its stale guests and run: ceph osd blocklist rm {}",
             rempart_ceph::blocklist_entry(address)

@@ -23,7 +23,7 @@ mod tests;
 pub trait VolumeDriver: Send + Sync {
     /// Returns the location at which a guest opens the volume.
     fn source(&self) -> DiskSource;
-    /// Returns the cephx key that the hypervisor needs for that location, if any.
+    /// Returns the cephx key that the hypervisor needs for that location, if any, once a fence would cover its client.
     fn ceph_key(&self) -> Result<Option<Vec<u8>>, DiskError> {
         Ok(None)
     }

@@ -47,7 +47,7 @@ impl Volumes {
             return Ok(Box::new(FileVolume::new(self.data.volume_file(uid), key)));
         };
         let pool = CephPool::load(&connection).map_err(DiskError::at(&connection))?;
-        Ok(Box::new(RbdVolume { pool, uid, key, cache: self.ceph.metadata.clone() }))
+        Ok(Box::new(RbdVolume { pool, uid, key, pools: self.ceph.clone() }))
     }
 
     /// Returns the path of a volume's file, which may not exist yet, following its link into a directory pool.

@@ -40,6 +40,11 @@ impl Ledger {
     /// Notes whether this host is on Ceph's blocklist.
     pub fn set_blocklisted(&mut self, blocklisted: bool) {
         self.content.doubts.blocklisted = blocklisted;
+        self.note_all();
+    }
+
+    /// Makes the reconciler's next round observe the whole host.
+    pub fn note_all(&mut self) {
         self.changed.all = true;
     }
 }

@@ -32,6 +32,7 @@ pub(crate) use status::failover_status;
 use crate::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
 use crate::planted;
 use crate::state::State;
+use crate::version::ClusterVersion;
 
 /// Hosts that become unreachable within this time count as one outage.
 const OUTAGE_WINDOW_MS: i64 = 5 * 60_000;
@@ -152,10 +153,7 @@ impl State {
         if fence.power_off {
             return Some(PowerOffCause::Operator);
         }
-        let is_covered = |volume: &&Object| {
-            !fence.lifting
-                && volume.pool().and_then(|pool| pool.id).is_some_and(|id| fence.blocklists.contains_key(&id))
-        };
+        let is_covered = |volume: &&Object| self.covering_entry(detail, volume).is_some();
         let mut restarted = self.on_host(host).filter(|object| self.restarts_automatically(object, detail));
         let is_needed = detail.has_automatic_power_off()
             && restarted.any(|instance| !self.volumes_moving_with(instance).iter().all(is_covered));
@@ -164,13 +162,29 @@ impl State {
 
     /// Returns whether the log proves that `host` writes to none of these volumes.
     pub(crate) fn is_fenced_for(&self, host: &str, volumes: &[&Object]) -> bool {
-        let detail = self.host_detail(host).filter(|detail| !detail.reachable);
-        let Some(fence) = detail.and_then(|detail| detail.fence.as_deref()) else { return false };
+        let Some(detail) = self.host_detail(host).filter(|detail| !detail.reachable) else { return false };
+        let Some(fence) = &detail.fence else { return false };
         let is_blocklisted = |volume: &&Object| {
-            let entry = volume.pool().and_then(|pool| fence.blocklists.get(&pool.id?));
+            let entry = self.covering_entry(detail, volume);
             entry.is_some_and(|entry| entry.confirmed || planted("restart-before-the-proof"))
         };
         fence.confirmed_by.is_some() || !fence.lifting && volumes.iter().all(is_blocklisted)
+    }
+
+    /// Returns the entry of a host's fence that blocks all of its clients from a volume, once Ceph has accepted it.
+    fn covering_entry<'a>(&self, host: &'a HostDetail, volume: &Object) -> Option<&'a BlocklistEntry> {
+        let entry =
+            host.fence.as_ref().filter(|fence| !fence.lifting)?.blocklists.get(&volume.pool()?.id?)?;
+        let mut clients = host.ceph_pool_of(volume).into_iter().flat_map(|pool| &pool.client_addresses);
+        let is_complete = self.core.version < ClusterVersion::WITH_GROWING_FENCES
+            || clients.all(|address| entry.addresses.contains(address));
+        is_complete.then_some(entry)
+    }
+
+    /// Returns whether a host other than `host` reaches Ceph from an address.
+    pub fn is_address_of_other_host(&self, host: &str, address: IpAddr) -> bool {
+        let mut others = self.hosts().filter(|(name, other)| *name != host && !other.is_revoked());
+        others.any(|(_, other)| other.ceph_addresses().any(|used| used == address))
     }
 
     /// Returns whether a host is down, and fenced in any way.
@@ -196,10 +210,8 @@ impl State {
         let mut pools: BTreeMap<Uuid, &Vec<IpAddr>> = volumes
             .filter_map(|volume| Some((volume.pool()?.id?, &detail.ceph_pool_of(volume)?.client_addresses)))
             .collect();
-        let others = || self.hosts().filter(|(name, other)| *name != host && !other.is_revoked());
         pools.retain(|_, own| {
-            !own.is_empty()
-                && others().all(|(_, other)| other.ceph_addresses().all(|address| !own.contains(&address)))
+            !own.is_empty() && !own.iter().any(|address| self.is_address_of_other_host(host, *address))
         });
         let entry =
             |addresses: &Vec<IpAddr>| BlocklistEntry { addresses: addresses.clone(), confirmed: false };

@@ -133,6 +133,9 @@ impl ClusterVersion {
     /// The first that records why an unreachable host is not fenced.
     pub const WITH_FENCE_OBSTACLES: ClusterVersion = ClusterVersion(5);
 
+    /// The first that extends a fence to the addresses that its host reports later.
+    pub const WITH_GROWING_FENCES: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

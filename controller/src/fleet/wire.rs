@@ -70,9 +70,14 @@ pub(super) fn pools(pools: &proto::Pools) -> Vec<HostPool> {
         trouble: pool.trouble.chars().take(512).collect(),
         disk: disk_usage(&pool.disk.unwrap_or_default()),
         ceph: pool.ceph.as_ref().map(ceph_health),
-        client_addresses: pool.client_addresses.iter().take(8).filter_map(|text| text.parse().ok()).collect(),
+        client_addresses: client_addresses(&pool.client_addresses).unwrap_or_default(),
     };
     pools.pools.iter().take(64).map(pool).collect()
+}
+
+/// Returns all addresses or none, because a fence with only some of them would prove nothing.
+fn client_addresses(reported: &[String]) -> Option<Vec<std::net::IpAddr>> {
+    (reported.len() <= 64).then(|| reported.iter().map(|text| text.parse().ok()).collect())?
 }
 
 fn ceph_health(health: &proto::CephHealth) -> CephHealth {

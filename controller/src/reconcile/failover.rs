@@ -136,9 +136,16 @@ impl Failovers<'_> {
         let Some(fence) = self.replica.state().fence_of(host).filter(|fence| fence.lifting).cloned() else {
             return;
         };
-        for pool in fence.blocklists.keys() {
+        for (pool, entry) in &fence.blocklists {
+            // An address that has passed to another host may be part of that host's fence by now.
+            let own = entry
+                .addresses
+                .iter()
+                .filter(|address| !self.replica.state().is_address_of_other_host(host, **address));
+            let addresses = own.map(ToString::to_string).collect();
             let (action, pool_id) = (FencingAction::Unblock.into(), pool.to_string());
-            let request = FencingRequest { action, pool_id, fence: fence.id, ..FencingRequest::default() };
+            let request =
+                FencingRequest { action, addresses, pool_id, fence: fence.id, ..FencingRequest::default() };
             match self.fleet.request_fencing(host, request, CEPH_TIMEOUT).await {
                 Some(Ok(())) => {}
                 Some(Err(why)) => {

@@ -103,7 +103,7 @@ pub(crate) async fn start(
     let images = ImageStore::new(data.images_dir(), data.image_records_dir());
     let (mut disks, mut ceph) = (SimulatedDisks::new(data.clone(), images.clone()), CephPools::default());
     if let Some(directory) = &settings.pooled_volumes {
-        ceph = CephPools::new(data.pools_dir(), name.clone());
+        ceph = CephPools::new(data.pools_dir(), name.clone(), name.clone());
         disks = disks.with_ceph(ceph.clone(), directory.clone());
     }
     let disks = Arc::new(disks);

@@ -1,6 +1,7 @@
 //! Tests the failover of real guests between hosts that share a real Ceph cluster, with checks inside the guest.
 
 mod bmc;
+mod clients;
 mod figures;
 mod partitions;
 mod recovery;

@@ -4,10 +4,11 @@
 
 use std::cell::RefCell;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rempart_tests::{
-    Ceph, Forwarder, StorageNetwork, WAIT_TIMEOUT, create_sku, try_until_some, until, until_some,
+    Ceph, Forwarder, StorageNetwork, WAIT_TIMEOUT, create_sku, run, try_until_some, until, until_some,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -91,7 +92,25 @@ impl Site {
     /// Returns the blocklist's entries for whole addresses. librbd adds others when it breaks a dead client's lock.
     pub(super) fn blocklist(&self) -> Vec<String> {
         let listed = self.run("ceph", "osd blocklist ls");
-        listed.lines().filter_map(|line| Some(line.split_once(":0/0 ")?.0.to_owned())).collect()
+        let mut addresses: Vec<_> =
+            listed.lines().filter_map(|line| Some(line.split_once(":0/0 ")?.0.to_owned())).collect();
+        addresses.sort();
+        addresses
+    }
+
+    /// Runs `ip` on a host.
+    pub(super) fn ip(&self, position: usize, line: &str) {
+        let network =
+            format!("--net={}", self.scenario.fixture.hosts[position].hypervisor.network().display());
+        run(Command::new("nsenter").args([&network, "ip"]).args(line.split(' '))).expect("it succeeds");
+    }
+
+    /// Kills a host's agent, and starts it again.
+    pub(super) async fn restart_agent(&mut self, position: usize) {
+        let host = &mut self.scenario.fixture.hosts[position];
+        host.daemon.take().expect("it runs").kill();
+        host.daemon = Some(host.agent.start().expect("it starts"));
+        self.scenario.fixture.wait_until_connected().await;
     }
 
     /// Connects a host to Ceph, or disconnects it.

@@ -17,7 +17,7 @@ pub(super) mod watchers;
 
 use super::{RestoreDestination, SnapshotView, VolumeContent, VolumeDriver};
 use crate::disk::DiskError;
-use crate::disk::ceph::MetadataCache;
+use crate::disk::ceph::CephPools;
 use crate::disk::saved_variables::SavePoint;
 use crate::disk::source::{DiskSource, rbd_image_name};
 use crate::disk::tool_image::ToolImage;
@@ -34,7 +34,7 @@ pub(in crate::disk) struct RbdVolume {
     pub(in crate::disk) pool: CephPool,
     pub(in crate::disk) uid: Uuid,
     pub(in crate::disk) key: Option<VolumeKey>,
-    pub(in crate::disk) cache: MetadataCache,
+    pub(in crate::disk) pools: CephPools,
 }
 
 impl RbdVolume {
@@ -133,19 +133,24 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn ceph_key(&self) -> Result<Option<Vec<u8>>, DiskError> {
+        self.pools.wait_until_fenceable(&self.pool)?;
         self.pool.key().map(Some).map_err(DiskError::at(&self.pool.config_file()))
     }
 
     fn check_unshared(&self) -> Result<(), DiskError> {
-        watchers::wait_for_other_hosts(&self.image())
+        watchers::wait_for_other_hosts(
+            &self.image(),
+            &self.pools.own_addresses(&self.pool),
+            watchers::WATCH_TIMEOUT,
+        )
     }
 
     fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
-        self.cache.get(self.uid)
+        self.pools.metadata.get(self.uid)
     }
 
     fn reload(&self) -> Result<Option<VolumeMetadata>, DiskError> {
-        self.cache.update(self.uid, self.load())
+        self.pools.metadata.update(self.uid, self.load())
     }
 
     fn create(&self, size_bytes: u64, content: VolumeContent<'_>) -> Result<(), DiskError> {

@@ -75,6 +75,26 @@ impl Tx {
         })
     }
 
+    /// Adds a fenced host's new addresses to its fence, in case the host fails again before that is lifted.
+    pub(super) fn extend_fence(&mut self, host: &str) {
+        if self.state.fence_of(host).is_none_or(|fence| fence.lifting) {
+            return;
+        }
+        let (needed, index) = (self.state.blocklist_entries(host), self.index);
+        self.change_fence(host, |fence| {
+            for (pool, needed) in needed {
+                let entry = fence.blocklists.entry(pool).or_default();
+                for address in needed.addresses {
+                    if !entry.addresses.contains(&address) {
+                        entry.addresses.push(address);
+                        // The new id keeps a late confirmation of the former addresses from counting for this one.
+                        (entry.confirmed, fence.id) = (false, index);
+                    }
+                }
+            }
+        });
+    }
+
     /// Records an operator's confirmation that a host is off.
     pub(super) fn confirm_off(&self, host: &str, detail: &mut HostDetail) -> Result<(), Refusal> {
         self.operator_fence(host, detail)?.confirmed_by.get_or_insert_with(|| self.actor.clone());

@@ -157,6 +157,9 @@ impl Tx {
             }
         }
         self.write(object);
+        if self.state.core.version >= ClusterVersion::WITH_GROWING_FENCES {
+            self.extend_fence(&seen.host);
+        }
         if rebooted && self.state.core.version >= ClusterVersion::WITH_REBOOT_HISTORY {
             self.record_reboot(&seen.host);
         }

@@ -11,9 +11,9 @@ use uuid::Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Fence {
-    /// Log index of the entry that began it.
+    /// Log index of the entry that began it, or last added an address to it.
     pub id: u64,
-    /// Time of that entry.
+    /// Time at which it began.
     pub since: Timestamp,
     /// The host's entries in Ceph's blocklist, by the id of the storage pool.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
@@ -36,7 +36,7 @@ pub struct Fence {
 }
 
 /// A host's addresses in the blocklist of one storage pool's cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BlocklistEntry {
     /// The addresses from which the host connects.

@@ -7,6 +7,7 @@ use crate::disk::driver::rbd::image::RbdImage;
 use crate::disk::driver::rbd::watchers;
 use crate::disk::source::rbd_image_name;
 use rempart_lab::{Ceph, WAIT_TIMEOUT, until_some};
+use rempart_proto::agent::v1::Pool;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ impl Cluster {
         let data = DataDir::new(self.dir.path().join(name));
         drop(data.prepare().unwrap());
         let id = self.ceph.connect(data.root(), name).unwrap().id;
-        let ceph = CephPools::new(data.pools_dir(), name.to_owned());
+        let ceph = CephPools::new(data.pools_dir(), name.to_owned(), "boot".into());
         let volumes = Volumes { ceph, ..Volumes::new(data, VolumeKeys::default()) };
         Storage { volumes, pool: Some(VolumePool { name: "ceph".into(), id, made: false }), encrypted: false }
     }
@@ -59,6 +60,7 @@ fn rbd_images_pass_the_suite() {
     client_of_another_host_is_noticed(&storage);
     metadata_is_forgotten_with_its_epoch(&storage);
     cluster.wait_until_empty();
+    guest_gets_no_key_before_the_controllers_know_its_address(&storage);
     observing_never_waits_for_ceph(&cluster, &storage);
 }
 
@@ -149,13 +151,29 @@ fn client_of_another_host_is_noticed(storage: &Storage) {
     let (uid, driver) = storage.create(8, VolumeContent::Blank);
     let pool = &storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
     let image = RbdImage { pool, name: rbd_image_name(uid) };
-    let as_another_host = || watchers::wait_until(&image, |_| false, Duration::ZERO);
+    let as_another_host = || watchers::wait_for_other_hosts(&image, &[].into(), Duration::ZERO);
     let client = NbdWriter::open(&driver.open().unwrap(), true, &storage.socket()).unwrap();
     driver.check_unshared().unwrap();
     assert!(matches!(as_another_host(), Err(DiskError::OpenElsewhere(address)) if address.is_loopback()));
     drop(client);
     as_another_host().unwrap();
     driver.delete().unwrap();
+}
+
+fn guest_gets_no_key_before_the_controllers_know_its_address(storage: &Storage) {
+    let (_, driver) = storage.create(8, VolumeContent::Blank);
+    let key = std::thread::spawn(move || driver.ceph_key());
+    let statuses = wait_for_check(storage, |_| true);
+    assert!(!key.is_finished());
+    storage.volumes.ceph.set_reported(&statuses);
+    assert!(key.join().unwrap().unwrap().is_some());
+}
+
+fn wait_for_check(storage: &Storage, condition: impl Fn(&Pool) -> bool) -> Vec<Pool> {
+    tokio::runtime::Runtime::new().unwrap().block_on(until_some("a check", WAIT_TIMEOUT, || async {
+        let pools = storage.volumes.pools().unwrap_or_default();
+        if pools.iter().any(&condition) { Ok(pools) } else { Err(format!("{pools:?}")) }
+    }))
 }
 
 fn metadata_is_forgotten_with_its_epoch(storage: &Storage) {
@@ -214,7 +232,7 @@ fn observing_never_waits_for_ceph(cluster: &Cluster, storage: &Storage) {
     let pool = storage.pool.as_ref().unwrap();
     assert!(driver.observe().unwrap().is_some() && storage.volumes.link(uid, pool).unwrap().exists);
     let restarted = Volumes {
-        ceph: CephPools::new(storage.volumes.data.pools_dir(), "h1".into()),
+        ceph: CephPools::new(storage.volumes.data.pools_dir(), "h1".into(), "boot".into()),
         ..storage.volumes.clone()
     };
     assert!(matches!(restarted.driver(uid).unwrap().observe(), Err(DiskError::NotLoaded)));

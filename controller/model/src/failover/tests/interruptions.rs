@@ -106,3 +106,21 @@ fn failure_during_a_lift_is_explained() {
     world.disconnect("h1");
     assert_eq!(world.failover("h1").hold, Some(FenceHold::LiftInterrupted));
 }
+
+#[test]
+fn fence_proves_nothing_until_it_covers_the_address_that_its_host_returned_with() {
+    for (address, is_own) in [([10, 0, 0, 50], true), ([10, 0, 0, 2], false)] {
+        let mut world = World::for_failover(2);
+        world.blocklist("h1");
+        let late = world.blocklisted_step("h1").unwrap();
+        let mut report = ceph_host("h1");
+        report.pools[0].client_addresses.push(address.into());
+        world.join("h1", "a", report);
+        world.disconnect("h1");
+        world.step("h1", late).unwrap();
+        assert_eq!(world.state.evacuation_step(&vm()), None);
+        world.step("h1", world.blocklisted_step("h1").unwrap()).unwrap();
+        assert_eq!(world.state.evacuation_step(&vm()).is_some(), is_own);
+        assert_eq!(world.failover("h1").blocklisted.contains(&address.into()), is_own);
+    }
+}
