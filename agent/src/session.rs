@@ -38,6 +38,7 @@ use tonic::{Status, Streaming};
 
 mod dial;
 pub mod introduction;
+mod successor;
 #[cfg(test)]
 mod tests;
 
@@ -103,6 +104,8 @@ struct Session {
     context: SessionContext,
     controllers: Controllers,
     cluster_id: String,
+    /// The Raft term of the controller's leadership.
+    term: u64,
     outgoing: mpsc::Sender<wire::AgentMessage>,
     /// The last observation sent to this controller.
     last_sent: Option<Arc<Observation>>,
@@ -141,11 +144,17 @@ impl Session {
         let networks = self.context.networks.as_deref();
         let mut public = networks.map_or_else(|| watch::channel(None).1, Networks::public_addresses);
         public.mark_changed();
+        let (controllers, heard) = (self.controllers.clone(), Notify::new());
+        let mut successor =
+            std::pin::pin!(successor::find(&controllers, self.term, &heard, heartbeat * 3 / 2));
         loop {
             let may_report = self.unacknowledged.len() < UNACKNOWLEDGED_MAX;
             let step = tokio::select! {
                 message = incoming.message(), if self.accepting.is_none() => match message {
-                    Ok(Some(message)) => self.handle_message(message),
+                    Ok(Some(message)) => {
+                        heard.notify_one();
+                        self.handle_message(message)
+                    }
                     Ok(None) => Err(SessionEnd::Lost("the controller closed the session".into())),
                     Err(status) => Err(SessionEnd::of_status(&status)),
                 },
@@ -167,6 +176,7 @@ impl Session {
                     let now = observations.borrow_and_update().clone();
                     self.send_observation(now).await
                 },
+                address = &mut successor => Err(SessionEnd::NotLeader(Some(address))),
                 _ = heartbeats.tick() => self.heartbeat().await,
             };
             if let Err(end) = step {

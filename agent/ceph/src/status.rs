@@ -12,7 +12,8 @@ use crate::monitors::{self, MonitorMap};
 use crate::pool::storage_pool_id;
 use crate::{CephError, CephPool, blocklist, files, tool};
 
-const TIMEOUT: Duration = Duration::from_secs(15);
+/// The deadlines of successive attempts. An overloaded host or an election of the monitors must not look like an outage.
+const TIMEOUTS_S: [u64; 3] = [15, 30, 60];
 /// The queries, for one `ceph` process: starting it costs far more than they do.
 const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\nosd blocklist ls\n";
 /// The check that fails while a host has `noout`.
@@ -86,11 +87,19 @@ struct PoolBytes {
 }
 
 impl CephPool {
-    /// Returns the pool's capacity and health within 15 s, and writes changed monitors to `ceph.conf`; load the pool again to
+    /// Returns the pool's capacity and health, and writes changed monitors to `ceph.conf`; load the pool again to
     /// see them. Fails if the cluster or the pool is not the one that was connected.
     pub fn status(&self) -> Result<PoolStatus, CephError> {
+        let [first, later @ ..] = TIMEOUTS_S.map(Duration::from_secs);
+        later.into_iter().fold(self.query_status(first), |outcome, timeout| match outcome {
+            Err(CephError::TimedOut { .. } | CephError::Failed { .. }) => self.query_status(timeout),
+            outcome => outcome,
+        })
+    }
+
+    fn query_status(&self, timeout: Duration) -> Result<PoolStatus, CephError> {
         let output =
-            self.access().call("ceph", &["--format=json"]).input(QUERIES).timeout(TIMEOUT).output()?;
+            self.access().call("ceph", &["--format=json"]).input(QUERIES).timeout(timeout).output()?;
         // In this mode `ceph` exits successfully even if a query fails.
         let unreadable = |error: serde_json::Error| match output.stderr.contains("Error") {
             true => CephError::Failed {

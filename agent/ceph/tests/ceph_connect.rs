@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::Engine as _;
 use rempart_ceph::{CephError, CephPool, ConnectArguments, Health, connect};
@@ -209,7 +209,12 @@ fn calls_end_while_daemons_are_stopped(cluster: &TestCluster, pool: &CephPool) {
     pool.status().expect("the status needs only a monitor");
 
     cluster.signal("mon", Signal::STOP);
-    let started = Instant::now();
-    pool.status().expect_err("the monitor is stopped");
-    assert!(started.elapsed() < Duration::from_secs(30));
+    // The pause outlasts the first attempt. `volumes::ceph` in the end-to-end tests covers a lasting outage.
+    std::thread::scope(|scope| {
+        let status = scope.spawn(|| pool.status());
+        pool.rbd(&["ls", "--client-mount-timeout=60"], Duration::from_secs(16))
+            .expect_err("the monitor is stopped");
+        cluster.signal("mon", Signal::CONT);
+        status.join().expect("no panic").expect("one slow query is no outage");
+    });
 }

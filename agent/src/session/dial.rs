@@ -173,6 +173,7 @@ async fn open(
         context: context.clone(),
         controllers: controllers.clone(),
         cluster_id: welcome.cluster_id,
+        term: welcome.term,
         outgoing,
         last_sent: None,
         sequence: 0,

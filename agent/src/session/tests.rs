@@ -81,6 +81,17 @@ async fn desired_state_is_applied_and_reported() {
 }
 
 #[tokio::test]
+async fn silent_leader_is_left_for_one_of_a_later_term() {
+    let host = TestHost::new();
+    let (mut isolated, mut elected) = (MockController::start(None).await, MockController::start(None).await);
+    let agent = host.agent("boot-1");
+    let _session = dial(&host, &agent, &[&isolated.address, &elected.address]);
+    isolated.reported(|observed| observed.hypervisor.is_some()).await;
+    elected.term.store(2, std::sync::atomic::Ordering::Relaxed);
+    assert_eq!(elected.hello().await.host, "host-1");
+}
+
+#[tokio::test]
 async fn lone_volume_is_still_reported() {
     let (host, mut controller) = (TestHost::new(), MockController::start(None).await);
     let agent = host.agent("boot-1");

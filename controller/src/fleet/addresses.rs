@@ -7,7 +7,7 @@ use rempart_model::{ClusterVersion, Command, HostAddressesCommand};
 use rempart_proto::agent::v1::{Hello, PublicAddresses};
 use tonic::Status;
 
-use super::Fleet;
+use super::{Fleet, SessionGuard};
 
 /// Limit of each list. It keeps the command well below the size limit of a log entry.
 const MAX_ADDRESSES: usize = 8192;
@@ -36,12 +36,12 @@ impl ReportedAddresses {
     }
 
     /// Proposes the addresses if the state lacks them and the cluster version allows it.
-    pub(super) async fn record(&self, fleet: &Fleet) -> Result<(), Status> {
-        let state = fleet.inner.replica.state();
+    pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
+        let state = session.fleet.inner.replica.state();
         if state.core().version < ClusterVersion::WITH_HOST_ADDRESSES || state.knows_addresses(&self.0) {
             return Ok(());
         }
-        fleet.propose(Command::HostAddresses(Box::new(self.0.clone()))).await
+        session.commit(Command::HostAddresses(Box::new(self.0.clone()))).await
     }
 }
 

@@ -16,6 +16,7 @@ mod in_flight;
 mod last_sent;
 mod migrations;
 mod networks;
+mod proposals;
 mod session;
 #[cfg(test)]
 pub(crate) mod simulated;
@@ -28,10 +29,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::Stream;
-use rempart_model::{Answer, Command};
 use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
 use rempart_proto::agent::v1::fleet_server::{Fleet as FleetRpc, FleetServer};
-use rempart_proto::agent::v1::{AgentMessage, ControllerMessage, GivenKey, NotLeader, OpenConsole};
+use rempart_proto::agent::v1::{
+    AgentMessage, ControllerMessage, GivenKey, LeadershipReply, LeadershipRequest, NotLeader, OpenConsole,
+};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -39,7 +41,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::pki::Sealer;
 use crate::raft::Node;
-use crate::replica::{Replica, propose_as_system};
+use crate::replica::Replica;
 use session::AgentSender;
 
 /// Interval between an agent's heartbeats.
@@ -174,7 +176,14 @@ impl Fleet {
             before.replaced.store(true, Ordering::Release);
         }
         drop(sessions);
-        SessionGuard { fleet: self.clone(), host: host.to_owned(), replaced, takes_over: before.is_some() }
+        SessionGuard {
+            fleet: self.clone(),
+            host: host.to_owned(),
+            term: self.term_as_leader().unwrap_or_default(),
+            outgoing: outgoing.clone(),
+            replaced,
+            takes_over: before.is_some(),
+        }
     }
 
     /// Waits until State includes this replica's whole log, with the reports from earlier leaders and sessions. Against an older
@@ -185,16 +194,10 @@ impl Fleet {
         applied.map_err(|error| Status::unavailable(error.to_string()))
     }
 
-    /// Proposes a system command. Proposals enter the log in call order.
-    fn propose(&self, command: Command) -> impl Future<Output = Result<(), Status>> + Send + use<> {
-        let proposed = propose_as_system(&self.inner.node, command);
-        async move {
-            let outcome = proposed.await.map_err(|error| Status::unavailable(error.to_string()))?;
-            match &*outcome {
-                Ok(Answer::Done | Answer::Accepted | Answer::Put { .. }) => Ok(()),
-                Err(refusal) => Err(Status::failed_precondition(refusal.detail.clone())),
-            }
-        }
+    /// Returns the current term if this replica is the leader.
+    fn term_as_leader(&self) -> Option<u64> {
+        let leadership = *self.inner.node.leadership().borrow();
+        leadership.is_me.then_some(leadership.term)
     }
 
     /// Waits a bounded time for a leader: an agent turned away during an election would keep retrying, and connect later than
@@ -215,6 +218,9 @@ impl Fleet {
 struct SessionGuard {
     fleet: Fleet,
     host: String,
+    /// The term of the leadership in which the session began.
+    term: u64,
+    outgoing: AgentSender,
     replaced: Arc<AtomicBool>,
     /// Another session of the host had not ended yet.
     takes_over: bool,
@@ -240,6 +246,14 @@ impl Drop for SessionGuard {
 #[tonic::async_trait]
 impl FleetRpc for Fleet {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<ControllerMessage, Status>> + Send>>;
+
+    async fn leadership(
+        &self,
+        request: Request<LeadershipRequest>,
+    ) -> Result<Response<LeadershipReply>, Status> {
+        rempart_identity::require_host(&request)?;
+        Ok(Response::new(LeadershipReply { term: self.term_as_leader() }))
+    }
 
     async fn session(
         &self,

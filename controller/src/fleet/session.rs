@@ -24,13 +24,10 @@ use uuid::Uuid;
 
 use super::addresses::ReportedAddresses;
 use super::desired::{delta, empty_message, full_state, inventory_request, orders, stamp};
-use super::in_flight::InFlight;
+use super::in_flight::{InFlight, REPORTS_PER_ENTRY};
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
 use super::{Fleet, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, SessionGuard, migrations, wire};
-
-/// A report is at most about 6 KiB (its failure message is bounded), and an entry at most 2 MiB.
-const REPORTS_PER_ENTRY: usize = 200;
 
 /// Messages to an agent.
 pub(super) type AgentSender = mpsc::Sender<Result<ControllerMessage, Status>>;
@@ -133,12 +130,12 @@ async fn serve(
     let mut addresses = ReportedAddresses::from_hello(&hello)?;
     let result = match addresses.check(fleet) {
         // Ordered after any proposals of the replaced session.
-        Ok(()) => record_host(fleet, &hello, certificate, known.clone(), open.takes_over).await,
+        Ok(()) => record_host(open, &hello, certificate, known.clone(), open.takes_over).await,
         refused => refused,
     };
     fleet.record_hello_result(host, &result);
     result?;
-    addresses.record(fleet).await?;
+    addresses.record(open).await?;
     tracing::info!(boot_id = hello.boot_id, "host connected");
 
     // Listen before reading State, so that no change falls between.
@@ -146,7 +143,8 @@ async fn serve(
     let state = fleet.inner.replica.state();
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let heartbeat_seconds = u32::try_from(HEARTBEAT_INTERVAL.as_secs()).unwrap_or(5);
-    send(outgoing, ControllerSays::Welcome(Welcome { cluster_id, heartbeat_seconds })).await?;
+    send(outgoing, ControllerSays::Welcome(Welcome { cluster_id, heartbeat_seconds, term: open.term }))
+        .await?;
     let mut ordered = orders(&state, host);
     let mut sent = LastSent::default();
     let mut carried = CarriedNetworks::of(&hello);
@@ -159,7 +157,9 @@ async fn serve(
 
     let mut leadership = fleet.inner.node.leadership();
     let mut last_word = Instant::now();
-    let mut in_flight = InFlight::default();
+    let mut in_flight = InFlight::new(|objects| {
+        Box::pin(open.propose(Command::Report(ReportCommand { host: host.to_owned(), objects })))
+    });
     let mut controllers = Vec::new();
     let mut has_withheld_locks = false;
     loop {
@@ -172,16 +172,18 @@ async fn serve(
                 match message.message {
                     Some(AgentSays::Observed(mut observed)) => {
                         has_withheld_locks |= migrations::withhold_locks(&fleet.inner.replica.state(), &mut observed);
-                        propose_reports(fleet, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
+                        propose_reports(open, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
                     }
+                    // The silence makes the agent check whether another leader has been elected.
+                    Some(AgentSays::Heartbeat(_)) if !fleet.inner.node.hears_from_quorum() => {}
                     Some(AgentSays::Heartbeat(_)) => {
                         answer_heartbeat(outgoing, fleet.inner.node.members().borrow().addresses.values(), &mut controllers);
                         // The cluster version may have been raised since.
-                        addresses.record(fleet).await?;
+                        addresses.record(open).await?;
                     }
                     Some(AgentSays::PublicAddresses(public)) => {
                         addresses.set_public(&public)?;
-                        addresses.record(fleet).await?;
+                        addresses.record(open).await?;
                     }
                     Some(AgentSays::FencingReply(reply)) => fleet.inner.fencing.deliver(host, reply),
                     None => {}
@@ -211,7 +213,7 @@ async fn serve(
                 // cluster version was raised, and State now keeps more of the host's report.
                 let itself = changed.iter().any(|urn| urn.kind() == Kind::Host);
                 if itself && !(is_reachable(&state, host) && is_all_known(&state, &hello, &known)) {
-                    record_host(fleet, &hello, certificate, known.clone(), false).await?;
+                    record_host(open, &hello, certificate, known.clone(), false).await?;
                 }
                 if carried.carrying_changed(&state, host) {
                     changed.extend(state.on_host(host).map(|object| object.urn.clone()));
@@ -320,13 +322,13 @@ fn is_all_known(state: &State, hello: &Hello, reported: &HostReport) -> bool {
 
 /// Records the host's properties in the log if they changed, or if `anyway` is set.
 async fn record_host(
-    fleet: &Fleet,
+    open: &SessionGuard,
     hello: &Hello,
     certificate: &Certificate,
     mut report: HostReport,
     anyway: bool,
 ) -> Result<(), Status> {
-    let state = fleet.inner.replica.state();
+    let state = open.fleet.inner.replica.state();
     if state.core().version < ClusterVersion::WITH_DISK_USAGE {
         (report.disk, report.network) = (None, None);
         report.pools.clear();
@@ -349,16 +351,16 @@ async fn record_host(
     if !anyway && state.knows_host(&host_seen) {
         return Ok(());
     }
-    fleet.propose(Command::HostSeen(Box::new(host_seen))).await
+    open.commit(Command::HostSeen(Box::new(host_seen))).await
 }
 
 /// Proposes the agent's observations after its earlier ones, and acknowledges them once all are applied.
 async fn propose_reports(
-    fleet: &Fleet,
+    open: &SessionGuard,
     hello: &Hello,
     certificate: &Certificate,
     known: &mut HostReport,
-    in_flight: &mut InFlight,
+    in_flight: &mut InFlight<'_>,
     observed: Observed,
     outgoing: &AgentSender,
 ) -> Result<(), Status> {
@@ -379,11 +381,11 @@ async fn propose_reports(
         report.pools = wire::pools(pools);
     }
     if report != *known {
-        record_host(fleet, hello, certificate, report.clone(), false).await?;
+        record_host(open, hello, certificate, report.clone(), false).await?;
         *known = report;
     }
     if let Some(inventory) = &observed.everything {
-        compare(fleet, &hello.host, inventory).await?;
+        compare(open, &hello.host, inventory).await?;
     }
     metrics::counter!("rempart_reports_total").increment(1);
     let sequence = observed.sequence;
@@ -394,18 +396,18 @@ async fn propose_reports(
         };
         let command = Command::Migration(Box::new(report));
         // Awaited, because the reports that follow may count only on the host that this one moves their objects to.
-        if fleet.inner.replica.state().would_change(&command) {
-            fleet.propose(command).await?;
+        if open.fleet.inner.replica.state().would_change(&command) {
+            open.commit(command).await?;
         }
     }
     let mut objects = wire::reports(observed)?;
-    if fleet.inner.replica.state().core().version < ClusterVersion::WITH_HOT_UNPLUG {
+    if open.fleet.inner.replica.state().core().version < ClusterVersion::WITH_HOT_UNPLUG {
         objects.iter_mut().for_each(ObjectReport::clear_disk_fields);
     }
     // In pieces: an entry has a size limit, and failures may be wordy.
     for piece in objects.chunks(REPORTS_PER_ENTRY) {
         let report = ReportCommand { host: hello.host.clone(), objects: piece.to_vec() };
-        let has_changes = || fleet.inner.replica.state().report_changes_anything(&report);
+        let has_changes = || open.fleet.inner.replica.state().report_changes_anything(&report);
         // Agents repeat their reports, and a report that State already has needs no entry. In-flight reports may still change State,
         // so wait for them before skipping.
         let mut changed = has_changes();
@@ -414,7 +416,7 @@ async fn propose_reports(
             changed = has_changes();
         }
         if changed {
-            in_flight.push_chunk(fleet.propose(Command::Report(report)));
+            in_flight.push_chunk(report.objects);
         }
     }
     in_flight.push_end(sequence);
@@ -431,8 +433,8 @@ async fn acknowledge(outgoing: &AgentSender, applied: Option<u64>) -> Result<(),
 
 /// Compares a restored cluster with a host's inventory. An inventory taken before the host knew this incarnation is ignored: another
 /// cluster could still have changed the host.
-async fn compare(fleet: &Fleet, host: &str, inventory: &Everything) -> Result<(), Status> {
-    let state = fleet.inner.replica.state();
+async fn compare(open: &SessionGuard, host: &str, inventory: &Everything) -> Result<(), Status> {
+    let state = open.fleet.inner.replica.state();
     let reported_incarnation = inventory.ledger.as_ref().map_or(0, |stamp| stamp.incarnation);
     if state.read_only().is_none() || reported_incarnation != state.core().incarnation {
         return Ok(());
@@ -442,7 +444,7 @@ async fn compare(fleet: &Fleet, host: &str, inventory: &Everything) -> Result<()
         compare.things.iter_mut().for_each(|thing| thing.moved = None);
     }
     tracing::info!(things = compare.things.len(), "received the host's inventory");
-    fleet.propose(Command::Compare(Box::new(compare))).await
+    open.commit(Command::Compare(Box::new(compare))).await
 }
 
 /// Returns whether one backup was restored twice under the same incarnation. A stamp without a restore time is assumed to match.

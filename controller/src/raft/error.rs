@@ -51,7 +51,7 @@ pub enum StartError {
 /// Reason why a proposal was not applied, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// This replica is not the leader. The proposal is not in the log and never will be.
+    /// This replica is not the leader, or its lease has lapsed. The proposal is not in the log and never will be.
     #[error("this replica is not the leader")]
     NotLeader {
         /// The leader's id and peer address. `None` during an election, and briefly afterwards until the new leader has heard from a

@@ -42,6 +42,7 @@ mod machine;
 mod membership;
 mod network;
 mod node;
+mod pauses;
 mod reading;
 mod record;
 mod restore;

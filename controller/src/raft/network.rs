@@ -43,6 +43,7 @@ use tonic::{Code, Response, Status, body::Body, client::GrpcService};
 use super::{
     engine::{TypeConfig, Vote},
     machine::Members,
+    pauses::PauseDetector,
     snapshot::{OutgoingSnapshot, SnapshotFile},
     wire::{self, Description, Envelope, HoldRequest, MAX_MESSAGE_BYTES, OfferReply},
     workers::off_thread,
@@ -154,6 +155,7 @@ pub(super) struct Network {
     peers: Arc<Mutex<HashMap<(u64, String), PeerState>>>,
     members: watch::Receiver<Members>,
     sent_commit_index: Arc<AtomicU64>,
+    pauses: PauseDetector,
 }
 
 impl Network {
@@ -162,6 +164,7 @@ impl Network {
         append_timeout: Duration,
         credentials: Credentials,
         members: watch::Receiver<Members>,
+        pauses: PauseDetector,
     ) -> Self {
         let behaviour = PoolSettings {
             connect_timeout: CONNECT_TIMEOUT,
@@ -172,7 +175,7 @@ impl Network {
         };
         let pool = Pool::new(credentials, behaviour);
         let (lines, sent_commit_index) = (Arc::default(), Arc::default());
-        Self { replica_id, append_timeout, pool, peers: lines, members, sent_commit_index }
+        Self { replica_id, append_timeout, pool, peers: lines, members, sent_commit_index, pauses }
     }
 
     /// See [`Node::sent_commit_index`](super::Node::sent_commit_index).
@@ -192,6 +195,7 @@ impl Network {
             state: lines.entry((target, address.to_owned())).or_default().clone(),
             members: self.members.clone(),
             sent_commit_index: Arc::clone(&self.sent_commit_index),
+            pauses: self.pauses.clone(),
         }
     }
 }
@@ -214,6 +218,7 @@ pub(super) struct Peer {
     state: PeerState,
     members: watch::Receiver<Members>,
     sent_commit_index: Arc<AtomicU64>,
+    pauses: PauseDetector,
 }
 
 impl Peer {
@@ -413,6 +418,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if self.pauses.has_just_resumed() {
+            return Err(unreachable(&io::Error::other("this replica was paused, and waits for its leader")));
+        }
         let body = wire::encode_vote(self.target, &request);
         let answer = self
             .call(RPCTypes::Vote, option.hard_ttl(), Lane::Control, body, |mut client, payload| async move {

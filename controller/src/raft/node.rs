@@ -32,6 +32,7 @@ use super::{
     log_store::LogStore,
     log_tail::{DurableEnd, LogTail, check_complete},
     network::Network,
+    pauses::PauseDetector,
     settings::Limits,
     snapshot::{self, SnapshotDir, SnapshotFile, SnapshotReceiver},
     state_machine::{ApplyTimer, StateMachineAdapter},
@@ -113,8 +114,14 @@ impl Node {
         .map_err(StartError::Thread)?;
         let applying = state_machine.applying();
         let (members_sender, members) = watch::channel(Members::default());
-        let network =
-            Network::new(settings.replica_id, settings.timing.append_timeout, credentials, members.clone());
+        let pauses = PauseDetector::new(settings.timing.silence_min);
+        let network = Network::new(
+            settings.replica_id,
+            settings.timing.append_timeout,
+            credentials,
+            members.clone(),
+            pauses.clone(),
+        );
         let threads = (writer_thread, apply_thread);
         let raft = match Raft::new(settings.replica_id, config, network.clone(), log, state_machine).await {
             Ok(raft) => raft,
@@ -157,6 +164,7 @@ impl Node {
         }));
         node.spawn_until_stopped(|node| async move { snapshot::keep_short(&node).await });
         node.spawn_until_stopped(failure_detector::run);
+        node.spawn_until_stopped(|_| pauses.run());
         Ok(node)
     }
 

@@ -42,6 +42,14 @@ impl Node {
         }
     }
 
+    /// Returns whether a quorum has acknowledged this leader within the election timeout. A hint only: reads must not rely on it.
+    #[must_use]
+    pub fn hears_from_quorum(&self) -> bool {
+        use openraft::{Instant as _, async_runtime::watch::WatchReceiver as _};
+        let acknowledged = self.raft().metrics().borrow_watched().last_quorum_acked;
+        self.leads_alone().is_some() || acknowledged.is_some_and(|at| at.elapsed() < self.silence_max())
+    }
+
     /// Returns the current term if this replica is the leader and the only voter right now. Its published state then contains every
     /// write acknowledged in this term, with no need for a quorum check. Guarantees nothing about earlier terms.
     ///

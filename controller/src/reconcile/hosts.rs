@@ -18,6 +18,11 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
     let mut looked: Option<(u64, Instant)> = None;
     loop {
         tick.tick().await;
+        // Agents cannot complete a handshake without a quorum, so that time does not count against them.
+        if !node.hears_from_quorum() {
+            missing.values_mut().for_each(|since| *since += tick.period());
+            continue;
+        }
         // Scan all hosts when a session has ended, and also periodically, because a host's last report may be applied only after
         // that.
         let ended = fleet.ended_sessions();
@@ -38,7 +43,8 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
         let now = Instant::now();
         for (host, changed_index) in silent {
             let since = *missing.entry(host.clone()).or_insert(now);
-            if now - since >= SESSION_TIMEOUT {
+            // The host may have connected while the proposal for an earlier one was waiting.
+            if now - since >= SESSION_TIMEOUT && !fleet.is_connected(&host) {
                 tracing::warn!(host, "host unreachable");
                 // A session that begins meanwhile changes the host, and then this changes nothing.
                 let judged = HostName { host, changed_index: Some(changed_index) };

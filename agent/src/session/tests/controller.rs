@@ -8,6 +8,7 @@ use rempart_identity::{Identity, accept};
 use rempart_proto::agent::v1 as wire;
 use rempart_proto::agent::v1::fleet_server::{Fleet, FleetServer};
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -23,6 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct MockController {
     pub(super) address: String,
+    pub(super) term: Arc<AtomicU64>,
     received: mpsc::UnboundedReceiver<wire::AgentMessage>,
     pushed: watch::Sender<Option<wire::Desired>>,
     stopper: StopSender,
@@ -48,14 +50,21 @@ impl MockController {
         let (pushed, pushes) = watch::channel(None);
         let (stopper, stop) = StopSender::new();
         let caller = Arc::new(Mutex::new(None));
-        let service =
-            MockAgentService { leader, received_tx, pushes, stop: stop.clone(), caller: caller.clone() };
+        let term = Arc::new(AtomicU64::new(1));
+        let service = MockAgentService {
+            term: term.clone(),
+            leader,
+            received_tx,
+            pushes,
+            stop: stop.clone(),
+            caller: caller.clone(),
+        };
         let server = tonic::transport::Server::builder().add_service(FleetServer::new(service));
         let task = tokio::spawn(async move {
             let connections = accept(listener, &credentials(&Identity::Controller(1))).unwrap();
             server.serve_with_incoming_shutdown(connections, stop.wait()).await.unwrap();
         });
-        Self { address, received, pushed, stopper, caller, task }
+        Self { address, term, received, pushed, stopper, caller, task }
     }
 
     /// Sends this to every present and later session.
@@ -99,6 +108,7 @@ impl MockController {
 }
 
 struct MockAgentService {
+    term: Arc<AtomicU64>,
     leader: Option<String>,
     received_tx: mpsc::UnboundedSender<wire::AgentMessage>,
     pushes: watch::Receiver<Option<wire::Desired>>,
@@ -110,6 +120,13 @@ struct MockAgentService {
 impl Fleet for MockAgentService {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<wire::ControllerMessage, Status>> + Send>>;
 
+    async fn leadership(
+        &self,
+        _: Request<wire::LeadershipRequest>,
+    ) -> Result<Response<wire::LeadershipReply>, Status> {
+        Ok(Response::new(wire::LeadershipReply { term: Some(self.term.load(Ordering::Relaxed)) }))
+    }
+
     async fn session(
         &self,
         request: Request<Streaming<wire::AgentMessage>>,
@@ -118,6 +135,7 @@ impl Fleet for MockAgentService {
         let mut agent = request.into_inner();
         let (answers, stream) = mpsc::channel(16);
         let (received_tx, leader) = (self.received_tx.clone(), self.leader.clone());
+        let term = self.term.load(Ordering::Relaxed);
         let (mut pushes, stop) = (self.pushes.clone(), self.stop.clone());
         tokio::spawn(async move {
             let answer = |message| answers.send(Ok(wire::ControllerMessage { message: Some(message) }));
@@ -128,7 +146,7 @@ impl Fleet for MockAgentService {
                 let _ = answer(FromController::NotLeader(wire::NotLeader { leader_address })).await;
                 return;
             }
-            let welcome = wire::Welcome { cluster_id: "cluster".into(), heartbeat_seconds: 1 };
+            let welcome = wire::Welcome { cluster_id: "cluster".into(), heartbeat_seconds: 1, term };
             let _ = answer(FromController::Welcome(welcome)).await;
             pushes.mark_changed();
             loop {

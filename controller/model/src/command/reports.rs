@@ -28,6 +28,14 @@ pub enum ObjectReport {
 }
 
 impl ObjectReport {
+    /// Returns the uid of the volume or instance.
+    pub fn uid(&self) -> Uuid {
+        match self {
+            Self::Instance(report) => report.uid,
+            Self::Volume(report) => report.uid,
+        }
+    }
+
     /// Returns whether the report has fields that only hosts with live disk changes send.
     pub(crate) fn has_disk_fields(&self) -> bool {
         match self {
