@@ -18,10 +18,12 @@ use uuid::Uuid;
 mod overlay;
 mod quiesce;
 mod snapshot;
+mod uefi_sync;
 mod uefi_variables;
 mod volume_access;
 
 pub use quiesce::QuiesceError;
+pub use uefi_sync::UefiSync;
 
 /// The ledger, shared between the session that writes it and the core that acts on it. The lock is held across fsync, so take it
 /// only where blocking is allowed.

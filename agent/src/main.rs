@@ -12,7 +12,7 @@ use rempart_agent::disk::image::ImageStore;
 use rempart_agent::disk::local::LocalDisks;
 use rempart_agent::disk::usage;
 use rempart_agent::disk::volumes::Volumes;
-use rempart_agent::execute::{Executor, SharedLedger};
+use rempart_agent::execute::{Executor, SharedLedger, UefiSync};
 use rempart_agent::fencing::{self, Fencing};
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
@@ -206,6 +206,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         networks: networks.clone(),
     };
     fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
+    UefiSync::new(executor.clone()).spawn()?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     let address = arguments.migration.address(arguments.network.tunnel_address);

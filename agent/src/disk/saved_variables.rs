@@ -3,6 +3,7 @@
 //! ```text
 //!   <uid>.nvram/<snapshot>   the variables at the time of a snapshot, for backups and clones
 //!   <uid>.nvram/initial      the variables of the backup or snapshot that the volume was created from
+//!   <uid>.nvram/guest-<uid>  the latest variables of a guest that boots from the volume; 0.3.0 ignores them
 //! ```
 //!
 //! The files are encoded as in [`super::uefi_variables`]. Most volumes have no such directory.
@@ -28,6 +29,8 @@ pub enum SavePoint {
     Initial,
     /// A snapshot, by uid.
     Snapshot(Uuid),
+    /// The present, for the instance with this uid.
+    Guest(Uuid),
 }
 
 impl std::fmt::Display for SavePoint {
@@ -35,6 +38,7 @@ impl std::fmt::Display for SavePoint {
         match self {
             Self::Initial => f.write_str("initial"),
             Self::Snapshot(uid) => uid.fmt(f),
+            Self::Guest(uid) => write!(f, "guest-{uid}"),
         }
     }
 }

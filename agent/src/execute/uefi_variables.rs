@@ -1,7 +1,7 @@
 //! Decides which UEFI variables a guest starts with, and which guest's variables a snapshot saves.
 //!
-//! A guest without a variable store gets the first of these that exists and fits the firmware: the variables of its import, those
-//! of its boot volume, the firmware's defaults.
+//! A guest without a variable store gets the first of these that exists and fits the firmware: those that its last host saved,
+//! those of its import, those of its boot volume, the firmware's defaults.
 
 use super::{ActionError, Executor};
 use crate::desired::Instance;
@@ -16,14 +16,15 @@ impl Executor {
         let Some(record) = self.ledger.lock().snapshot().instances.get(&instance).cloned() else {
             return Ok(());
         };
-        if !record.instance.uefi_variables.is_empty() {
-            self.disks.seed_uefi_variables(instance, &record.instance.uefi_variables)?;
-        }
         let Some(volume) = uefi_boot_volume(&record.instance) else { return Ok(()) };
-        match self.disks.volume(volume)?.uefi_variables(SavePoint::Initial)? {
-            Some(encoded) => self.disks.seed_uefi_variables(instance, &encoded),
-            None => Ok(()),
-        }
+        let driver = self.disks.volume(volume)?;
+        let imported = Some(record.instance.uefi_variables.clone()).filter(|encoded| !encoded.is_empty());
+        let candidates = [
+            driver.uefi_variables(SavePoint::Guest(instance))?,
+            imported,
+            driver.uefi_variables(SavePoint::Initial)?,
+        ];
+        candidates.iter().flatten().try_for_each(|encoded| self.disks.seed_uefi_variables(instance, encoded))
     }
 
     /// Saves the variables for a snapshot of a volume: those of its guest, or else its initial ones, if any.
@@ -53,6 +54,6 @@ impl Executor {
     }
 }
 
-fn uefi_boot_volume(instance: &Instance) -> Option<Uuid> {
+pub(super) fn uefi_boot_volume(instance: &Instance) -> Option<Uuid> {
     Some(instance.hardware.as_ref().filter(|hardware| hardware.uefi)?.disks.first()?.volume)
 }

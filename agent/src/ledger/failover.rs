@@ -24,8 +24,10 @@ impl LedgerSnapshot {
         let is_of_earlier_boot = |boot_id: &String| {
             self.power.get(&record.instance.uid).is_none_or(|power| power.boot_id != *boot_id)
         };
+        // The blocklist says nothing about guests on local volumes, which keep running on a fenced host.
+        let is_shared = |uid| self.volumes.get(&uid).is_some_and(|record| record.volume.pool.is_some());
         record.instance.fails_over
-            && (self.doubts.blocklisted
+            && (self.doubts.blocklisted && record.instance.volumes().any(is_shared)
                 || self.doubts.unconfirmed_boot.as_ref().is_some_and(is_of_earlier_boot))
     }
 }

@@ -18,6 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use rempart_api::failover::{FailoverPriority, FenceHold};
 use rempart_api::fleet::HostPool;
@@ -29,6 +30,7 @@ pub use evacuation::evacuation_order;
 pub(crate) use evacuation::{Evacuation, has_local_data};
 pub(crate) use status::failover_status;
 
+use crate::backups::workspace_backups;
 use crate::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
 use crate::planted;
 use crate::state::State;
@@ -132,10 +134,25 @@ impl State {
         }
     }
 
-    /// Returns whether a host that has booted must ask before it starts an instance: another host may be writing to its volumes.
+    /// Returns whether a host that has booted must ask before it starts an instance, because a failover or a recovery may have
+    /// started it elsewhere. Its priority does not matter: the tenant can change that while the host is away.
     pub(crate) fn needs_permission_to_start(&self, instance: &Object) -> bool {
-        FailoverPriority::of(&instance.extensions) != Some(FailoverPriority::Off)
-            && self.volumes_moving_with(instance).iter().any(|volume| volume.pool().is_some())
+        // An unfinished backup counts, because the host may fail before it hears of the verification.
+        let has_backup = |volume: &Object| {
+            matches!(&volume.detail, Detail::Volume(detail) if detail.backed_up_at().is_some())
+                || workspace_backups(self, &volume.urn).any(|(_, backup)| backup.contains_volume(volume.uid))
+        };
+        self.volumes_moving_with(instance).iter().any(|volume| volume.pool().is_some() || has_backup(volume))
+    }
+
+    /// Returns the instances whose need for a permission to start may have changed with this volume.
+    pub fn instances_affected_by_backups<'a>(
+        &'a self,
+        volume: &'a Object,
+    ) -> impl Iterator<Item = &'a Arc<Object>> {
+        let is_backed_up = matches!(&volume.detail, Detail::Volume(detail) if detail.backups.is_some() || detail.snapshots_gb > 0);
+        let users = is_backed_up.then(|| self.referrers(&volume.urn)).into_iter().flatten();
+        users.filter(|user| user.urn.kind() == Kind::Instance)
     }
 
     /// Returns whether an instance should run, and needs no operator to be restarted elsewhere.

@@ -81,6 +81,8 @@ pub(super) fn delta(
     sent: &mut LastSent,
 ) -> Result<Desired, Status> {
     let (mut local, remote) = partition_by_host(state, host, changed);
+    let users = local.iter().flat_map(|volume| state.instances_affected_by_backups(volume));
+    local.extend(users.filter(|user| user.is_on_host(host)).collect::<Vec<_>>());
     // A target that is told to take over gets the members with that order, whatever their last change was.
     let members = state.migrations_of(host).flat_map(|(_, migration)| &migration.members);
     let members = members.filter_map(|member| state.by_uid(member.uid));

@@ -7,6 +7,7 @@ mod partitions;
 mod recovery;
 mod second_failure;
 mod site;
+mod uefi;
 
 use std::time::Duration;
 

@@ -57,6 +57,16 @@ pub(super) fn plug_in(
 impl Site {
     /// Starts `hosts` hosts, `replicas` controllers, and a guest with volumes of these SKUs.
     pub(super) async fn open(hosts: usize, replicas: usize, boot_sku: &str, data_sku: Option<&str>) -> Site {
+        Site::open_with(hosts, replicas, async |fixture| Scenario::open(fixture, boot_sku, data_sku).await)
+            .await
+    }
+
+    /// Starts the hosts and controllers, and the guest that `start` creates.
+    pub(super) async fn open_with(
+        hosts: usize,
+        replicas: usize,
+        start: impl AsyncFnOnce(Fixture) -> Scenario,
+    ) -> Site {
         let dir = tempfile::tempdir().expect("a directory");
         let storage = StorageNetwork::create(dir.path()).expect("a network");
         let ceph = storage.start_ceph(&dir.path().join("ceph")).expect("a cluster");
@@ -74,7 +84,7 @@ impl Site {
             wait_for_pool(&fixture, position).await;
         }
         create_sku(&fixture.operator, CEPH_SKU, &[("pool", "ceph")]).await;
-        let scenario = Scenario::open(fixture, boot_sku, data_sku).await;
+        let scenario = start(fixture).await;
         scenario.fixture.log_progress("the guest runs");
         Site { scenario, forwarders: forwarders.into_inner(), failed: Vec::new(), ceph, storage, _dir: dir }
     }

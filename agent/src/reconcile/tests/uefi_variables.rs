@@ -40,3 +40,25 @@ async fn clone_gets_the_variables_as_of_its_snapshot() {
     run(Action::DeleteVolume(clone));
     assert!(!saved_variables_dir(&data.volume_file(clone)).exists());
 }
+
+#[tokio::test]
+async fn changed_variables_are_saved_only_while_the_guest_is_this_hosts() {
+    let host = TestHost::new();
+    let (core, agent) = host.core("boot-1");
+    agent.want(|desired| desired.instances[0].hardware.as_mut().unwrap().uefi = true);
+    let (data, size_bytes) = (&core.executor.host.data, blank_volume().size_bytes);
+    let mut sync = crate::execute::UefiSync::new(core.executor.clone());
+    let mut saved_after = |store: &str| {
+        std::fs::write(data.run_dir(INSTANCE).join(uefi_variables::FILE), store).unwrap();
+        sync.save_changes();
+        let saved = SavedVariables::of(&data.volume_file(VOLUME)).read(SavePoint::Guest(INSTANCE)).unwrap();
+        saved.map(|encoded| uefi_variables::decode(&encoded).unwrap())
+    };
+    core.executor.run(&Action::CreateRunDir(INSTANCE)).unwrap();
+    assert_eq!(saved_after("no volume"), None);
+    core.executor.run(&Action::CreateVolume { volume: VOLUME, size_bytes, base: None }).unwrap();
+    assert_eq!(saved_after("first").unwrap(), b"first");
+    assert_eq!(saved_after("second").unwrap(), b"second");
+    agent.want(|desired| desired.instances.clear());
+    assert_eq!(saved_after("stale").unwrap(), b"second");
+}

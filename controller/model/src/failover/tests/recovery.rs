@@ -83,3 +83,16 @@ fn recovery_restores_the_newest_verified_backups_and_empties_the_host() {
     world.settle();
     assert!(world.is_gone(&volume("unsaved")));
 }
+
+#[test]
+fn only_an_instance_that_no_recovery_can_start_may_start_without_controllers() {
+    let mut world = failed_host();
+    let waits = |world: &World, name: &str| world.state.needs_permission_to_start(world.get(&instance(name)));
+    assert_eq!(["vm", "saved", "unsaved"].map(|name| waits(&world, name)), [true, true, false]);
+    world.come_back("h1");
+    world.deleted(&in_workspace(Kind::Snapshot, "unsaved"));
+    world.converge();
+    world.created(&in_workspace(Kind::Backup, "first"), json!({"instanceRef": "instances/unsaved"}));
+    assert!(waits(&world, "unsaved"));
+    assert_eq!(world.state.instances_affected_by_backups(world.get(&volume("unsaved"))).count(), 1);
+}
