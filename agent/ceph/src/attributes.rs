@@ -17,12 +17,12 @@ impl CephPool {
         }
     }
 
-    /// Removes an object with its attributes, if it exists.
+    /// Removes an object with its attributes, if it exists. Unlike a change of an attribute, this works in a full pool.
     pub fn remove_object(&self, object: &str) -> Result<(), CephError> {
-        or_missing(self.rados(&["rm", object]).run()).map(drop)
+        or_missing(self.rados(&["rm", "--force-full", object]).run()).map(drop)
     }
 
-    fn rados(&self, arguments: &[&str]) -> ToolCall {
+    pub(crate) fn rados(&self, arguments: &[&str]) -> ToolCall {
         self.access().call("rados", &["--pool", &self.pool]).arguments(arguments)
     }
 }

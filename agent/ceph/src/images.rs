@@ -1,6 +1,5 @@
 //! Queries about the RBD images of a pool.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::process::Child;
@@ -18,6 +17,8 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(3600);
 /// An RBD image.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct ImageInfo {
+    /// The id in the names of the image's objects.
+    id: String,
     /// The image's size.
     #[serde(rename = "size")]
     pub size_bytes: u64,
@@ -82,9 +83,15 @@ impl CephPool {
         self.access().call("rbd", &["snap", "ls", image]).json()
     }
 
-    /// Returns an image's metadata, by key.
-    pub fn metadata(&self, image: &str) -> Result<BTreeMap<String, String>, CephError> {
-        self.access().call("rbd", &["image-meta", "list", image]).json().map(Option::unwrap_or_default)
+    /// Returns a value that `rbd image-meta set` has stored.
+    ///
+    /// It is read from the image's header object, because `rbd image-meta` opens the image for writing, which hangs in a full pool.
+    pub fn metadata(&self, image: &ImageInfo, key: &str) -> Result<Option<String>, CephError> {
+        let (header, key) = (format!("rbd_header.{}", image.id), format!("metadata_{key}"));
+        if !self.rados(&["listomapkeys", &header]).run()?.lines().any(|listed| listed == key) {
+            return Ok(None);
+        }
+        self.rados(&["getomapval", &header, &key, "-"]).run().map(Some)
     }
 
     /// Returns whether any image is a clone of one of this image's snapshots.

@@ -15,7 +15,7 @@ use crate::{CephError, CephPool, blocklist, files, tool};
 /// The deadlines of successive attempts. An overloaded host or an election of the monitors must not look like an outage.
 const TIMEOUTS_S: [u64; 3] = [15, 30, 60];
 /// The queries, for one `ceph` process: starting it costs far more than they do.
-const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\nosd blocklist ls\n";
+const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\nosd pool ls detail\nosd blocklist ls\n";
 /// The check that fails while a host has `noout`.
 const MAINTENANCE_CHECK: &str = "OSD_FLAGS";
 
@@ -24,8 +24,10 @@ const MAINTENANCE_CHECK: &str = "OSD_FLAGS";
 pub struct PoolStatus {
     /// Data stored in the pool, counting one replica.
     pub used_bytes: u64,
-    /// Data that can still be stored, after replication. Zero until Ceph's manager has reported the pool.
+    /// Data that can still be stored, after replication and within the quota. Zero until Ceph's manager has reported the pool.
     pub free_bytes: u64,
+    /// Whether Ceph suspends writes, because an OSD is full or the pool has reached its quota.
+    pub is_full: bool,
     /// The health of the whole cluster.
     pub health: Health,
     /// The addresses at which all clients are blocked.
@@ -48,6 +50,15 @@ pub enum Health {
 pub(crate) struct PoolName {
     pub(crate) poolnum: u64,
     pub(crate) poolname: String,
+}
+
+/// An entry of `ceph osd pool ls detail`.
+#[derive(Deserialize, Default)]
+struct PoolSettings {
+    pool_name: String,
+    flags_names: String,
+    /// Zero without a quota.
+    quota_max_bytes: u64,
 }
 
 /// The output of `ceph status`.
@@ -114,6 +125,7 @@ impl CephPool {
         let pools: Vec<PoolName> = next_reply(&mut replies).map_err(unreadable)?;
         let cluster: ClusterStatus = next_reply(&mut replies).map_err(unreadable)?;
         let usage: ClusterUsage = next_reply(&mut replies).map_err(unreadable)?;
+        let settings: Vec<PoolSettings> = next_reply(&mut replies).map_err(unreadable)?;
 
         let Some(pool) = pools.iter().find(|pool| pool.poolname == self.pool) else {
             refuse!(
@@ -134,9 +146,17 @@ impl CephPool {
         self.refresh_monitors(&map)?;
         let bytes = usage.pools.iter().find(|usage| usage.id == pool.poolnum).map(|usage| usage.stats);
         let bytes = bytes.unwrap_or_default();
+        let settings =
+            settings.into_iter().find(|settings| settings.pool_name == self.pool).unwrap_or_default();
+        let is_full = settings.flags_names.split(',').any(|flag| flag == "full");
         Ok(PoolStatus {
             used_bytes: bytes.stored,
-            free_bytes: bytes.max_avail,
+            free_bytes: match settings.quota_max_bytes {
+                _ if is_full => 0,
+                0 => bytes.max_avail,
+                quota => bytes.max_avail.min(quota.saturating_sub(bytes.stored)),
+            },
+            is_full,
             health: cluster.health.summarise(),
             blocklist: blocklist::addresses_in(&output.stdout),
         })

@@ -44,6 +44,8 @@ struct Checks {
     /// Whether the host is drained; `None` until the controllers have sent that.
     drained: Option<bool>,
     pools: BTreeMap<String, PoolCheck>,
+    /// Whether each pool was full at its last check, by its id.
+    full: BTreeMap<Uuid, bool>,
     /// See [`CephPools::take_unblocked`].
     unblocked: bool,
 }
@@ -205,6 +207,16 @@ impl CephPools {
         }
     }
 
+    /// Returns whether a pool was full at its last check. Waits for Ceph if there has been none.
+    pub(super) fn is_full(&self, pool: &CephPool) -> bool {
+        let known = lock(&self.checks).full.get(&pool.id).copied();
+        known.unwrap_or_else(|| self.query(pool).is_ok_and(|status| status.is_full))
+    }
+
+    fn query(&self, pool: &CephPool) -> Result<PoolStatus, CephError> {
+        pool.status().inspect(|status| _ = lock(&self.checks).full.insert(pool.id, status.is_full))
+    }
+
     /// Passes a change of the drain on, and queries the pool's status. Blocks.
     fn check(&self, name: &str, drained: Option<bool>) {
         let pool = CephPool::load(&self.path(name)).map_err(|error| error.to_string());
@@ -216,8 +228,10 @@ impl CephPools {
             matches!(outcome, Ok(Ok(())))
         });
         let own = pool.as_ref().map(|pool| self.own_addresses(pool)).unwrap_or_default();
-        let status = pool
-            .and_then(|pool| Ok(report(pool.id, &own, pool.status().map_err(|error| error.to_string())?)));
+        let status = pool.and_then(|pool| {
+            let status = self.query(&pool).map_err(|error| error.to_string())?;
+            Ok(report(pool.id, &own, status))
+        });
         let unusable = |trouble| wire::Pool {
             trouble,
             ceph: Some(wire::CephHealth::default()),
@@ -242,7 +256,7 @@ impl CephPools {
 }
 
 fn report(id: Uuid, own: &BTreeSet<IpAddr>, status: PoolStatus) -> wire::Pool {
-    let PoolStatus { used_bytes, free_bytes, health, blocklist } = status;
+    let PoolStatus { used_bytes, free_bytes, health, blocklist, .. } = status;
     if let Some(&address) = own.intersection(&blocklist).next() {
         let trouble = format!(
             "this host is on Ceph's blocklist; if no failover is being lifted, stop its stale guests and run: ceph osd blocklist rm {}",

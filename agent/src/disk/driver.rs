@@ -31,6 +31,10 @@ pub trait VolumeDriver: Send + Sync {
     fn check_unshared(&self) -> Result<(), DiskError> {
         Ok(())
     }
+    /// Fails if a write would hang for lack of space, and so keep workers from the deletions that free it. Files fail by themselves.
+    fn check_writable(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
 
     /// Returns the volume's metadata, or `None` if it does not exist. Fails with [`DiskError::NotLoaded`] instead of waiting for Ceph.
     fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError>;
@@ -48,6 +52,10 @@ pub trait VolumeDriver: Send + Sync {
     /// Returns the volume's current content.
     fn open(&self) -> Result<ToolImage, DiskError>;
 
+    /// Prepares for this driver or the hypervisor to take a snapshot.
+    fn prepare_snapshot(&self, _snapshot: Uuid) -> Result<(), DiskError> {
+        Ok(())
+    }
     /// Takes a snapshot.
     fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError>;
     /// Deletes a snapshot, which must exist.

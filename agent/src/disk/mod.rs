@@ -184,6 +184,9 @@ pub enum DiskError {
     /// One of Ceph's programs failed.
     #[error(transparent)]
     Ceph(#[from] rempart_ceph::CephError),
+    /// Ceph suspends writes to the pool.
+    #[error("Ceph pool {0} is full; delete volumes or snapshots, add OSDs, or raise its quota")]
+    CephFull(String),
     /// The metadata of a volume in Ceph is not in memory.
     #[error("the volume's metadata has not been read from Ceph yet")]
     NotLoaded,
@@ -235,12 +238,13 @@ impl DiskError {
         move |cause| Self::Io { path: path.to_path_buf(), cause }
     }
 
-    /// Returns whether the file system ran out of space.
+    /// Returns whether the storage ran out of space.
     pub fn is_out_of_space(&self) -> bool {
         match self {
             Self::Io { cause, .. } => {
                 matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
             }
+            Self::CephFull(_) => true,
             // The tool speaks English (LC_ALL is C); this is strerror's name of ENOSPC.
             Self::Tool { cause, .. } => cause.contains("No space left on device"),
             _ => false,

@@ -16,6 +16,7 @@ impl Executor {
         self.drop_snapshot(snapshot, volumes)?;
         // The variables go first, so that a snapshot never exists without them.
         for (volume, _) in volumes {
+            self.disks.volume(*volume)?.prepare_snapshot(snapshot)?;
             self.save_uefi_variables(*volume, snapshot)?;
         }
         for (volume, _) in volumes.iter().filter(|(_, guest)| guest.is_none()) {

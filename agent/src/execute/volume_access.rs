@@ -18,15 +18,17 @@ impl Executor {
     pub(super) fn prepare_to_open(&self, volume: Uuid) -> Result<(), ActionError> {
         let driver = self.disks.volume(volume)?;
         if matches!(driver.source(), DiskSource::Rbd(_)) && self.hypervisor.user_of(volume)?.is_none() {
+            driver.check_writable()?;
             driver.check_unshared()?;
         }
         self.give_ceph_key(volume)
     }
 
-    /// Fails if the volume's storage does not respond. A call to libvirt would then hang, and those are few for the whole host.
+    /// Fails if the volume's storage is full or silent. A call to libvirt would then hang, and those are few for the whole host.
     pub(super) fn check_responding(&self, volume: Uuid) -> Result<(), ActionError> {
         let driver = self.disks.volume(volume)?;
         if matches!(driver.source(), DiskSource::Rbd(_)) {
+            driver.check_writable()?;
             driver.reload()?;
         }
         Ok(())

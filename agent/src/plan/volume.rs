@@ -53,12 +53,23 @@ fn steps(input: PlanInput<'_>, volume: &Volume) -> ObjectPlan {
         }
         (Presence::Present, Some(VolumeState::Exists(file))) => match mismatch(input, volume, file) {
             None => snapshot::plan(input, volume, file).unwrap_or_else(|| capture(input, volume)),
-            Some(FileMismatch::ToRestore(desired)) => restore(input, volume.uid, file, desired),
+            Some(FileMismatch::ToRestore(desired)) => {
+                free_space(input, volume, file).unwrap_or_else(|| restore(input, volume.uid, file, desired))
+            }
             Some(FileMismatch::HasOverlay) => merge(input, volume.uid),
-            Some(FileMismatch::TooSmall) => grow(input, volume),
+            Some(FileMismatch::TooSmall) => {
+                free_space(input, volume, file).unwrap_or_else(|| grow(input, volume))
+            }
             Some(FileMismatch::Obstacle(obstacle)) => ObjectPlan::blocked(obstacle),
         },
     }
+}
+
+/// Plans the deletion of a snapshot ahead of a step that cannot succeed while the storage is full.
+fn free_space(input: PlanInput<'_>, volume: &Volume, file: &VolumeMetadata) -> Option<ObjectPlan> {
+    let plan = snapshot::plan(input, volume, file)?;
+    matches!(plan.actions[..], [Action::DropSnapshot { .. }])
+        .then_some(ObjectPlan { progress: Progress::Working, ..plan })
 }
 
 /// Returns whether a guest may be started on the volume.

@@ -215,3 +215,25 @@ async fn unreachable_ceph_stalls_only_its_own_volumes() {
     }
     assert_eq!(lab.boot_count(&uid), 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn full_ceph_is_emptied_after_an_agent_restart() {
+    let mut lab = Lab::open(1).await;
+    let (ceph, home) = (CephStorage::start(&lab).await, tempfile::tempdir().expect("a home"));
+    let uid = start_guest(&lab, "web").await;
+    let data = new_volume(&lab, "web", "data").await;
+    succeeds(&lab, home.path(), "snapshot create s --instance web -w w --timeout 120");
+    for threshold in ["nearfull", "backfillfull", "full"] {
+        ceph.run("ceph", &format!("osd set-{threshold}-ratio 0.001"));
+    }
+    wait_for_findings(&lab, "a full pool", |found| found.contains("POOL_FULL")).await;
+    Shell::open(&lab, &uid).run(&data, "(echo | dd of=$d conv=fsync) 2>/dev/null & true", "").await;
+    lab.kill_agent();
+    lab.start_agent();
+
+    delete(&lab, &Urn::in_workspace(Kind::Snapshot, "acme", "w", "s")).await;
+    for urn in [instance("web"), volume("data"), volume("web")] {
+        delete(&lab, &urn).await;
+    }
+    assert_eq!(ceph.run("rbd", "ls").trim(), "");
+}

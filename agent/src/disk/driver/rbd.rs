@@ -8,6 +8,8 @@
 //! ```
 //!
 //! Only the volume's host changes it, so its metadata is cached, and observing a volume never waits for Ceph.
+//!
+//! A full pool accepts only reads and the removal of snapshots, images and objects. Loading and deleting then use nothing else.
 
 mod backup_base;
 mod base_image;
@@ -54,10 +56,14 @@ impl RbdVolume {
         format!("rempart.{}", self.uid)
     }
 
+    fn is_full(&self) -> bool {
+        self.pools.is_full(&self.pool)
+    }
+
     fn load(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         let image = self.image();
         let Some(info) = image.info()? else { return Ok(None) };
-        let header_bytes = luks::header_bytes(&image)?;
+        let header_bytes = luks::recorded_header_bytes(&image, &info)?;
         let snapshots = image.snapshots()?.into_iter();
         Ok(Some(VolumeMetadata {
             virtual_size_bytes: info.size_bytes.saturating_sub(header_bytes),
@@ -145,6 +151,10 @@ impl VolumeDriver for RbdVolume {
         )
     }
 
+    fn check_writable(&self) -> Result<(), DiskError> {
+        if self.is_full() { Err(DiskError::CephFull(self.pool.pool.clone())) } else { Ok(()) }
+    }
+
     fn observe(&self) -> Result<Option<VolumeMetadata>, DiskError> {
         self.pools.metadata.get(self.uid)
     }
@@ -159,12 +169,14 @@ impl VolumeDriver for RbdVolume {
             return self.changed(Err(DiskError::VolumeExists(image.name)));
         }
         unfinished.remove()?;
+        self.check_writable()?;
         let created =
             self.fill(&unfinished, size_bytes, content).and_then(|()| Ok(unfinished.rename(&image)?));
         self.changed(created.inspect_err(|_| _ = unfinished.remove()))
     }
 
     fn grow(&self, size_bytes: u64) -> Result<(), DiskError> {
+        self.check_writable()?;
         let image = self.image();
         self.changed(image.resize(size_bytes + luks::header_bytes(&image)?, Shrinking::Refused))
     }
@@ -187,6 +199,11 @@ impl VolumeDriver for RbdVolume {
         Ok(self.content(&self.image())?.0)
     }
 
+    fn prepare_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        self.check_writable()?;
+        self.unmark(snapshot)
+    }
+
     fn take_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
         self.changed(self.image().snapshot_command("create", &snapshot.to_string()).map_err(Into::into))
     }
@@ -200,6 +217,7 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn restore_snapshot(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        self.check_writable()?;
         self.check_unshared()?;
         self.forget_backups_before_rollback()?;
         self.changed(self.image().snapshot_command("rollback", &snapshot.to_string()).map_err(Into::into))
@@ -220,6 +238,11 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn save_uefi_variables(&self, point: SavePoint, encoded: Option<&str>) -> Result<(), DiskError> {
+        // The variables of a snapshot that is deleted from a full pool stay until their volume is deleted.
+        if encoded.is_none() && self.is_full() {
+            return Ok(());
+        }
+        self.check_writable()?;
         Ok(self.pool.set_attribute(&self.attributes_object(), &format!("nvram.{point}"), encoded)?)
     }
 
@@ -232,6 +255,6 @@ impl VolumeDriver for RbdVolume {
     }
 
     fn record_backup(&self, snapshot: Uuid, backup: Generation) -> Result<(), DiskError> {
-        self.mark_as_backup_base(snapshot, backup)
+        if self.is_full() { Ok(()) } else { self.mark_as_backup_base(snapshot, backup) }
     }
 }

@@ -35,6 +35,11 @@ impl RbdVolume {
 
     pub(super) fn drop_or_keep_as_backup_base(&self, snapshot: Uuid) -> Result<(), DiskError> {
         let (image, snapshot) = (self.image(), snapshot.to_string());
+        if self.is_full() {
+            // The kept snapshot may hold the same data, which would then not be freed.
+            self.remove_kept_snapshot()?;
+            return Ok(image.snapshot_command("rm", &snapshot)?);
+        }
         let marked = self.pool.attribute(&self.attributes_object(), ATTRIBUTE)?.unwrap_or_default();
         let Some(backup) = marked.strip_prefix(&snapshot).and_then(|rest| Generation::parse(rest.trim()))
         else {
@@ -53,6 +58,12 @@ impl RbdVolume {
         Ok(image.rbd(&["snap", "rename", &from, &to])?)
     }
 
+    /// Removes the mark of an earlier snapshot with this name, which stays if that snapshot is deleted from a full pool.
+    pub(super) fn unmark(&self, snapshot: Uuid) -> Result<(), DiskError> {
+        let marked = self.pool.attribute(&self.attributes_object(), ATTRIBUTE)?.unwrap_or_default();
+        if marked.starts_with(&snapshot.to_string()) { self.forget_backup_base() } else { Ok(()) }
+    }
+
     /// Ensures that no diff spans a rollback, which replaces objects in a way that RBD's diff is not documented to report.
     pub(super) fn forget_backups_before_rollback(&self) -> Result<(), DiskError> {
         let names: Vec<_> = self.image().snapshots()?.into_iter().map(|found| found.name).collect();
@@ -62,8 +73,12 @@ impl RbdVolume {
 
     /// Removes the mark and the kept snapshot.
     fn forget_backup_base(&self) -> Result<(), DiskError> {
-        let image = self.image();
         self.pool.set_attribute(&self.attributes_object(), ATTRIBUTE, None)?;
+        self.remove_kept_snapshot()
+    }
+
+    fn remove_kept_snapshot(&self) -> Result<(), DiskError> {
+        let image = self.image();
         let mut kept = image.snapshots()?.into_iter().filter(|found| found.name.starts_with(PREFIX));
         Ok(kept.try_for_each(|found| image.snapshot_command("rm", &found.name))?)
     }

@@ -52,8 +52,12 @@ impl RbdVolume {
         let shared = RbdImage { pool: &self.pool, name };
         self.remove_base_image_remains()?;
         let claim = || {
-            if self.pool.has_clones(&shared.name)? {
+            // Without its snapshot, the image is the remains of an interrupted removal.
+            if self.pool.has_clones(&shared.name)? && !shared.snapshots()?.is_empty() {
                 Ok(())
+            } else if self.is_full() {
+                // A full pool accepts no rename, but no new clone either.
+                shared.remove()
             } else {
                 shared.rename(&self.claimed_base_image())
             }

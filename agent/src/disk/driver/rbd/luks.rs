@@ -6,6 +6,7 @@ use crate::disk::DiskError;
 use crate::disk::tool_image::lend;
 use crate::disk::volume::{self, ToolLimits};
 use crate::keys::VolumeKey;
+use rempart_ceph::ImageInfo;
 
 const HEADER_KEY: &str = "rempart.luks-header-bytes";
 
@@ -30,7 +31,13 @@ pub(super) fn create(image: &RbdImage<'_>, size_bytes: u64, key: &VolumeKey) -> 
 
 /// Returns the size of an image's LUKS header; 0 if it is not encrypted.
 pub(super) fn header_bytes(image: &RbdImage<'_>) -> Result<u64, DiskError> {
-    let Some(recorded) = image.pool.metadata(&image.name)?.remove(HEADER_KEY) else { return Ok(0) };
+    let missing = || DiskError::Tool { verb: "open", cause: format!("image {} does not exist", image.name) };
+    recorded_header_bytes(image, &image.info()?.ok_or_else(missing)?)
+}
+
+/// Does the same for an image that the caller has looked up.
+pub(super) fn recorded_header_bytes(image: &RbdImage<'_>, info: &ImageInfo) -> Result<u64, DiskError> {
+    let Some(recorded) = image.pool.metadata(info, HEADER_KEY)? else { return Ok(0) };
     recorded.parse().map_err(|_| DiskError::Pool {
         name: image.pool.pool.clone(),
         cause: format!("the metadata {HEADER_KEY} of image {} is not a number", image.name),

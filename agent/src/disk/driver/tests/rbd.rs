@@ -192,6 +192,31 @@ fn metadata_is_forgotten_with_its_epoch(storage: &Storage) {
     driver.delete().unwrap();
 }
 
+#[test]
+fn restarted_agent_empties_a_full_pool() {
+    let cluster = Cluster::start();
+    let before = cluster.host("h1");
+    let (plain, driver) = before.create(8, VolumeContent::Image(&before.base_image()));
+    driver.save_uefi_variables(SavePoint::Snapshot(SNAPSHOTS[0]), Some("saved")).unwrap();
+    SNAPSHOTS.iter().for_each(|snapshot| driver.take_snapshot(*snapshot).unwrap());
+    driver.record_backup(SNAPSHOTS[0], Generation { started_unix_ms: 1, backup: SNAPSHOTS[0] }).unwrap();
+    let (encrypted, _) = Storage { encrypted: true, ..before.clone() }.create(8, VolumeContent::Blank);
+    let storage = cluster.host("h1");
+    cluster.ceph.run("ceph", &["osd", "pool", "set-quota", "rbd", "max_objects", "1"]).unwrap();
+    let pool = storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
+    let is_full = rempart_lab::until("a full pool", WAIT_TIMEOUT, || pool.status().unwrap().is_full);
+    tokio::runtime::Runtime::new().unwrap().block_on(is_full);
+    wait_for_check(&storage, |pool| pool.disk.is_some_and(|disk| disk.free_mib == 0));
+
+    let [plain, encrypted] = [plain, encrypted].map(|uid| storage.driver(uid));
+    assert!(encrypted.reload().unwrap().unwrap().encrypted);
+    assert!(plain.grow(16 * MIB).unwrap_err().is_out_of_space());
+    plain.save_uefi_variables(SavePoint::Snapshot(SNAPSHOTS[0]), None).unwrap();
+    plain.drop_snapshot(SNAPSHOTS[0]).unwrap();
+    plain.delete().and_then(|()| encrypted.delete()).unwrap();
+    cluster.wait_until_empty();
+}
+
 /// `rbd rm` first moves an image to the trash, where it stays if that program is killed.
 #[test]
 fn interrupted_deletion_is_completed() {
