@@ -3,8 +3,10 @@
 //! Invariants: the host leaves Ceph's blocklist only while it has the current desired state, and uses no volume that has moved
 //! away; it does so once for each fence, so a delayed request cannot undo a later one.
 
+mod dead_links;
 mod watches;
 
+pub use dead_links::spawn_link_cleaner;
 pub use watches::SubstituteWatches;
 
 use crate::admission::AdmissionState;

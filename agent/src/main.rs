@@ -206,6 +206,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         networks: networks.clone(),
     };
     fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
+    fencing::spawn_link_cleaner(ledger.clone(), volumes.clone())?;
     UefiSync::new(executor.clone()).spawn()?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));

@@ -153,6 +153,8 @@ struct OrphanScan {
     running: bool,
     /// A message for operators, if another domain has the orphan open.
     user: Option<String>,
+    /// Whether this is the quarantined copy of an object that is back on this host. Its guest uses the new files.
+    is_superseded: bool,
 }
 
 /// Finds everything on this host that is not `known`. Considers only names that this agent generates.
@@ -196,12 +198,15 @@ fn scan(
     for (uid, path) in uuid_entries(&data.quarantine_dir(), "")? {
         add(uid, Part::Quarantined, &path)?;
     }
+    for (uid, found) in &mut all {
+        found.is_superseded = known(uid) && (data.volume_file(*uid).exists() || data.run_dir(*uid).exists());
+    }
     Ok(all)
 }
 
 /// Marks the orphans that `running` domains have open: a guest's disk is a separate orphan, without a domain of its own.
 fn record_users(all: &mut BTreeMap<Uuid, OrphanScan>, running: &[RunningDomain]) {
-    for (uid, found) in all {
+    for (uid, found) in all.iter_mut().filter(|(_, found)| !found.is_superseded) {
         let name = uid.hyphenated().to_string();
         let Some(user) = running.iter().find(|domain| domain.uses(&name)) else { continue };
         found.running = true;
@@ -255,11 +260,12 @@ fn execute_order(
 ) -> io::Result<()> {
     let quarantine_dir = host.data.quarantine_of(uid);
     // Query now instead of using the last observation. A file quarantined under a running guest is still its disk.
-    if let Some(user) = hypervisor.user_of(uid).map_err(io::Error::other)? {
+    if let Some(user) = hypervisor.user_of(uid).map_err(io::Error::other)?.filter(|_| !found.is_superseded) {
         let why = has_open(&user);
         return Err(io::Error::other(format!("{why}; adopt that guest, or shut it down first")));
     }
     match order {
+        OrphanOrder::LetGo if found.is_superseded => Ok(()),
         OrphanOrder::LetGo => pool::unlink_volume(&host.data, uid),
         OrphanOrder::Remove => match fs::remove_dir_all(&quarantine_dir) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -294,9 +300,14 @@ fn execute_order(
     }
 }
 
-/// Moves `from` to `to`, if it exists. Never overwrites.
+/// Moves `from` to `to`, if it exists. Never overwrites: a second copy gets the suffix `.2`, and so on.
 fn quarantine(from: &Path, to: &Path) -> io::Result<()> {
-    match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
+    let (mut free, mut number) = (to.to_owned(), 1);
+    while free.symlink_metadata().is_ok() {
+        number += 1;
+        free = format!("{}.{number}", to.display()).into();
+    }
+    match renameat_with(CWD, from, CWD, &free, RenameFlags::NOREPLACE) {
         Ok(()) => {}
         Err(rustix::io::Errno::NOENT) => return Ok(()),
         Err(errno) => return Err(io::Error::other(format!("moving {} aside: {errno}", from.display()))),

@@ -118,7 +118,7 @@ pub struct FailoverItem {
     pub resource: String,
     /// Whether it moves as soon as the fence covers its volumes. Otherwise it waits for the host, or for a recovery.
     pub automatic: bool,
-    /// The reason why no host can take it, once it is due to move.
+    /// The reason why no host can take it now. During a large outage, it is given only for fenced hosts.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub blocked: Option<String>,
     /// The resource's local volumes, which a recovery restores from backups.

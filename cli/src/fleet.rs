@@ -49,7 +49,7 @@ Examples: rempart fleet instances --host host-1
 /// Arguments of `fleet orphans`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Orphans {
-    /// Return an orphan to its tenant by recreating its resource
+    /// Return an orphan to its tenant: recreate its resource, or undo the recovery of its volume
     #[arg(long, value_name = "HOST:UID", conflicts_with_all = ["quarantine", "remove", "release"])]
     adopt: Option<String>,
     /// New name for --adopt, if the original is taken or unknown
@@ -117,6 +117,9 @@ async fn adopt(session: &Session<'_>, id: &str, host: Option<&str>, consent: &Co
             .next("Specify a name: --as TENANT/WORKSPACE/NAME"));
     };
     let to_be = sanitise(&to_be);
+    if orphan.reference.is_some() {
+        session.screen.note(&sanitise(&orphan.message));
+    }
     confirm(session.screen, consent.yes, &format!("{id}: Adopt it as {to_be}?")).await?;
     let done = session.client.adopt(id, reference.as_ref()).await;
     done.map_err(|error| Failure::of_call(&format!("adopt {id}"), &error))?;
@@ -229,6 +232,7 @@ fn row(orphan: &Orphan) -> Vec<Cell> {
     let repairs: Vec<String> = adopt.into_iter().chain(repair).collect();
     let size = orphan.bytes.map(crate::quantity::bytes).unwrap_or_default();
     let details = match (&orphan.reference, &orphan.last_reference) {
+        (Some(reference), _) if orphan.adoptable => format!("{reference}. {}", orphan.message),
         (Some(reference), _) => reference.clone(),
         (None, Some(last_ref)) => format!("was {last_ref}. {}", orphan.message),
         (None, None) => orphan.message.clone(),

@@ -167,8 +167,9 @@ impl Applier {
                 self.changes.note(object);
             }
             // It may have passed to another host.
-            if let Some(volume) = change.before.as_deref().filter(|before| before.pool().is_some()) {
-                self.changes.note(volume);
+            let placement = change.after.as_ref().and_then(|after| after.placement());
+            if let Some(before) = change.before.as_deref().filter(|before| before.placement() != placement) {
+                self.changes.note(before);
             }
             // The other host of a migration must stop trusting a revoked key.
             if change.urn.kind() == Kind::Host {
@@ -177,6 +178,7 @@ impl Applier {
             self.recent.record(index, &change.urn);
             self.state.dependents_of(change).iter().for_each(|urn| self.recent.record(index, urn));
             self.state.volumes_affected_by_sku(change).for_each(|volume| self.changes.note(volume));
+            self.state.instances_affected_by_backup(change).for_each(|instance| self.changes.note(instance));
             for (host, network) in self.state.hosts_to_notify(change) {
                 self.changes.note_network(&host, &network);
             }

@@ -77,6 +77,12 @@ struct HealthCheck {
     severity: String,
     #[serde(default)]
     muted: bool,
+    summary: HealthSummary,
+}
+
+#[derive(Deserialize)]
+struct HealthSummary {
+    message: String,
 }
 
 /// The output of `ceph df`.
@@ -181,7 +187,12 @@ fn next_reply<T: DeserializeOwned>(
 impl HealthReport {
     fn summarise(&self) -> Health {
         let failing = self.checks.iter().filter(|(code, check)| !check.muted && *code != MAINTENANCE_CHECK);
-        let codes: Vec<String> = failing.clone().map(|(code, _)| code.clone()).collect();
+        // Ceph has one check for all flags, which operators often mute because of harmless ones.
+        let is_paused =
+            self.checks.get("OSDMAP_FLAGS").is_some_and(|check| check.summary.message.contains("pause"));
+        let paused = is_paused.then(|| "PAUSED".to_owned());
+        let codes: Vec<String> =
+            paused.into_iter().chain(failing.clone().map(|(code, _)| code.clone())).collect();
         match failing.into_iter().any(|(_, check)| check.severity == "HEALTH_ERR") {
             true => Health::Error(codes),
             false if codes.is_empty() => Health::Ok,

@@ -87,6 +87,14 @@ impl Volumes {
         self.driver(volume)?.reload().map(drop)
     }
 
+    /// Returns whether this host links to a volume that its storage pool no longer has. Waits for Ceph.
+    pub(crate) fn has_dead_link(&self, volume: Uuid, wanted: &VolumePool) -> Result<bool, DiskError> {
+        if self.data.rbd_link(volume).is_symlink() {
+            return Ok(self.ceph.usable(wanted)?.image(&super::source::rbd_image_name(volume))?.is_none());
+        }
+        Ok(self.data.volume_file(volume).is_symlink() && !self.link(volume, wanted)?.may_have_data)
+    }
+
     fn directory(&self, name: &str) -> Option<&StoragePool> {
         self.directories.iter().find(|pool| pool.name == name)
     }

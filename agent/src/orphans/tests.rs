@@ -217,3 +217,15 @@ async fn agent_reports_orphans_and_executes_orders() {
     assert!(host.hypervisor.domain(INSTANCE).is_some_and(|domain| domain.running), "a guest is not killed");
     agent.end().await;
 }
+
+#[test]
+fn second_copy_is_quarantined_beside_the_first() {
+    let mut fixture = Fixture::new();
+    fixture.order(OrphanOrder::Quarantine);
+    for content in ["first", "second"] {
+        fs::write(fixture.host.data.volume_file(STRAY), content).unwrap();
+        assert_eq!(parts(&fixture.scan()), [Part::Quarantined]);
+    }
+    let read = |name| fs::read_to_string(fixture.host.data.quarantine_of(STRAY).join(name)).unwrap();
+    assert_eq!(["volume.qcow2", "volume.qcow2.2"].map(read), ["first", "second"]);
+}

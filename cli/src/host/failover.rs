@@ -78,7 +78,8 @@ pub(super) async fn recover(session: &Session<'_>, format: Format, args: &Recove
     if failover.confirmed_by.is_none() {
         return Err(Failure::failed(format!("{host} is not confirmed to be off")).next(fence_first));
     }
-    let question = format!("{host}: Recover its resources on other hosts? This cannot be undone.");
+    let question =
+        format!("{host}: Recover its resources on other hosts? This can be undone only if the host returns.");
     confirm(session.screen, args.consent.yes, &question).await?;
     let requested = session.client.act(&urn, "recover").await;
     requested.map_err(|error| session.failure("recover", &urn, &error))?;
@@ -147,7 +148,9 @@ fn losses(failover: &FailoverStatus, now_ms: i64) -> String {
             [] => "loses no data".to_owned(),
             volumes => volumes.iter().map(volume).collect::<Vec<_>>().join("; "),
         };
-        format!("{}\n", sanitise(&format!("{}: {loss}", with_full_names(&item.resource))))
+        let blocked =
+            item.blocked.as_ref().map(|why| format!(". It cannot move now: {why}")).unwrap_or_default();
+        format!("{}\n", sanitise(&format!("{}: {loss}{blocked}", with_full_names(&item.resource))))
     };
     let mut text: String = failover.remaining.iter().map(line).collect();
     if failover.remaining.is_empty() {

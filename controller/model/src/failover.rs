@@ -15,6 +15,7 @@ mod obstacle;
 mod status;
 #[cfg(test)]
 mod tests;
+mod undo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -29,7 +30,9 @@ pub use capacity::failover_capacity;
 pub use evacuation::evacuation_order;
 pub(crate) use evacuation::{Evacuation, has_local_data};
 pub(crate) use status::failover_status;
+pub(crate) use undo::RecoveryUndo;
 
+use crate::ObjectChange;
 use crate::backups::workspace_backups;
 use crate::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
 use crate::planted;
@@ -145,14 +148,23 @@ impl State {
         self.volumes_moving_with(instance).iter().any(|volume| volume.pool().is_some() || has_backup(volume))
     }
 
-    /// Returns the instances whose need for a permission to start may have changed with this volume.
-    pub fn instances_affected_by_backups<'a>(
+    /// Returns the instances whose need for a permission to start may have changed with the creation or removal of a backup.
+    pub fn instances_affected_by_backup<'a>(
         &'a self,
-        volume: &'a Object,
+        change: &'a ObjectChange,
     ) -> impl Iterator<Item = &'a Arc<Object>> {
-        let is_backed_up = matches!(&volume.detail, Detail::Volume(detail) if detail.backups.is_some() || detail.snapshots_gb > 0);
-        let users = is_backed_up.then(|| self.referrers(&volume.urn)).into_iter().flatten();
-        users.filter(|user| user.urn.kind() == Kind::Instance)
+        let backup =
+            change.before.as_ref().xor(change.after.as_ref()).and_then(|object| match &object.detail {
+                Detail::Backup(backup) => Some(backup),
+                _ => None,
+            });
+        let volumes = backup
+            .into_iter()
+            .flat_map(|backup| backup.disks())
+            .filter_map(|disk| self.by_uid(disk.volume_uid));
+        volumes
+            .flat_map(|volume| self.referrers(&volume.urn))
+            .filter(|user| user.urn.kind() == Kind::Instance)
     }
 
     /// Returns whether an instance should run, and needs no operator to be restarted elsewhere.

@@ -152,7 +152,8 @@ impl State {
         self.core.version >= ClusterVersion::WITH_MIGRATIONS
             && object.placement().is_some_and(|placement| *placement.host != *host)
             && object.pool().is_none()
-            && !matches!(&object.detail, Detail::Volume(volume) if volume.gone)
+            && (self.core.version >= ClusterVersion::WITH_RECOVERY_UNDO
+                || !matches!(&object.detail, Detail::Volume(volume) if volume.gone))
             && !self.is_in_unfinished_migration(object.uid)
     }
 

@@ -3,10 +3,10 @@
 //! Computed on demand from the host reports in `State`. Files on controllers' disks are not in `State`; controllers are queried for
 //! those (`controller/src/blob/orphans.rs`).
 
-use rempart_api::Kind;
 use rempart_api::fleet::{
     BlobOrphans, LastObject, Leftover, LeftoverPart, Orphan, OrphanClass, Orphans, Repair,
 };
+use rempart_api::{Kind, Timestamp};
 use uuid::Uuid;
 
 use crate::command::OrphanAction;
@@ -32,11 +32,28 @@ pub fn orphans(state: &State) -> Orphans {
     Orphans { items, more, blobs: BlobOrphans::default() }
 }
 
+impl State {
+    /// Returns whether all files of an orphan are in quarantine, where they are in no resource's way.
+    pub(crate) fn is_set_aside(&self, left: &Leftover) -> bool {
+        self.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO
+            && left.parts == [LeftoverPart::Quarantined]
+    }
+}
+
+/// Returns the time since which a volume's data is known to be lost.
+pub(crate) fn lost_since(object: &Object) -> Option<Timestamp> {
+    let Detail::Volume(volume) = &object.detail else { return None };
+    let observed = volume.work.observed();
+    let is_lost =
+        volume.gone || observed.failure.as_ref().is_some_and(|failure| failure.reason == VOLUME_LOST);
+    is_lost.then(|| observed.failing_since.unwrap_or(object.modified_at))
+}
+
 fn on_host(state: &State, host: &str, detail: &HostDetail) -> Vec<Orphan> {
     let is_on_host = |object: &Object| object.is_on_host(host);
     // An object bound to this host since the report is no orphan; the host's next report will drop it.
     let bound = |left: &&Leftover| state.by_uid(left.uid).is_some_and(|object| is_on_host(object));
-    let left = detail.report.leftovers.iter().filter(|left| !bound(left));
+    let left = detail.report.leftovers.iter().filter(|left| !bound(left) || state.is_set_aside(left));
     let mut orphans: Vec<_> = left.map(|left| leftover(state, host, detail, left)).collect();
     let is_leftover = |uuid: &str| detail.report.leftovers.iter().any(|left| left.uid.to_string() == uuid);
     let foreign = detail.report.unexpected_domains.iter().filter(|domain| !is_leftover(&domain.uuid));
@@ -83,8 +100,27 @@ fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> 
     });
     let class = if quarantined { OrphanClass::Quarantined } else { OrphanClass::Leftover };
     let guest = guest_on(detail, left.uid);
-    let adoptable = row.is_none() && guest.is_none() && is_adoptable(left);
+    let is_left_behind = row.is_some_and(|volume| state.file_left_behind(volume, host).is_some());
+    // A fenced host cannot tell yet whether its links into Ceph still lead to data.
+    let is_unchecked = detail.fence.is_some()
+        && matches!(left.last_desired.as_deref().map(|last| &last.object), Some(LastObject::Volume(volume)) if volume.pool.is_some());
+    let adoptable = is_left_behind || row.is_none() && guest.is_none() && !is_unchecked && is_adoptable(left);
     let (repair, mut message) = match row {
+        Some(row) if is_left_behind => {
+            let advice = match lost_since(row) {
+                Some(_) => "It holds the data of this lost volume. Adopt it to return the volume and its instance to this host.",
+                None => "It holds this volume's data from before the volume left the host, with writes that the present copy may lack. \
+                    Adopting it replaces the present copy, which becomes an orphan.",
+            };
+            (Some(Repair::Quarantine), advice.to_owned())
+        }
+        Some(row) if state.is_set_aside(left) && lost_since(row).is_some() => (
+            Some(Repair::Remove),
+            "It may be the only copy of this lost volume. To adopt it, move it back from the agent's quarantine directory.".to_owned(),
+        ),
+        Some(row) if state.is_set_aside(left) && !state.has_left(row, host) => {
+            (Some(Repair::Remove), "It is an earlier copy of this resource. It is quarantined, and can be removed.".to_owned())
+        }
         Some(row) if state.has_left(row, host) => {
             let (repair, next) = match (left.running, quarantined) {
                 (true, _) => (None, "A running guest uses it; shut that down on the host"),
@@ -200,7 +236,7 @@ fn lost_volume_orphan(state: &State, object: &Object) -> Option<Orphan> {
     let host = &volume.work.placement()?.host;
     let failure = volume.work.observed().failure.as_ref()?;
     let revoked = state.host_identity(host).is_some_and(|identity| identity.revoked_at.is_some());
-    if revoked || !LOST_REASONS.contains(&failure.reason.as_str()) {
+    if revoked || !volume.gone && !LOST_REASONS.contains(&failure.reason.as_str()) {
         return None;
     }
     let message = if volume.gone {

@@ -59,18 +59,22 @@ impl State {
     /// Returns whether a pooled volume is idle, and so may move to another host.
     pub(crate) fn can_change_host(&self, volume: &Object) -> bool {
         let Detail::Volume(detail) = &volume.detail else { return false };
-        let holds = |user: &Object| match &user.detail {
+        volume.pool().is_some_and(|pool| pool.made)
+            && detail.work.is_done()
+            && detail.capture.is_none()
+            && !self.is_in_unfinished_migration(volume.uid)
+            && !self.referrers(&volume.urn).any(|user| self.keeps_host_busy(user))
+    }
+
+    /// Returns whether a volume's host has work to do for this user of the volume.
+    pub(crate) fn keeps_host_busy(&self, user: &Object) -> bool {
+        match &user.detail {
             Detail::Snapshot(_) => {
                 user.is_deleting() || user.is_copy_in_flight() || self.pending_clone_of(user).is_some()
             }
             Detail::Instance(_) => user.placement().is_some(),
             _ => true,
-        };
-        volume.pool().is_some_and(|pool| pool.made)
-            && detail.work.is_done()
-            && detail.capture.is_none()
-            && !self.is_in_unfinished_migration(volume.uid)
-            && !self.referrers(&volume.urn).any(|user| holds(user))
+        }
     }
 
     /// Returns the MiB allocated in a storage pool.

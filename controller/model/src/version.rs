@@ -136,6 +136,9 @@ impl ClusterVersion {
     /// The first that extends a fence to the addresses that its host reports later.
     pub const WITH_GROWING_FENCES: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which a recovered volume can return to its old file, and a quarantined copy blocks no recovery.
+    pub const WITH_RECOVERY_UNDO: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

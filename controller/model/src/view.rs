@@ -185,6 +185,10 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
     if let Some(phase) = context.phase {
         shared.enter(phase, object.modified_at);
     }
+    // The stored state follows the volume's operations only.
+    if let Some(since) = crate::orphans::lost_since(object).filter(|_| shared.state == Phase::Active) {
+        shared.enter(Phase::Error, since);
+    }
     shared.explain(context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.clone())));
     let mut members = match context.related {
         RelatedStatus::ResourceCount(count) => Map::from_iter([("resourceCount".to_owned(), json!(count))]),

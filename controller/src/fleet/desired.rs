@@ -6,7 +6,9 @@ use std::sync::Arc;
 use prost::Message as _;
 use rempart_api::{Kind, Urn};
 use rempart_model::{DesiredObject, Detail, Object, State};
-use rempart_proto::agent::v1::{Desired, Migrations, OrphanAction, OrphanOrder, OrphanOrders, Stamp};
+use rempart_proto::agent::v1::{
+    Desired, Instance, Migrations, OrphanAction, OrphanOrder, OrphanOrders, Stamp,
+};
 use tonic::Status;
 
 use super::last_sent::LastSent;
@@ -66,6 +68,32 @@ pub(super) fn full_state(
     compile(fleet, state, state.on_host(host), message, sent)
 }
 
+/// Returns the orders to remove the instances that an undone recovery has taken from the host; `None` if no object has left the
+/// host without a migration. If the session ends before they arrive, the stopped domains become orphans.
+pub(super) fn departures(
+    state: &State,
+    host: &str,
+    changed: &BTreeSet<Urn>,
+    sent: &LastSent,
+) -> Option<Vec<Instance>> {
+    let mut evictions: Option<Vec<Instance>> = None;
+    for object in changed.iter().filter_map(|urn| state.get(urn)) {
+        let Some(placement) = object.placement().filter(|placement| *placement.host != *host) else {
+            continue;
+        };
+        if object.has_passed_from(host)
+            || sent.contains(&object.urn) && !state.is_in_unfinished_migration(object.uid)
+        {
+            // The move has skipped one epoch for this purpose.
+            let is_evicted = object.urn.kind() == Kind::Instance && placement.epoch > 1;
+            evictions
+                .get_or_insert_default()
+                .extend(is_evicted.then(|| fencing::eviction(object.uid, placement.epoch - 1)));
+        }
+    }
+    evictions
+}
+
 /// Builds the inventory request for a host of a restored, read-only cluster. It neither adds nor withdraws desired state; its stamp
 /// alone fences off other incarnations.
 pub(super) fn inventory_request(state: &State) -> Desired {
@@ -81,8 +109,6 @@ pub(super) fn delta(
     sent: &mut LastSent,
 ) -> Result<Desired, Status> {
     let (mut local, remote) = partition_by_host(state, host, changed);
-    let users = local.iter().flat_map(|volume| state.instances_affected_by_backups(volume));
-    local.extend(users.filter(|user| user.is_on_host(host)).collect::<Vec<_>>());
     // A target that is told to take over gets the members with that order, whatever their last change was.
     let members = state.migrations_of(host).flat_map(|(_, migration)| &migration.members);
     let members = members.filter_map(|member| state.by_uid(member.uid));

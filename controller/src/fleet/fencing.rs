@@ -64,13 +64,22 @@ impl Fleet {
 
 /// Returns the instances that have left a fenced host, as objects that it must remove.
 pub(super) fn evicted<'a>(state: &'a State, host: &str) -> impl Iterator<Item = Instance> + use<'a> {
-    state.fence_of(host).into_iter().flat_map(|fence| &fence.evicted).map(|(uid, epoch)| Instance {
+    state
+        .fence_of(host)
+        .into_iter()
+        .flat_map(|fence| &fence.evicted)
+        .map(|(uid, epoch)| eviction(*uid, *epoch))
+}
+
+/// Returns the order to remove the copy of an instance.
+pub(super) fn eviction(uid: uuid::Uuid, epoch: u64) -> Instance {
+    Instance {
         uid: uid.to_string(),
         generation: 1,
-        epoch: *epoch,
+        epoch,
         presence: Presence::Absent.into(),
         ..Instance::default()
-    })
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -25,6 +25,11 @@ impl LastSent {
         self.hashes.insert(urn.clone(), digest) != Some(digest)
     }
 
+    /// Returns whether the host was last told to have an object.
+    pub(super) fn contains(&self, urn: &Urn) -> bool {
+        self.hashes.contains_key(urn)
+    }
+
     /// Forgets an object that is no longer desired on the host.
     pub(super) fn forget(&mut self, urn: &Urn) {
         self.hashes.remove(urn);

@@ -23,7 +23,7 @@ use tracing::Instrument as _;
 use uuid::Uuid;
 
 use super::addresses::ReportedAddresses;
-use super::desired::{delta, empty_message, full_state, inventory_request, orders, stamp};
+use super::desired::{delta, departures, empty_message, full_state, inventory_request, orders, stamp};
 use super::in_flight::{InFlight, REPORTS_PER_ENTRY};
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
@@ -222,9 +222,10 @@ async fn serve(
                     continue;
                 }
                 // Only a full message can show that a volume no longer belongs to this host.
-                if changed.iter().filter_map(|urn| state.get(urn)).any(|volume| volume.has_passed_from(host)) {
+                if let Some(evictions) = departures(&state, host, &changed, &sent) {
                     ordered = orders(&state, host);
-                    let full = full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
+                    let mut full = full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
+                    full.instances.extend(evictions);
                     send(outgoing, ControllerSays::Desired(full)).await?;
                 }
                 let mut desired = delta(fleet, &state, host, &changed, &mut sent)?;

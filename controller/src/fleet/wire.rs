@@ -1,11 +1,15 @@
 //! Conversions between the model's types and the agent protocol (`proto/agent/v1`).
 
+mod pools;
+
+pub(super) use pools::{last_known_pools, pools};
+
 use std::collections::BTreeMap;
 
 use rempart_api::fleet::{
-    Acceleration, CephHealth, CephState, DiskUsage, GuestHardware, HostNetwork, HostPool, HostReport,
-    HypervisorHealth, LastDesired, LastDisk, LastInstance, LastObject, LastVolume, Leftover, LeftoverPart,
-    UnexpectedDomain, Virtualization, VolumePool,
+    Acceleration, DiskUsage, GuestHardware, HostNetwork, HostReport, HypervisorHealth, LastDesired, LastDisk,
+    LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
+    VolumePool,
 };
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
@@ -60,48 +64,6 @@ pub(super) fn disk_usage(disk: &proto::DiskUsage) -> DiskUsage {
         images_mib: disk.images_mib,
         copies_mib: disk.copies_mib,
     }
-}
-
-/// Converts storage pools, truncating host-supplied text before it is stored.
-pub(super) fn pools(pools: &proto::Pools) -> Vec<HostPool> {
-    let pool = |pool: &proto::Pool| HostPool {
-        name: pool.name.chars().take(64).collect(),
-        id: uid(&pool.id).ok(),
-        trouble: pool.trouble.chars().take(512).collect(),
-        disk: disk_usage(&pool.disk.unwrap_or_default()),
-        ceph: pool.ceph.as_ref().map(ceph_health),
-        client_addresses: client_addresses(&pool.client_addresses).unwrap_or_default(),
-    };
-    pools.pools.iter().take(64).map(pool).collect()
-}
-
-/// Returns all addresses or none, because a fence with only some of them would prove nothing.
-fn client_addresses(reported: &[String]) -> Option<Vec<std::net::IpAddr>> {
-    (reported.len() <= 64).then(|| reported.iter().map(|text| text.parse().ok()).collect())?
-}
-
-fn ceph_health(health: &proto::CephHealth) -> CephHealth {
-    CephHealth {
-        state: match health.state() {
-            proto::CephState::Unspecified => CephState::Unknown,
-            proto::CephState::Ok => CephState::Ok,
-            proto::CephState::Warning => CephState::Warning,
-            proto::CephState::Error => CephState::Error,
-        },
-        checks: health.checks.iter().take(16).map(|check| check.chars().take(64).collect()).collect(),
-    }
-}
-
-/// Returns the storage pools to assume until a host reports them again. A reboot may have degraded Ceph.
-pub(super) fn last_known_pools(last: &HostReport, hello: &proto::Hello) -> Vec<HostPool> {
-    let mut pools = last.pools.clone();
-    if last.boot_id != hello.boot_id {
-        pools
-            .iter_mut()
-            .filter_map(|pool| pool.ceph.as_mut())
-            .for_each(|health| *health = CephHealth::default());
-    }
-    pools
 }
 
 fn virtualization(offered: &proto::Virtualization) -> Virtualization {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use rempart_api::Kind;
-use rempart_tests::{WAIT_TIMEOUT, create_backup_target, try_until_some, until_some};
+use rempart_tests::{WAIT_TIMEOUT, create_backup_target, try_until_some, until_some, volume};
 
 use super::site::{CEPH_SKU, Site};
 use crate::migration::scenario::{NAME, host, rempart};
@@ -38,7 +38,7 @@ async fn local_volume_is_recovered_from_its_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn recovered_host_starts_no_stale_guest_without_controllers() {
+async fn recovered_host_starts_no_stale_guest_and_gives_its_newer_data_back() {
     let mut site = Site::open(2, 1, "le500", None).await;
     let failed = site.scenario.guest.host;
     let _backup_dir = recover_from_backup(&mut site).await;
@@ -51,6 +51,59 @@ async fn recovered_host_starts_no_stale_guest_without_controllers() {
     });
     started.await.expect_err("the host waits for the controllers");
     assert!(site.scenario.stop_writing(), "the guest lost its connection");
+
+    // The restored copy has more records by now, and only the old file ends after the sixth.
+    site.write_records(2);
+    let restored_records = std::mem::replace(&mut site.scenario.records, 6);
+    site.forwarders[failed].set_frozen(false);
+    rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
+    adopt_and_start(&mut site, failed).await;
+    let seventh_record = "echo $(dd if=/dev/vda skip=500006 count=1 2>/dev/null | tr -d '\\0')";
+    assert_eq!(site.scenario.connection().run(seventh_record), "");
+
+    rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
+    site.scenario.records = restored_records;
+    adopt_and_start(&mut site, 1 - failed).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_encrypted_volume_returns_with_its_host() {
+    let mut site = Site::open(2, 1, "safe", Some(CEPH_SKU)).await;
+    let failed = site.scenario.guest.host;
+    site.write_records(5);
+    rempart(&site.scenario.fixture, &format!("volume detach {NAME} data --timeout 120"));
+    site.cut_power();
+    site.wait_for_host(failed, |status| status["failover"].is_object()).await;
+    let fixture = &site.scenario.fixture;
+    for action in ["fence", "recover"] {
+        fixture.operator.act(&host(failed), action).await.expect("accepted");
+    }
+    fixture.wait_for_status(&volume(NAME), "to be lost", |status| status["state"] == "error").await;
+    // The failed host's link to this volume must not return as an orphan.
+    rempart(fixture, "delete volume data --yes --timeout 120");
+    site.boot(failed);
+    site.forwarders[failed].set_frozen(false);
+    adopt_and_start(&mut site, failed).await;
+}
+
+/// Waits until the boot volume's file is the only orphan of a host, adopts it, and checks the records in the guest.
+async fn adopt_and_start(site: &mut Site, position: usize) {
+    site.wait_for_host(position, |status| status["hostState"] == "ready").await;
+    let fixture = &site.scenario.fixture;
+    let id = until_some("one orphan", WAIT_TIMEOUT, || async {
+        let mut orphans = fixture.operator.orphans().await.expect("a list").items;
+        orphans.retain(|orphan| orphan.host == host(position).name());
+        match &orphans[..] {
+            [only] if only.adoptable => Ok(only.id.clone()),
+            _ => Err(format!("{orphans:?}")),
+        }
+    })
+    .await;
+    fixture.operator.adopt(&id, None).await.expect("accepted");
+    site.scenario.wait_until_settled("off").await;
+    rempart(fixture, &format!("start {NAME} --timeout 120"));
+    site.scenario.follow_restart(position);
+    site.scenario.reconnect().await;
 }
 
 /// Backs the guest up after five records, cuts the power after a sixth, and recovers the host. Returns the backup target.

@@ -183,6 +183,10 @@ async fn unreachable_ceph_stalls_only_its_own_volumes() {
     let data = new_volume(&lab, "web", "data").await;
     ceph.run("ceph", "osd set nodown");
     wait_for_findings(&lab, "the warning", |found| found.contains("HEALTH_WARN (OSDMAP_FLAGS)")).await;
+    ceph.run("ceph", "osd pause");
+    let is_urgent = |finding: &str| finding.contains("PAUSED") && finding.contains("urgency: Now");
+    wait_for_findings(&lab, "the pause", |found| found.split("Finding").any(is_urgent)).await;
+    ceph.run("ceph", "osd unpause");
 
     ceph.signal(Signal::STOP);
     let write = "(yes stalled | head -c 4194304 >/run/s; dd if=/run/s of=$d bs=1M conv=fsync; echo $? >/run/status) 2>/dev/null & true";

@@ -476,6 +476,17 @@ fn multi_volume_snapshot_is_atomic() {
 }
 
 #[test]
+fn snapshot_is_deleted_before_a_step_that_needs_space() {
+    let mut fixture = with_two();
+    want_snapshot(&mut fixture, Presence::Present, false);
+    fixture.drive();
+    fixture.want_volume(|volume| {
+        (volume.size_bytes, volume.snapshots[0].presence) = (volume.size_bytes * 2, Presence::Absent)
+    });
+    check(&fixture, &["drop snapshot"]);
+}
+
+#[test]
 fn snapshot_waits_for_all_its_volumes() {
     let mut fixture = with_two();
     want_snapshot(&mut fixture, Presence::Present, false);

@@ -41,7 +41,10 @@ struct OrphanHost<'a> {
 impl Tx {
     pub(super) fn adopt_orphan(&mut self, command: &AdoptCommand) -> Outcome {
         let AdoptCommand { host, uid, urn, workspace_uid } = command;
-        if let Some(object) = self.state.by_uid(*uid) {
+        if let Some(object) = self.state.by_uid(*uid).cloned() {
+            if self.state.file_left_behind(&object, host).is_some() {
+                return self.undo_recovery(&object, host, urn.as_ref());
+            }
             return Err(Refusal::conflict(format!(
                 "{uid} already belongs to {} and does not need to be adopted",
                 object.urn

@@ -11,9 +11,10 @@ use uuid::Uuid;
 use super::Tx;
 use super::fence::stale_step;
 use super::stored_failures::unrecovered_volume_failure;
+use crate::answer::{Answer, Outcome};
 use crate::backups::workspace_backups;
 use crate::command::DeleteCommand;
-use crate::failover::{Evacuation, has_local_data};
+use crate::failover::{Evacuation, RecoveryUndo, has_local_data};
 use crate::object::{Detail, Object, ObservedState};
 use crate::refusal::Refusal;
 
@@ -43,9 +44,7 @@ impl Tx {
                 self.finish_migration(migration.uid);
             }
         }
-        if let (Kind::Instance, Some(placement)) = (urn.kind(), subject.placement()) {
-            self.change_fence(host, |fence| _ = fence.evicted.insert(subject.uid, placement.epoch + 1));
-        }
+        self.evict(subject);
         let Some(target) = target else {
             self.forget_snapshots_of(urn);
             self.change_object(subject.uid, |_, object| {
@@ -73,6 +72,45 @@ impl Tx {
             }
         }
         Ok(())
+    }
+
+    /// Returns a volume to the file that it left on `host`, together with its instance.
+    pub(super) fn undo_recovery(&mut self, volume: &Object, host: &str, name: Option<&Urn>) -> Outcome {
+        let state = self.state.clone();
+        let undo = match name.filter(|name| **name != volume.urn) {
+            Some(_) => Err("the file cannot get another name while that volume exists; omit --as".to_owned()),
+            None => RecoveryUndo::plan(&state, volume, host),
+        };
+        let RecoveryUndo { subject, volumes } = undo.map_err(|why| {
+            Refusal::conflict(format!(
+                "volume {} cannot return to its file on host {host}: {why}",
+                volume.urn.name()
+            ))
+        })?;
+        self.evict(subject);
+        for (volume, file) in volumes {
+            self.change_object(volume.uid, |tx, object| {
+                if let (Detail::Volume(detail), Some(file)) = (&mut object.detail, file) {
+                    // The file still depends on the image from which it was created.
+                    (detail.gone, detail.content) = (false, file.content.clone().map(Arc::new));
+                    // A volume that counts as never created would be replaced by a new one in another recovery.
+                    let generation = detail.work.generation();
+                    detail.work.report(ObservedState { generation, ..ObservedState::default() });
+                }
+                tx.rebind(object, host);
+            });
+        }
+        self.restart_instance(subject, host, VolumeOutcome::Returned);
+        Ok(Answer::Accepted)
+    }
+
+    /// Makes the host of an instance remove its copy before its fence, if it has one, is lifted.
+    fn evict(&mut self, subject: &Object) {
+        if let (Kind::Instance, Some(placement)) = (subject.urn.kind(), subject.placement()) {
+            self.change_fence(&placement.host, |fence| {
+                _ = fence.evicted.insert(subject.uid, placement.epoch + 1)
+            });
+        }
     }
 
     /// Gives an instance or volume a new placement, which supersedes every earlier one and every migration.
@@ -164,6 +202,7 @@ fn waits_for(user: &Arc<Object>, volume: Uuid) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum VolumeOutcome {
     Intact,
+    Returned,
     Restored,
     Lost,
 }
@@ -175,6 +214,10 @@ impl VolumeOutcome {
             Self::Intact => (
                 "FailedOver",
                 "Its host failed, so the instance was moved to another one. Its volumes are intact.",
+            ),
+            Self::Returned => (
+                "RecoveryUndone",
+                "The operator returned its local volumes to the copies that were left on an earlier host.",
             ),
             Self::Restored => (
                 "Recovered",

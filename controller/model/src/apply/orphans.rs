@@ -19,8 +19,11 @@ const MAX_ORDERS: usize = 64;
 impl Tx {
     pub(super) fn order_orphan(&mut self, command: &OrphanCommand) -> Outcome {
         let host = &command.host;
+        // A removal touches only quarantined files, which no resource uses.
+        let is_harmless = command.action == OrphanAction::Remove
+            && self.state.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO;
         if let Some(object) =
-            self.state.by_uid(command.uid).filter(|object| !self.state.has_left(object, host))
+            self.state.by_uid(command.uid).filter(|object| !is_harmless && !self.state.has_left(object, host))
         {
             return Err(Refusal::conflict(format!(
                 "{} on {host} belongs to {}; to remove it, have that resource deleted",

@@ -50,6 +50,15 @@ impl<'a> Evacuation<'a> {
         is_due.then_some(Evacuation { state, host, subject, volumes, is_recovery })
     }
 
+    /// Returns the reason why a resource could not leave `host`, also before a fence or a recovery makes that due.
+    pub(crate) fn obstacle(state: &'a State, host: &'a str, subject: &'a Object) -> Option<String> {
+        let volumes = state.volumes_moving_with(subject);
+        match (Evacuation { state, host, subject, volumes, is_recovery: true }).plan() {
+            Ok(plan) => plan?.obstacle(),
+            Err(why) => Some(why),
+        }
+    }
+
     /// Returns the host that should take the resource, or `None` if only its deletion remains to be completed.
     pub(crate) fn choose(&self) -> Result<Option<String>, String> {
         self.plan()?.map(|plan| plan.choose()).transpose()

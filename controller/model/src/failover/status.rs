@@ -11,6 +11,9 @@ use crate::object::{Fence, Object};
 use crate::state::State;
 use crate::version::ClusterVersion;
 
+/// Most unreachable hosts for which obstacles are looked for before a fence.
+const MAX_PLANNED_HOSTS: usize = 10;
+
 /// Returns the failover of a host; `None` unless it is unreachable or fenced.
 pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatus> {
     let detail = state.host_detail(host).filter(|_| state.core.version >= ClusterVersion::WITH_FAILOVER)?;
@@ -22,6 +25,13 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
     let blocklisted: BTreeSet<_> = entries.flat_map(|entry| entry.addresses.iter().copied()).collect();
     let powering_off = state.power_off_cause(host).is_some();
     let remaining = if detail.reachable { Vec::new() } else { evacuation_order(state, host) };
+    // Planning for every host of a large outage would make the list of hosts slow, just when operators need it.
+    let looks_ahead = fence.is_some()
+        || state.hosts().filter(|(_, other)| other.was_seen() && !other.reachable).count()
+            <= MAX_PLANNED_HOSTS;
+    let item = |subject: &Object| {
+        item(state, subject, looks_ahead.then(|| Evacuation::obstacle(state, host, subject)).flatten())
+    };
     Some(FailoverStatus {
         state: match fence {
             None => FenceState::Unfenced,
@@ -45,11 +55,11 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
         confirmed_by: fence.and_then(|fence| fence.confirmed_by.clone()),
         recovering: fence.is_some_and(|fence| fence.recovering),
         evicted: fence.map_or(0, |fence| fence.evicted.len() as u64),
-        remaining: remaining.iter().filter_map(|urn| Some(item(state, state.get(urn)?))).collect(),
+        remaining: remaining.iter().filter_map(|urn| Some(item(state.get(urn)?))).collect(),
     })
 }
 
-fn item(state: &State, subject: &Object) -> FailoverItem {
+fn item(state: &State, subject: &Object, blocked: Option<String>) -> FailoverItem {
     let local = state
         .volumes_moving_with(subject)
         .into_iter()
@@ -61,7 +71,7 @@ fn item(state: &State, subject: &Object) -> FailoverItem {
     FailoverItem {
         resource: subject.urn.to_string(),
         automatic: state.failover_priority(subject) != FailoverPriority::Off,
-        blocked: Evacuation::due(state, subject).and_then(|due| due.choose().err()),
+        blocked,
         local_volumes: local.map(local_volume).collect(),
     }
 }

@@ -6,6 +6,7 @@ mod overlaps;
 mod power_off;
 mod protocol;
 mod recovery;
+mod undo;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::failover::{FAILOVER, FailoverStatus, FenceState};
@@ -165,7 +166,8 @@ fn priorities_decide_who_gets_the_remaining_capacity() {
         world.failover("h1").remaining.into_iter().map(|item| (item.automatic, item.blocked)).collect();
     assert_eq!(
         left,
-        [(true, Some("no host can take it (h2: has insufficient memory)".into())), (false, None)]
+        [true, false]
+            .map(|automatic| (automatic, Some("no host can take it (h2: has insufficient memory)".into())))
     );
 }
 

@@ -189,6 +189,26 @@ impl<'a> MigrationPlan<'a> {
 
     /// Returns the reason why `host` cannot take the resource.
     pub(crate) fn check_target(&self, host: &str) -> Result<(), String> {
+        self.check_host(host, |target| self.check_failover_target(target))
+    }
+
+    /// Does the same for a resource that is to use the files that it left on `host`.
+    pub(crate) fn check_return(&self, host: &str) -> Result<(), String> {
+        self.check_host(host, |_| Ok(()))
+    }
+
+    /// Returns the reason why no host can take the resource. Unlike [`Self::choose`], it stops at the first host that can.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        let has_target = self.required_host.is_none()
+            && self.state.hosts().any(|(host, _)| self.check_target(host).is_ok());
+        if has_target { None } else { self.choose().err() }
+    }
+
+    fn check_host(
+        &self,
+        host: &str,
+        check_failover: impl Fn(&HostDetail) -> Result<(), String>,
+    ) -> Result<(), String> {
         let state = self.state;
         let (source, target) =
             state.host_detail(self.source).zip(state.host_detail(host)).ok_or("no such host")?;
@@ -202,7 +222,7 @@ impl<'a> MigrationPlan<'a> {
         let is_attachment = self.cause == Some(MigrationCause::Attachment);
         placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
         match target.report.migration {
-            _ if self.cause.is_none() => self.check_failover_target(target)?,
+            _ if self.cause.is_none() => check_failover(target)?,
             None => return Err("its agent is too old for migrations".to_owned()),
             Some(support) if !support.receives => return Err("its agent has no migration-address".to_owned()),
             Some(_) => {}
@@ -229,11 +249,13 @@ impl<'a> MigrationPlan<'a> {
         let leftovers = &target.report.leftovers;
         for (volume, pool) in &self.volumes {
             // The host would take the old file for the restored volume.
-            let may_have_copy =
-                || leftovers.len() >= MAX_LEFTOVERS || leftovers.iter().any(|left| left.uid == volume.uid);
+            let may_have_copy = || {
+                leftovers.len() >= MAX_LEFTOVERS
+                    || leftovers.iter().any(|left| left.uid == volume.uid && !self.state.is_set_aside(left))
+            };
             if pool.is_none() && may_have_copy() {
                 return Err(
-                    "may have a stale copy of a volume; remove its orphans with rempart fleet orphans"
+                    "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans"
                         .to_owned(),
                 );
             }

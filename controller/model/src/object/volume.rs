@@ -38,7 +38,7 @@ pub struct VolumeDetail {
     /// Whether its host last reported that it lacks the tenant's key.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub locked: bool,
-    /// The volume was missing from its host when the cluster was restored from a backup. The host is not asked to recreate it.
+    /// The volume was lost with its host, or missing there after a restore of the cluster. The host is not asked to recreate it.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub gone: bool,
     /// Space in GB (GiB) that its snapshots may grow to.

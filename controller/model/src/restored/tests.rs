@@ -325,7 +325,7 @@ fn operations_on_missing_volume_end() {
     assert_eq!(world.status(&image("copy"))["state"], "creating");
     let mut world = restored(world);
     compared(&mut world, "h1", Vec::new());
-    assert_eq!(world.status(&volume("boot"))["state"], "active", "it does not grow for ever");
+    assert_eq!(world.status(&volume("boot"))["state"], "error", "it does not grow for ever");
     let why = world.explanation(&volume("boot")).unwrap();
     assert!(why.reason == "VolumeLost" && why.tenant.ends_with("Delete the volume."), "{why:?}");
     assert_eq!(world.history(&image("copy")), "error creating pending");

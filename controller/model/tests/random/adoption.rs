@@ -38,6 +38,31 @@ pub(crate) fn adopt_all(world: &mut World) {
     }
 }
 
+/// Makes a host report the files that recoveries have left on it, and adopts them.
+pub(crate) fn undo_recoveries(world: &mut World, host: &str) {
+    let Some(simulated) = world.hosts.get(host).filter(|_| world.has_session(host)) else { return };
+    let files: Vec<_> =
+        simulated.left_behind.iter().filter_map(|(uid, file)| leftover(*uid, file, false)).collect();
+    if files.is_empty() || !report_leftovers(world, host, &files) {
+        return;
+    }
+    for uid in files.iter().map(|file| file.uid) {
+        let before = world.log.state.clone();
+        let adopt = AdoptCommand { host: host.to_owned(), uid, urn: None, workspace_uid: world.mint() };
+        let Some(old) = before.by_uid(uid).and_then(|volume| volume.placement()) else { continue };
+        if world.propose(Command::Adopt(Box::new(adopt))).is_ok() {
+            world.log.note("recovery undone");
+            let moved = before
+                .on_host(&old.host)
+                .filter(|object| world.log.state.by_uid(object.uid).is_some_and(|now| now.is_on_host(host)));
+            for object in moved.filter(|object| object.urn.kind() == Kind::Instance) {
+                world.hosts.get_mut(&*old.host).unwrap().remove_stopped_guest(object.uid);
+            }
+        }
+    }
+    report_leftovers(world, host, &[]);
+}
+
 /// Reports a host's leftovers. Returns false if the host is unknown or its report is refused.
 fn report_leftovers(world: &mut World, host: &str, leftovers: &[Leftover]) -> bool {
     let uid = world.mint();

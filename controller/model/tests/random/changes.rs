@@ -174,8 +174,8 @@ impl AppliedEntry<'_> {
             let is_evacuated = self.evacuation().is_some() && self.before.fence_of(&old.host).is_some();
             // A migration that a fence cuts short gives its members a new epoch.
             let is_renewed = matches!(self.command, Command::Migration(_)) && old.host == new.host;
-            // A restored cluster follows the moves since its backup.
-            let is_followed = matches!(self.command, Command::Compare(_));
+            // A restored cluster follows the moves since its backup, and an adoption follows the files that a recovery has left.
+            let is_followed = matches!(self.command, Command::Compare(_) | Command::Adopt(_));
             // A pooled volume that no guest uses goes to the host of its next user.
             let is_user = |user: &Object| {
                 user.urn.kind() == Kind::Instance && user.placement().is_some_and(|at| at.host == old.host)
@@ -250,7 +250,7 @@ impl AppliedEntry<'_> {
             Command::Instance(command) => command.action == InstanceAction::Stop,
             Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),
             Command::WindDown(_) => true,
-            Command::Failover(_) => {
+            Command::Failover(_) | Command::Adopt(_) => {
                 FailoverPriority::of(&object.extensions) == Some(FailoverPriority::Off)
                     || self.changes.iter().filter_map(|change| change.after.as_deref()).any(is_lost)
             }

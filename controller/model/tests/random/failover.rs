@@ -13,8 +13,8 @@ use rempart_api::sku::DEFAULT;
 use rempart_api::storage::POOL;
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
-    Command, Detail, FailoverCommand, FailoverStep, HostAction, InstanceCommand, ObjectChange, ObjectReport,
-    ReportCommand, State, evacuation_order,
+    Command, Detail, FailoverCommand, FailoverStep, FenceObstacle, HostAction, InstanceCommand, ObjectChange,
+    ObjectReport, ReportCommand, State, evacuation_order,
 };
 use serde_json::json;
 use uuid::Uuid;
@@ -31,7 +31,8 @@ const HOSTS: u8 = 3;
 const POOL_ID: Uuid = Uuid::from_u128(11 << 100);
 
 /// Events that the scenarios with failovers must cover.
-pub(crate) const EXERCISED: [&str; 17] = [
+pub(crate) const EXERCISED: [&str; 18] = [
+    "recovery undone",
     "powered off",
     "BMC checked",
     "fence begun",
@@ -179,6 +180,7 @@ impl World {
             }
             F::Confirm { host, recovers } if self.host(host).is_off => self.confirm_off(host, recovers),
             F::Confirm { .. } => {}
+            F::Undo { host, dies_first } => self.undo_recovery(host, dies_first),
             F::PowerOff { host } => self.request_power_off(host),
             F::CheckBmc { host, is_stale } => self.check_bmc(host, is_stale),
             F::Recover { host } => self.host_action(&name_of_host(host), HostAction::Recover),
@@ -199,6 +201,17 @@ impl World {
         self.lead_failovers();
         self.lead_migrations();
         (0..HOSTS).for_each(|host| self.drive(host, |_| true));
+    }
+
+    fn undo_recovery(&mut self, host: u8, dies_first: bool) {
+        if dies_first {
+            self.host(host).power_off();
+            self.confirm_off(host, true);
+            self.failover_round();
+        }
+        self.perform_failover(&FailoverOperation::Return { host });
+        (0..3).for_each(|_| self.failover_round());
+        crate::adoption::undo_recoveries(self, &name_of_host(host));
     }
 
     fn request_power_off(&mut self, host: u8) {
@@ -236,6 +249,8 @@ impl World {
         let mut messages: Vec<_> = steps.map(FailoverMessage::Proposal).collect();
         let since = state.hosts().find(|(other, _)| *other == name).and_then(|(_, detail)| detail.since);
         messages.extend(state.power_off_cause(&name).and(since).map(FailoverMessage::PowerOff));
+        let obstacle = state.obstacle_step(&name, FenceObstacle::PeersSilent);
+        messages.extend(obstacle.map(FailoverMessage::Proposal));
         if fence.lifting {
             messages.push(FailoverMessage::Unblock(fence.id));
         } else if fence.blocklists.values().any(|entry| !entry.confirmed) {

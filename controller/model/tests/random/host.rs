@@ -34,6 +34,8 @@ pub(crate) struct SimulatedHost {
     ledger: BTreeMap<Uuid, (DesiredObject, bool)>,
     guests: BTreeMap<Uuid, Guest>,
     volumes: BTreeSet<Uuid>,
+    /// The last desired state of the volumes that have left without a migration.
+    pub(crate) left_behind: BTreeMap<Uuid, DesiredObject>,
     /// Objects that the host fails to realise.
     pub(crate) broken: BTreeSet<Uuid>,
     /// Objects whose desired state predates a restore of the cluster. Their generations may decrease until they are resynchronised.
@@ -146,8 +148,18 @@ impl SimulatedHost {
         let is_own = |uid: &Uuid| {
             state.on_host(host).any(|object| object.uid == *uid) || state.is_in_unfinished_migration(*uid)
         };
+        let files = self.ledger.iter().filter(|(uid, _)| self.volumes.contains(uid) && !is_own(uid));
+        self.left_behind.extend(files.map(|(uid, (desired, _))| (*uid, desired.clone())));
+        self.left_behind.retain(|uid, _| !is_own(uid));
         self.ledger.retain(|uid, _| is_own(uid));
         self.volumes.retain(is_own);
+    }
+
+    /// Removes a guest that an undone recovery has taken away, and checks that it could not have run here any more.
+    pub(crate) fn remove_stopped_guest(&mut self, uid: Uuid) {
+        self.work();
+        assert!(!self.is_running(uid), "{uid} leaves while it runs");
+        self.discard(uid);
     }
 
     /// Checks that no finished migration holds an object that is placed on the host. The agent would never run it.

@@ -211,6 +211,10 @@ impl Log {
             changes
                 .iter()
                 .any(|change| [&change.before, &change.after].into_iter().flatten().any(|it| it.uid == *uid))
+                || changes
+                    .iter()
+                    .flat_map(|change| self.state.instances_affected_by_backup(change))
+                    .any(|it| it.uid == *uid)
         };
         for uid in now.keys().chain(self.desired.keys()) {
             let (before, after) = (self.desired.get(uid), now.get(uid));

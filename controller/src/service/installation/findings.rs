@@ -259,7 +259,7 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     let (silent, guests) = of(HostState::Unreachable);
     if !silent.is_empty() {
         let message = format!(
-            "Unreachable hosts: {}. Their {guests} instances are probably still running, but cannot be monitored or changed.",
+            "Unreachable hosts: {}. Their instances ({guests}) are probably still running, but cannot be monitored or changed.",
             names(&silent)
         );
         let next = "On the host: systemctl status rempart-agent; then check its network. If it is powered off: rempart host fence NAME";
@@ -268,7 +268,7 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     let (no_hypervisor, guests) = of(HostState::NoHypervisor);
     if !no_hypervisor.is_empty() {
         let message = format!(
-            "libvirt is not responding on {}. Their {guests} instances cannot be changed.",
+            "libvirt is not responding on {}. The instances there ({guests}) cannot be changed.",
             names(&no_hypervisor)
         );
         add_finding(

@@ -9,7 +9,7 @@ use crate::simulation::world::World;
 const STAGE_MS: u64 = 60_000;
 
 impl World {
-    /// Lets a host die during an outage of Ceph, which then ends for the other hosts.
+    /// Lets a host die after it has lost Ceph, alone or together with the other hosts, which then get it back.
     pub(super) fn check_dead_host_is_fenced(&mut self) {
         let with_guest = |world: &World| {
             world.hosts.iter().position(|host| host.guests.values().any(|guest| guest.running))
@@ -21,14 +21,12 @@ impl World {
         });
         let Some(index) = with_guest(self) else { return };
         let name = self.hosts[index].name.clone();
-        self.hosts.iter_mut().for_each(|host| host.set_ceph_lost(true));
+        let is_total = self.rng.pick(&[false, true]) == Some(&true);
+        let is_degraded = |host: &str| is_total || host == name;
+        self.hosts.iter_mut().for_each(|host| host.set_ceph_lost(is_degraded(&host.name)));
         self.expect_soon("the hosts do not report the outage of Ceph", |world| {
-            world
-                .invariants
-                .newest
-                .hosts()
-                .flat_map(|(_, host)| &host.report.pools)
-                .all(|pool| pool.id.is_none())
+            let degraded = world.invariants.newest.hosts().filter(|(host, _)| is_degraded(host));
+            degraded.flat_map(|(_, host)| &host.report.pools).all(|pool| pool.id.is_none())
         });
 
         self.log_event(&format!("{name} dies without Ceph"));
@@ -38,7 +36,11 @@ impl World {
         self.run_until(5_000, |_| false);
         self.commands.push(Command::HostUnreachable(HostName { host: name.clone(), changed_index: None }));
         self.expect_soon("a dead host is not fenced, and no reason is given", |world| {
-            world.invariants.newest.fence_obstacle(&name) == Some(&FenceObstacle::NoPeer)
+            if is_total {
+                world.invariants.newest.fence_obstacle(&name) == Some(&FenceObstacle::NoPeer)
+            } else {
+                world.hosts[index].is_blocklisted
+            }
         });
 
         self.hosts.iter_mut().for_each(|host| host.set_ceph_lost(false));

@@ -159,7 +159,7 @@ export const region = {
   fenceWarning: "Rempart cannot verify this. If the host still runs, its guests can run twice and corrupt their volumes.",
   fenceFirst: "Power the host off and fence it first.",
   recoverHint:
-    "All remaining resources will move to other hosts. Local volumes are restored from their newest verified backup, and their snapshots are deleted. This cannot be undone.",
+    "All remaining resources will move to other hosts. Local volumes are restored from their newest verified backup, and their snapshots are deleted. The volumes get their newer data back only if the host returns.",
   dataLoss: "Data lost in a recovery",
   noDataLoss: "None",
   losesChanges: (volume: string, at: string) => `${volume}: all changes since ${at}`,

@@ -178,7 +178,7 @@ export const region: typeof en = {
     "Rempart ne peut pas le vérifier. Si l’hôte fonctionne encore, ses instances risquent de s’exécuter en double et de corrompre leurs volumes.",
   fenceFirst: "Mettez d’abord l’hôte hors tension, puis excluez-le.",
   recoverHint:
-    "Toutes les ressources restantes seront déplacées vers d’autres hôtes. Les volumes locaux seront restaurés depuis leur dernière sauvegarde vérifiée et leurs instantanés seront supprimés. Cette action est irréversible.",
+    "Toutes les ressources restantes seront déplacées vers d’autres hôtes. Les volumes locaux seront restaurés depuis leur dernière sauvegarde vérifiée et leurs instantanés seront supprimés. Leurs données plus récentes ne seront récupérables que si l’hôte revient.",
   dataLoss: "Données perdues en cas de récupération",
   noDataLoss: "Aucune",
   losesChanges: (volume: string, at: string) => `${volume} : toutes les modifications depuis le ${at}`,

@@ -6,7 +6,7 @@ use crate::command::backups::StoredGeneration;
 use crate::desired::DesiredObject;
 
 /// `vm` is in Ceph and opts out. `saved` and `unsaved` have local volumes and a snapshot; only `saved` has a verified backup.
-fn failed_host() -> World {
+pub(super) fn failed_host() -> World {
     let mut world = World::for_failover(2);
     world.set_priority(&vm(), "off").unwrap();
     for name in ["saved", "unsaved"] {
@@ -90,9 +90,22 @@ fn only_an_instance_that_no_recovery_can_start_may_start_without_controllers() {
     let waits = |world: &World, name: &str| world.state.needs_permission_to_start(world.get(&instance(name)));
     assert_eq!(["vm", "saved", "unsaved"].map(|name| waits(&world, name)), [true, true, false]);
     world.come_back("h1");
-    world.deleted(&in_workspace(Kind::Snapshot, "unsaved"));
-    world.converge();
     world.created(&in_workspace(Kind::Backup, "first"), json!({"instanceRef": "instances/unsaved"}));
     assert!(waits(&world, "unsaved"));
-    assert_eq!(world.state.instances_affected_by_backups(world.get(&volume("unsaved"))).count(), 1);
+}
+
+#[test]
+fn restored_cluster_abandons_a_rebuild_whose_new_volume_is_on_another_host() {
+    use crate::command::{CompareCommand, ResumeCommand};
+    let mut world = World::for_failover(2);
+    world.workflow(&vm(), "rebuild", json!({"image": "debian-12"})).unwrap();
+    let new = world.get(world.get(&vm()).pending_boot_volume().unwrap()).clone();
+    world.restore(&world.state.clone());
+    let found = json!([{"uid": new.uid, "sort": "volume", "here": true, "going": false, "running": false, "moved": {"pool": new.pool()}}]);
+    world.done(Command::Compare(Box::new(CompareCommand {
+        host: "h2".into(),
+        things: serde_json::from_value(found).unwrap(),
+    })));
+    world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
+    assert_eq!((&*world.host_of(&new.urn), world.get(&vm()).pending_boot_volume()), ("h2", None));
 }

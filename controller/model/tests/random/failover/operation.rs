@@ -27,6 +27,8 @@ pub(crate) enum FailoverOperation {
     Confirm { host: u8, recovers: bool },
     /// An operator requests a recovery without confirming anything.
     Recover { host: u8 },
+    /// A host with local volumes dies and is recovered if `dies_first`. It connects, and an operator adopts its old files.
+    Undo { host: u8, dies_first: bool },
     /// An operator has a host powered off through its BMC.
     PowerOff { host: u8 },
     /// The leader has checked a host's BMC, possibly with outdated settings.
@@ -42,19 +44,20 @@ pub(crate) fn failover_operation() -> impl Strategy<Value = Operation> {
     let (host, pick, flag) = (|| 0..3u8, any::<u8>, any::<bool>);
     let priority = select(vec!["high", "normal", "low", "off", "never"]);
     let own = prop_oneof![
-        22 => (host(), flag()).prop_map(|(host, is_off)| F::Fail { host, is_off }),
-        16 => host().prop_map(|host| F::Return { host }),
-        24 => (host(), flag()).prop_map(|(host, is_deferred)| F::Lead { host, is_deferred }),
-        14 => (pick(), flag()).prop_map(|(pick, is_doubled)| F::Deliver { pick, is_doubled }),
-        6 => (host(), pick(), pick()).prop_map(|(host, pick, choice)| F::Stale { host, pick, choice }),
-        8 => host().prop_map(|host| F::DeferReport { host }),
-        10 => (host(), flag()).prop_map(|(host, recovers)| F::Confirm { host, recovers }),
-        2 => host().prop_map(|host| F::Recover { host }),
-        6 => host().prop_map(|host| F::PowerOff { host }),
-        3 => (host(), flag()).prop_map(|(host, is_stale)| F::CheckBmc { host, is_stale }),
-        4 => (pick(), priority).prop_map(|(pick, priority)| F::Prioritise { pick, priority }),
-        20 => Just(F::Round),
-    ];
+            22 => (host(), flag()).prop_map(|(host, is_off)| F::Fail { host, is_off }),
+            16 => host().prop_map(|host| F::Return { host }),
+            24 => (host(), flag()).prop_map(|(host, is_deferred)| F::Lead { host, is_deferred }),
+            14 => (pick(), flag()).prop_map(|(pick, is_doubled)| F::Deliver { pick, is_doubled }),
+            6 => (host(), pick(), pick()).prop_map(|(host, pick, choice)| F::Stale { host, pick, choice }),
+            8 => host().prop_map(|host| F::DeferReport { host }),
+            10 => (host(), flag()).prop_map(|(host, recovers)| F::Confirm { host, recovers }),
+            2 => host().prop_map(|host| F::Recover { host }),
+            6 => host().prop_map(|host| F::PowerOff { host }),
+            3 => (host(), flag()).prop_map(|(host, is_stale)| F::CheckBmc { host, is_stale }),
+            4 => (pick(), priority).prop_map(|(pick, priority)| F::Prioritise { pick, priority }),
+    8 => (host(), flag()).prop_map(|(host, dies_first)| F::Undo { host, dies_first }),
+            20 => Just(F::Round),
+        ];
     // These are rare among the workflows, and each leaves work unfinished on a host that fails.
     let volume_work = prop_oneof![
         pick().prop_map(|pick| WorkflowOperation::Grow { pick }),

@@ -5,6 +5,9 @@ use rempart_api::installation::{Finding, Urgency};
 
 use super::{FindingInputs, add_finding, names};
 
+/// The checks that are only warnings to Ceph, although the I/O of guests stands still. Agents add `PAUSED` for `ceph osd pause`.
+const STALLING_CHECKS: [&str; 2] = ["PAUSED", "PG_AVAILABILITY"];
+
 pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     for status in facts.pools {
         check_capacity(status, findings);
@@ -29,6 +32,7 @@ fn check_ceph(PoolStatus { pool, hosts, .. }: &PoolStatus, findings: &mut Vec<Fi
     let Some(health) = pool.ceph.as_ref().filter(|_| pool.id.is_some()) else { return };
     let urgency = match health.state {
         CephState::Ok => return,
+        _ if health.checks.iter().any(|check| STALLING_CHECKS.contains(&check.as_str())) => Urgency::Now,
         CephState::Unknown | CephState::Warning => Urgency::Soon,
         CephState::Error => Urgency::Now,
     };

@@ -190,7 +190,7 @@ fn hosts_are_grouped_by_symptom() {
     assert_eq!(fixture.symptoms(), ["host-unreachable"]);
     let message = fixture.findings().remove(0).message;
     assert!(message.contains("h2 for 2 h, h3") && message.contains("and 3 more"), "{message}");
-    assert!(message.contains("24 instances"), "{message}");
+    assert!(message.contains("instances (24)"), "{message}");
     fixture.hosts = vec![host("h1", HostState::NoHypervisor), host("h2", HostState::Revoked)];
     assert_eq!(fixture.symptoms(), ["hypervisor-away", "no-room", "host-revoked"]);
 }
