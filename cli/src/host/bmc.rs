@@ -102,7 +102,7 @@ pub(super) async fn set(session: &Session<'_>, format: Format, args: &SetBmc) ->
                     "the BMC of {host} is set, but unusable: {}",
                     sanitise(&why)
                 ))
-                .next(format!("Correct it with: rempart host set-bmc {} --help", urn.name()))),
+                .next(format!("Correct the BMC or its settings, and enter the password again: rempart host set-bmc {} --help", urn.name()))),
                 (None, Some(_)) => Ok(ControlFlow::Break(view)),
                 (None, None) => Ok(ControlFlow::Continue("checking its BMC".to_owned())),
             }
@@ -144,7 +144,7 @@ pub(super) async fn power_off(session: &Session<'_>, format: Format, args: &Powe
             (None, _) => Err(Failure::failed(format!("{host} connected again, which ended the power-off"))),
             (Some(failover), _) if failover.confirmed_by.is_some() => Ok(ControlFlow::Break(view)),
             (_, Some(why)) => Err(Failure::failed(format!("{host} is not off yet: {}", sanitise(&why)))
-                .next(format!("The controllers keep trying. Or power it off yourself, then run: rempart host fence {name}"))),
+                .next(format!("The controllers keep trying, unless the BMC refuses the account. Or power it off yourself, then run: rempart host fence {name}"))),
             (_, None) => Ok(ControlFlow::Continue("waiting for its BMC".to_owned())),
         }
     })

@@ -185,6 +185,9 @@ pub(crate) fn describe(view: &ResourceView) -> String {
 fn summary(failover: &FailoverStatus) -> String {
     match failover.state {
         FenceState::Unfenced => format!("not fenced{}", failover.hold.map_or("", hold_reason)),
+        FenceState::Fencing if failover.hold.is_some() => {
+            format!("not powered off{}", failover.hold.map_or("", hold_reason))
+        }
         FenceState::Fencing if failover.powering_off => "being powered off through its BMC".to_owned(),
         FenceState::Fencing => "being added to Ceph's blocklist".to_owned(),
         FenceState::Fenced => {

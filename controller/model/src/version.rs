@@ -139,6 +139,9 @@ impl ClusterVersion {
     /// The first in which a recovered volume can return to its old file, and a quarantined copy blocks no recovery.
     pub const WITH_RECOVERY_UNDO: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which an unchanged password requests a new check of a failing BMC.
+    pub const WITH_BMC_RETRIES: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

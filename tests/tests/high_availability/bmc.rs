@@ -3,10 +3,11 @@
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use rempart_tests::{
-    Cluster, Daemon, SimulatedFleet, WAIT_TIMEOUT, fleet_directory, free_port, require_program, run, until,
-    until_some,
+    Cluster, Daemon, SimulatedFleet, WAIT_TIMEOUT, fleet_directory, free_port, require_program, run,
+    try_until_some, until, until_some,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -28,18 +29,13 @@ struct Bmc {
     fingerprint: String,
     /// A file with the password, as a Windows editor saves it.
     password_file: String,
-    _daemon: Daemon,
+    daemon: Daemon,
 }
 
 impl Bmc {
     async fn start(dir: &Path, servers: &[&str]) -> Bmc {
         let path = |name: &str| dir.join(name).display().to_string();
-        let openssl = |line: &str| {
-            run(Command::new("openssl").current_dir(dir).args(line.split(' '))).expect("it runs")
-        };
-        openssl("req -x509 -newkey rsa:2048 -nodes -subj /CN=bmc -keyout bmc.key -out bmc.crt");
-        let printed =
-            String::from_utf8(openssl("x509 -in bmc.crt -noout -fingerprint -sha256").stdout).expect("text");
+        let fingerprint = create_certificate(dir, "bmc", "-newkey rsa:2048");
         let systems = servers
             .iter()
             .map(|uuid| json!({ "uuid": uuid, "name": &uuid[..8], "power_state": "On", "nics": [] }));
@@ -60,12 +56,7 @@ impl Bmc {
         command.current_dir(dir).args(flags.split(' ')).arg(address.port().to_string());
         let daemon = Daemon::spawn(EMULATOR, command, &dir.join("bmc.log")).expect("it starts");
         until("the BMC to listen", WAIT_TIMEOUT, || TcpStream::connect(address).is_ok()).await;
-        Bmc {
-            url: format!("https://{address}"),
-            fingerprint: printed.trim().rsplit('=').next().expect("a fingerprint").to_owned(),
-            password_file: path("password"),
-            _daemon: daemon,
-        }
+        Bmc { url: format!("https://{address}"), fingerprint, password_file: path("password"), daemon }
     }
 
     async fn is_off(&self, server: &str) -> bool {
@@ -79,6 +70,28 @@ impl Bmc {
         let system: Value = request.send().await.expect("a response").json().await.expect("JSON");
         system["PowerState"] == "Off"
     }
+}
+
+/// Creates the self-signed certificate `NAME.crt` and its key, and returns its fingerprint.
+fn create_certificate(dir: &Path, name: &str, options: &str) -> String {
+    let openssl =
+        |line: String| run(Command::new("openssl").current_dir(dir).args(line.split(' '))).expect("it runs");
+    openssl(format!("req -x509 {options} -nodes -subj /CN=bmc -keyout {name}.key -out {name}.crt"));
+    let printed = openssl(format!("x509 -in {name}.crt -noout -fingerprint -sha256")).stdout;
+    String::from_utf8_lossy(&printed).trim().rsplit('=').next().expect("a fingerprint").to_owned()
+}
+
+/// Starts a TLS server like that of an old BMC, and returns it with the flags of `set-bmc` that lead to it.
+async fn start_outdated_server(dir: &Path, certificate: &str, options: &str) -> (Daemon, String) {
+    let fingerprint = create_certificate(dir, "old", certificate);
+    let address = SocketAddr::from(([127, 0, 0, 1], free_port().expect("a port")));
+    let mut command = Command::new("openssl");
+    command
+        .current_dir(dir)
+        .args(format!("s_server -www {options} -cert old.crt -key old.key -accept {address}").split(' '));
+    let server = Daemon::spawn("openssl", command, &dir.join("openssl.log")).expect("it starts");
+    until("the server to listen", WAIT_TIMEOUT, || TcpStream::connect(address).is_ok()).await;
+    (server, format!("--url https://{address} --fingerprint {fingerprint}"))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,10 +123,30 @@ async fn operator_sets_a_bmc_up_and_powers_only_that_server_off() {
     fails("host power-off h0 --yes", "has no BMC");
     fails("host set-bmc h0 --url http://127.0.0.1 --username admin", "must be an HTTPS URL");
     fails(&format!("host set-bmc h0 --url {} --username admin", bmc.url), "bmcPassword");
+    for (certificate, options, cause) in [
+        ("-newkey rsa:2048 -config /dev/null", "-tls1_2", "not an X.509 v3 certificate"),
+        ("-newkey rsa:1024", "-cipher DEFAULT@SECLEVEL=0 -tls1_2", "at least 2048 bits"),
+        ("-newkey rsa:2048", "-cipher AES256-SHA -tls1_2", "with ECDHE and AES-GCM"),
+    ] {
+        let (_server, flags) = start_outdated_server(dir.path(), certificate, options).await;
+        fails(
+            &format!("host set-bmc h0 {flags} --username admin --password-file {}", bmc.password_file),
+            cause,
+        );
+    }
     fails(&format!("{} --username root", set("")), &bmc.fingerprint.replace(':', "").to_lowercase());
     fails(&format!("host set-bmc h0 --fingerprint {}", "0".repeat(64)), "not trusted");
     fails(&format!("host set-bmc h0 --fingerprint {}", bmc.fingerprint), "rejects the user name or password");
     assert!(symptoms(&json_of(&cluster, "operator", "status")).contains(&"bmc-unusable"));
+    // Only entering the password again causes another login, and no other change of the host does.
+    let refusals = || bmc.daemon.log().matches(" 401 ").count();
+    succeeds("label host h0 row=1");
+    let repeated = try_until_some("a second login", Duration::from_secs(2), || async {
+        (refusals() > 1).then_some(()).ok_or_else(String::new)
+    });
+    repeated.await.expect_err("the account would be locked");
+    fails(&set(""), "rejects the user name or password");
+    assert_eq!(refusals(), 2);
     fails("host set-bmc h0 --username admin", "manages several servers");
     fails(&set_server(OTHER_SERVER), &format!("this host is {OWN_SERVER}"));
     succeeds(&set_server(OWN_SERVER));

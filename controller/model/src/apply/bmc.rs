@@ -9,12 +9,18 @@ use super::fence::stale_step;
 use crate::kinds::Spec;
 use crate::object::{Detail, HostDetail};
 use crate::refusal::{FieldError, Refusal};
+use crate::version::ClusterVersion;
 
 /// The author of a confirmation that no operator has given.
 const BY_BMC: &str = "BMC";
 
 /// Keeps the password if a PUT omits it, and discards the checks of other settings.
-pub(super) fn admit(new: &mut HostSpec, detail: &mut Detail, old: Option<&Spec>) -> Result<(), Refusal> {
+pub(super) fn admit(
+    new: &mut HostSpec,
+    detail: &mut Detail,
+    old: Option<&Spec>,
+    version: ClusterVersion,
+) -> Result<(), Refusal> {
     let Detail::Host(host) = detail else { return Ok(()) };
     if new.bmc_url.is_none() {
         host.bmc = None;
@@ -24,6 +30,10 @@ pub(super) fn admit(new: &mut HostSpec, detail: &mut Detail, old: Option<&Spec>)
         Some(Spec::Host(old)) if old.bmc_url == new.bmc_url => Some(old),
         _ => None,
     };
+    // The leader stops checking after a refused login. Entering the same password again says that the BMC has been corrected.
+    let is_retry = version >= ClusterVersion::WITH_BMC_RETRIES
+        && new.bmc_password.is_some()
+        && host.bmc.as_ref().is_some_and(|bmc| bmc.trouble.is_some());
     if new.bmc_password.is_none() {
         let missing =
             || Refusal::invalid(vec![FieldError::new("/spec/bmcPassword", "is required for a new BMC")]);
@@ -33,7 +43,7 @@ pub(super) fn admit(new: &mut HostSpec, detail: &mut Detail, old: Option<&Spec>)
         (&old.bmc_username, &old.bmc_password, &old.bmc_certificate_sha256)
             == (&new.bmc_username, &new.bmc_password, &new.bmc_certificate_sha256)
     });
-    if !is_unchanged {
+    if !is_unchanged || is_retry {
         host.bmc = Some(BmcStatus::default());
     }
     Ok(())

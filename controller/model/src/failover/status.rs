@@ -6,7 +6,7 @@ use rempart_api::failover::{
     FailoverItem, FailoverPriority, FailoverStatus, FenceHold, FenceState, LocalVolume,
 };
 
-use super::{Evacuation, evacuation_order, has_local_data};
+use super::{Evacuation, PowerOffCause, evacuation_order, has_local_data};
 use crate::object::{Fence, Object};
 use crate::state::State;
 use crate::version::ClusterVersion;
@@ -47,6 +47,10 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
             None => state.fence_hold(host, &BTreeSet::new(), state.core.clock),
             Some(Fence { lifting: true, confirmed_by: None, .. }) if !detail.reachable && !powering_off => {
                 Some(FenceHold::LiftInterrupted)
+            }
+            // The leader looks for a hold again before it has a BMC cut the power.
+            Some(_) if state.power_off_cause(host) == Some(PowerOffCause::UncoveredVolumes) => {
+                state.fence_hold(host, &BTreeSet::new(), state.core.clock)
             }
             Some(_) => None,
         },

@@ -12,18 +12,20 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::error::BmcError;
 use super::pinning::PinnedCertificate;
 
 const SYSTEMS_PATH: &str = "/redfish/v1/Systems";
+const RESET_ACTION: &str = "#ComputerSystem.Reset";
 /// BMCs are slow.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const POWER_OFF_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
-/// Maximum length of a reason, which may quote the BMC and is stored in the log.
-const MAX_TROUBLE_CHARACTERS: usize = 400;
+/// The delays before a request is repeated after a transient error.
+const RETRY_DELAYS_MS: [u64; 3] = [500, 1000, 2000];
 
-/// The BMC of one host. Errors are reasons for operators.
+/// The BMC of one host.
 pub(super) struct Bmc {
     http: Client,
     pin: PinnedCertificate,
@@ -35,9 +37,9 @@ pub(super) struct Bmc {
 
 impl Bmc {
     /// Creates a client from a spec whose password is in the clear.
-    pub(super) fn new(spec: &HostSpec, system_uuid: Option<Uuid>) -> Result<Bmc, String> {
-        let url = Url::parse(spec.bmc_url.as_deref().unwrap_or_default())
-            .map_err(|error| format!("bmcUrl is invalid: {error}"))?;
+    pub(super) fn new(spec: &HostSpec, system_uuid: Option<Uuid>) -> Result<Bmc, BmcError> {
+        let invalid = |error: &dyn std::error::Error| BmcError::InvalidSettings(error.to_string());
+        let url = Url::parse(spec.bmc_url.as_deref().unwrap_or_default()).map_err(|error| invalid(&error))?;
         let (pin, origin) = (PinnedCertificate::new(spec.bmc_certificate_sha256.as_deref()), url.origin());
         // Some BMCs redirect to a path with a trailing slash.
         let redirects = Policy::custom(move |attempt| {
@@ -45,75 +47,107 @@ impl Bmc {
             if is_allowed { attempt.follow() } else { attempt.stop() }
         });
         let builder = Client::builder().no_proxy().redirect(redirects).timeout(REQUEST_TIMEOUT);
-        let tls = pin.client_config().map_err(|error| error.to_string())?;
-        let http = builder.tls_backend_preconfigured(tls).build().map_err(|error| error.to_string())?;
+        let tls = pin.client_config().map_err(|error| invalid(&error))?;
+        let http = builder.tls_backend_preconfigured(tls).build().map_err(|error| invalid(&error))?;
         let username = spec.bmc_username.clone().unwrap_or_default();
         Ok(Bmc { http, pin, url, username, password: spec.bmc_password.clone(), system_uuid })
     }
 
     /// Checks that the BMC could power off this host, which is running.
-    pub(super) async fn check(&self) -> Result<(), String> {
+    pub(super) async fn check(&self) -> Result<(), BmcError> {
         let (_, system) = self.system().await?;
-        self.reset_url(&system)?;
-        if is_off(&system) {
-            return Err(
-                "the BMC reports that its server is off, so it belongs to another one; correct bmcUrl"
-                    .to_owned(),
-            );
+        let action = &system["Actions"][RESET_ACTION];
+        let types = self.reset_types(action).await;
+        let allows =
+            |wanted: &str| types.as_ref().is_none_or(|types| types.iter().any(|offered| offered == wanted));
+        if !action["target"].is_string() || !allows("ForceOff") {
+            return Err(BmcError::NoPowerControl);
         }
-        Ok(())
+        match system["PowerState"].as_str() {
+            None => return Err(BmcError::NoPowerState),
+            Some("Off") => return Err(BmcError::ServerIsOff),
+            Some("On") => {}
+            // The order below could keep on a server that somebody is turning off.
+            Some(_) => return Ok(()),
+        }
+        // Vendors disagree on what their roles permit, so the permission is tested with an order that changes nothing.
+        let Some(on) = ["On", "ForceOn"].into_iter().find(|on| allows(on)) else { return Ok(()) };
+        match self.reset(&system, on).await {
+            Err(BmcError::Status(status, _)) if matches!(status.as_u16(), 404 | 405 | 501) => {
+                Err(BmcError::NoPowerControl)
+            }
+            // These are the ways in which BMCs say that the server is on already.
+            Err(BmcError::Status(status, _))
+                if matches!(status.as_u16(), 400 | 406 | 409 | 412 | 422 | 500) =>
+            {
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     /// Cuts the host's power, and returns once the BMC reports that it is off.
-    pub(super) async fn power_off(&self) -> Result<(), String> {
+    pub(super) async fn power_off(&self) -> Result<(), BmcError> {
         let (url, system) = self.system().await?;
-        let request = self.http.post(self.reset_url(&system)?).json(&json!({ "ResetType": "ForceOff" }));
-        // Many BMCs refuse the order for a server that is off already.
-        let refusal = self.send(request).await.err();
+        // Many BMCs refuse the order for a server that is off already, and an order without a response may have had its effect.
+        let refusal = self.reset(&system, "ForceOff").await.err();
         let deadline = Instant::now() + POWER_OFF_TIMEOUT;
-        while !is_off(&self.get(&url).await?) {
+        loop {
+            let failure = match self.get(&url).await {
+                Ok(system) if system["PowerState"] == "Off" => return Ok(()),
+                Ok(_) => BmcError::StillOn,
+                Err(error) if error.is_transient() => error,
+                Err(error) => return Err(error),
+            };
             if refusal.is_some() || Instant::now() > deadline {
-                return Err(refusal.unwrap_or_else(|| {
-                    "the BMC accepted the power-off, but the server is still on".to_owned()
-                }));
+                return Err(refusal.unwrap_or(failure));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Ok(())
     }
 
     /// Returns the URL and the description of the host's `ComputerSystem`.
-    async fn system(&self) -> Result<(Url, Value), String> {
+    async fn system(&self) -> Result<(Url, Value), BmcError> {
         let mut url = self.url.clone();
         if !url.path().trim_end_matches('/').starts_with(&format!("{SYSTEMS_PATH}/")) {
             let listing = self.get(&self.at(SYSTEMS_PATH)).await?;
             let members = listing["Members"].as_array().into_iter().flatten();
             url = match members.filter_map(|member| member["@odata.id"].as_str()).collect::<Vec<_>>()[..] {
                 [only] => self.at(only),
-                [] => {
-                    return Err("the BMC lists no server; check that bmcUrl is a Redfish service".to_owned());
-                }
-                ref paths => {
-                    return Err(bounded(&format!(
-                        "the BMC manages several servers; add this host's path to bmcUrl: {}",
-                        paths.join(", ")
-                    )));
-                }
+                [] => return Err(BmcError::NoServer),
+                ref paths => return Err(BmcError::SeveralServers(paths.join(", "))),
             };
         }
         let system = self.get(&url).await?;
         let reported = system["UUID"].as_str().and_then(|text| text.parse().ok());
         match (self.system_uuid, reported) {
             (Some(own), Some(reported)) if !may_be_same_server(own, reported) => {
-                Err(format!("the BMC manages the server {reported}, but this host is {own}; correct bmcUrl"))
+                Err(BmcError::OtherServer { own, reported })
             }
             _ => Ok((url, system)),
         }
     }
 
-    fn reset_url(&self, system: &Value) -> Result<Url, String> {
-        let target = system["Actions"]["#ComputerSystem.Reset"]["target"].as_str();
-        Ok(self.at(target.ok_or("the BMC offers no power control for this server")?))
+    /// Returns the types of reset that the BMC lists, in the action itself or in a linked resource; `None` if it lists none.
+    async fn reset_types(&self, action: &Value) -> Option<Vec<Value>> {
+        let listed = |values: &Value| values.as_array().filter(|types| !types.is_empty()).cloned();
+        if let Some(types) = listed(&action["ResetType@Redfish.AllowableValues"]) {
+            return Some(types);
+        }
+        let info = self.get(&self.at(action["@Redfish.ActionInfo"].as_str()?)).await.ok()?;
+        listed(
+            &info["Parameters"].as_array()?.iter().find(|parameter| parameter["Name"] == "ResetType")?["AllowableValues"],
+        )
+    }
+
+    async fn reset(&self, system: &Value, reset_type: &str) -> Result<(), BmcError> {
+        let url =
+            self.at(system["Actions"][RESET_ACTION]["target"].as_str().ok_or(BmcError::NoPowerControl)?);
+        match self.send(|| self.http.post(url.clone()).json(&json!({ "ResetType": reset_type }))).await {
+            // The login has just succeeded, so this is how the BMC reports a missing permission.
+            Err(BmcError::LoginRefused) => Err(BmcError::PermissionDenied),
+            outcome => outcome.map(drop),
+        }
     }
 
     /// Resolves a link. It cannot lead away from the BMC.
@@ -123,50 +157,51 @@ impl Bmc {
         url
     }
 
-    async fn get(&self, url: &Url) -> Result<Value, String> {
-        let body = self.send(self.http.get(url.clone())).await?;
-        serde_json::from_slice(&body)
-            .map_err(|_| "the BMC's response is not JSON; check that bmcUrl is a Redfish service".to_owned())
+    async fn get(&self, url: &Url) -> Result<Value, BmcError> {
+        serde_json::from_slice(&self.send(|| self.http.get(url.clone())).await?)
+            .map_err(|_| BmcError::NotJson)
     }
 
-    async fn send(&self, request: RequestBuilder) -> Result<Vec<u8>, String> {
+    /// Sends an idempotent request, and repeats it after transient errors.
+    async fn send(&self, request: impl Fn() -> RequestBuilder) -> Result<Vec<u8>, BmcError> {
+        for delay_ms in RETRY_DELAYS_MS {
+            match self.send_once(request()).await {
+                Err(error) if error.is_transient() => {
+                    tokio::time::sleep(Duration::from_millis(delay_ms)).await
+                }
+                outcome => return outcome,
+            }
+        }
+        self.send_once(request()).await
+    }
+
+    async fn send_once(&self, request: RequestBuilder) -> Result<Vec<u8>, BmcError> {
+        let describe = |error: reqwest::Error| {
+            self.pin.rejected().cloned().map_or_else(|| BmcError::of_transport(&error), BmcError::Untrusted)
+        };
         let request =
             request.basic_auth(&self.username, self.password.as_ref()).header("accept", "application/json");
-        let mut response = request.send().await.map_err(|error| self.describe(&error))?;
+        let mut response = request.send().await.map_err(describe)?;
         match response.status() {
-            status if status.is_success() => {}
-            StatusCode::UNAUTHORIZED => return Err("the BMC rejects the user name or password".to_owned()),
-            StatusCode::FORBIDDEN => {
-                return Err("the BMC's user lacks the permission to control power".to_owned());
-            }
-            status => {
-                return Err(bounded(&format!("the BMC responds with {status} at {}", response.url().path())));
-            }
+            StatusCode::UNAUTHORIZED => return Err(BmcError::LoginRefused),
+            StatusCode::FORBIDDEN => return Err(BmcError::PermissionDenied),
+            _ => {}
         }
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| self.describe(&error))? {
+        while let Some(chunk) = response.chunk().await.map_err(describe)? {
             body.extend_from_slice(&chunk);
             if body.len() > MAX_RESPONSE_BYTES {
-                return Err("the BMC's response is larger than 1 MiB".to_owned());
+                return Err(BmcError::TooLarge);
             }
         }
-        Ok(body)
-    }
-
-    fn describe(&self, error: &reqwest::Error) -> String {
-        if let Some(presented) = self.pin.rejected() {
-            return format!(
-                "the BMC's certificate is not trusted; verify its SHA-256 fingerprint, and pin it: {presented}"
-            );
+        match response.status() {
+            status if status.is_success() => Ok(body),
+            _ if String::from_utf8_lossy(&body).contains("InsufficientPrivilege") => {
+                Err(BmcError::PermissionDenied)
+            }
+            status => Err(BmcError::Status(status, response.url().path().to_owned())),
         }
-        let cause =
-            std::iter::successors(Some::<&dyn std::error::Error>(error), |error| error.source()).last();
-        bounded(&format!("the leading controller cannot reach the BMC: {}", cause.unwrap_or(error)))
     }
-}
-
-fn is_off(system: &Value) -> bool {
-    system["PowerState"] == "Off"
 }
 
 /// Compares SMBIOS UUIDs. Vendors disagree on their byte order, and some leave them unset.
@@ -176,20 +211,5 @@ fn may_be_same_server(own: Uuid, reported: Uuid) -> bool {
         || [own, Uuid::from_bytes(own.to_bytes_le()), reversed].contains(&reported)
 }
 
-fn bounded(text: &str) -> String {
-    text.chars().filter(|character| !character.is_control()).take(MAX_TROUBLE_CHARACTERS).collect()
-}
-
-#[test]
-fn uuids_match_in_each_byte_order_or_if_unset() {
-    let own = Uuid::from_u128(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff);
-    let same = [
-        0x0011_2233_4455_6677_8899_aabb_ccdd_eeff,
-        0x3322_1100_5544_7766_8899_aabb_ccdd_eeff,
-        0xffee_ddcc_bbaa_9988_7766_5544_3322_1100,
-        0,
-        u128::MAX,
-    ];
-    assert!(same.iter().all(|reported| may_be_same_server(own, Uuid::from_u128(*reported))));
-    assert!(!may_be_same_server(own, Uuid::from_u128(0x0011_2233_4455_6677_8899_aabb_ccdd_ffee)));
-}
+#[cfg(test)]
+mod tests;
