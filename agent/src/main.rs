@@ -207,7 +207,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     fencing::SubstituteWatches::spawn(executor.clone(), volumes.clone())?;
     fencing::spawn_link_cleaner(ledger.clone(), volumes.clone())?;
-    UefiSync::new(executor.clone()).spawn()?;
+    UefiSync::spawn(executor.clone())?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     let address = arguments.migration.address(arguments.network.tunnel_address);

@@ -100,6 +100,11 @@ async fn adopt(session: &Session<'_>, id: &str, host: Option<&str>, consent: &Co
     let orphan = orphan.ok_or_else(|| {
         Failure::usage(format!("orphan {id} not found")).next("To list them: rempart fleet orphans")
     })?;
+    if orphan.class == OrphanClass::Lost {
+        return Err(
+            Failure::usage(format!("{id} is a lost volume, not a file")).next(sanitise(&orphan.message))
+        );
+    }
     let is_volume = !orphan.parts.contains(&LeftoverPart::Domain);
     let kind = if is_volume { Kind::BlockStorage } else { Kind::Instance };
     let reference = match host.map(|name| (name, name.split('/').collect::<Vec<_>>())) {
@@ -124,6 +129,9 @@ async fn adopt(session: &Session<'_>, id: &str, host: Option<&str>, consent: &Co
     let done = session.client.adopt(id, reference.as_ref()).await;
     done.map_err(|error| Failure::of_call(&format!("adopt {id}"), &error))?;
     session.screen.note(&format!("{id} is adopted as {to_be}."));
+    if orphan.reference.is_some() {
+        session.screen.note(&format!("If it has an instance, that is stopped on {} now, with all its volumes. Any replaced copies appear here shortly.", sanitise(&orphan.host)));
+    }
     if !is_volume {
         session
             .screen

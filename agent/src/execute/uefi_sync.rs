@@ -16,9 +16,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The granularity of modification times, with a margin. A younger file may change again without getting a new time.
 const CLOCK_TICK: Duration = Duration::from_millis(50);
 
-/// The progress of saving the guests' variables.
+/// The progress of saving the variables of the guests that boot from one storage pool.
 pub struct UefiSync {
     executor: Executor,
+    /// The id of that pool; `None` for the host's own disk.
+    pool: Option<Uuid>,
     /// For each guest, the volume that has its store, and the modification time of that store.
     saved: BTreeMap<Uuid, (Uuid, SystemTime)>,
     /// The guests whose failure has been logged.
@@ -26,18 +28,21 @@ pub struct UefiSync {
 }
 
 impl UefiSync {
-    /// Creates the state of an agent that has saved nothing yet.
-    pub fn new(executor: Executor) -> Self {
-        Self { executor, saved: BTreeMap::new(), failing: BTreeSet::new() }
+    pub(crate) fn new(executor: Executor, pool: Option<Uuid>) -> Self {
+        Self { executor, pool, saved: BTreeMap::new(), failing: BTreeSet::new() }
     }
 
-    /// Starts a thread that saves changes until the process exits.
-    pub fn spawn(mut self) -> std::io::Result<()> {
-        let run = move || loop {
-            self.save_changes();
-            std::thread::sleep(INTERVAL);
-        };
-        std::thread::Builder::new().name("uefi-sync".to_owned()).spawn(run).map(drop)
+    /// Saves changes until the process exits. Each storage pool gets a thread, so that one that hangs delays no other.
+    pub fn spawn(executor: Executor) -> std::io::Result<()> {
+        let mut served = BTreeSet::new();
+        repeat_in_thread(move || {
+            let ledger = executor.ledger.lock().snapshot();
+            let pools: BTreeSet<_> = ledger.volumes.keys().map(|volume| pool_of(&ledger, *volume)).collect();
+            for pool in &pools - &served {
+                let mut sync = Self::new(executor.clone(), pool);
+                served.extend(repeat_in_thread(move || sync.save_changes()).map(|()| pool));
+            }
+        })
     }
 
     pub(crate) fn save_changes(&mut self) {
@@ -46,7 +51,8 @@ impl UefiSync {
             .instances
             .iter()
             .filter_map(|(uid, record)| Some((*uid, owned_boot_volume(&ledger, record)?)));
-        let guests: BTreeMap<Uuid, Uuid> = guests.collect();
+        let guests: BTreeMap<Uuid, Uuid> =
+            guests.filter(|(_, volume)| pool_of(&ledger, *volume) == self.pool).collect();
         self.saved.retain(|guest, _| guests.contains_key(guest));
         self.failing.retain(|guest| guests.contains_key(guest));
         for (guest, volume) in guests {
@@ -79,6 +85,18 @@ impl UefiSync {
         }
         Ok(())
     }
+}
+
+fn repeat_in_thread(mut work: impl FnMut() + Send + 'static) -> std::io::Result<()> {
+    let run = move || loop {
+        work();
+        std::thread::sleep(INTERVAL);
+    };
+    std::thread::Builder::new().name("uefi-sync".to_owned()).spawn(run).map(drop)
+}
+
+fn pool_of(ledger: &LedgerSnapshot, volume: Uuid) -> Option<Uuid> {
+    Some(ledger.volumes.get(&volume)?.volume.pool.as_ref()?.id)
 }
 
 /// Returns the boot volume of a UEFI guest, unless another host may have the guest and newer variables.

@@ -110,11 +110,8 @@ fn orphans_are_reported_and_untouched_until_quarantined() {
     assert_eq!(parts(&fixture.scan()), [Part::Quarantined], "once more is the same");
     // A later file does not overwrite the one already in quarantine.
     fs::write(fixture.host.data.volume_file(STRAY), "another").unwrap();
-    let found = fixture.scan();
-    assert_eq!(parts(&found), [Part::Volume, Part::Quarantined]);
-    assert!(found[0].trouble.contains("moving"), "{found:?}");
-    assert_eq!(fs::read_to_string(quarantine_dir.join("volume.qcow2")).unwrap(), "disk");
-    fs::remove_file(fixture.host.data.volume_file(STRAY)).unwrap();
+    assert_eq!(parts(&fixture.scan()), [Part::Quarantined]);
+    assert_eq!(["volume.qcow2", "volume.qcow2.2"].map(read), ["disk", "another"]);
     fixture.order(OrphanOrder::Remove);
     assert_eq!(fixture.scan(), []);
     assert!(!quarantine_dir.exists());
@@ -216,16 +213,4 @@ async fn agent_reports_orphans_and_executes_orders() {
     assert!(host.volume_file().exists());
     assert!(host.hypervisor.domain(INSTANCE).is_some_and(|domain| domain.running), "a guest is not killed");
     agent.end().await;
-}
-
-#[test]
-fn second_copy_is_quarantined_beside_the_first() {
-    let mut fixture = Fixture::new();
-    fixture.order(OrphanOrder::Quarantine);
-    for content in ["first", "second"] {
-        fs::write(fixture.host.data.volume_file(STRAY), content).unwrap();
-        assert_eq!(parts(&fixture.scan()), [Part::Quarantined]);
-    }
-    let read = |name| fs::read_to_string(fixture.host.data.quarantine_of(STRAY).join(name)).unwrap();
-    assert_eq!(["volume.qcow2", "volume.qcow2.2"].map(read), ["first", "second"]);
 }

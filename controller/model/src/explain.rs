@@ -128,6 +128,13 @@ fn explain_instance(
         return Some(problem);
     }
     if let Some(failure) = instance.work.observed().obstacle() {
+        if let Some(volume) = state.lost_volume_of(object).filter(|_| !object.is_deleting()) {
+            let message = format!(
+                "The data of volume {} is lost. Detach it, or rebuild the instance if it is the boot volume.",
+                volume.urn.name()
+            );
+            return Some(Explanation::new(&failure.reason, message.clone(), message));
+        }
         // This failure's own message already gives the next step.
         let suffix = if PAUSED.contains(&failure.reason.as_str()) { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));

@@ -204,9 +204,12 @@ impl State {
     fn covering_entry<'a>(&self, host: &'a HostDetail, volume: &Object) -> Option<&'a BlocklistEntry> {
         let entry =
             host.fence.as_ref().filter(|fence| !fence.lifting)?.blocklists.get(&volume.pool()?.id?)?;
-        let mut clients = host.ceph_pool_of(volume).into_iter().flat_map(|pool| &pool.client_addresses);
+        // A host with too many addresses has none on record.
+        let is_listed = |clients: &[IpAddr]| {
+            !clients.is_empty() && clients.iter().all(|address| entry.addresses.contains(address))
+        };
         let is_complete = self.core.version < ClusterVersion::WITH_GROWING_FENCES
-            || clients.all(|address| entry.addresses.contains(address));
+            || host.ceph_pool_of(volume).is_none_or(|pool| is_listed(&pool.client_addresses));
         is_complete.then_some(entry)
     }
 

@@ -239,7 +239,11 @@ fn lost_volume_orphan(state: &State, object: &Object) -> Option<Orphan> {
     if revoked || !volume.gone && !LOST_REASONS.contains(&failure.reason.as_str()) {
         return None;
     }
-    let message = if volume.gone {
+    let message = if let Some((holder, _)) =
+        state.hosts().find(|(name, _)| state.file_left_behind(object, name).is_some())
+    {
+        format!("Its file is still on host {holder}. Adopt that orphan: {holder}:{}.", object.uid)
+    } else if volume.gone {
         failure.message.clone()
     } else {
         format!(

@@ -50,10 +50,8 @@ impl PauseDetector {
 async fn pause_holds_elections_back_for_one_timeout() {
     let detector = PauseDetector::new(Duration::from_secs(1));
     assert!(!detector.has_just_resumed());
-    sleep(Duration::from_secs(1)).await;
-    tokio::spawn(detector.clone().run());
-    for expected in [true, false, false] {
-        sleep(Duration::from_millis(900)).await;
+    for (elapsed_ms, expected) in [(500, false), (1000, true), (500, true), (500, false)] {
+        tokio::time::advance(Duration::from_millis(elapsed_ms)).await;
         assert_eq!(detector.has_just_resumed(), expected);
     }
 }

@@ -124,7 +124,9 @@ impl Bmcs<'_> {
             let is_same = state.get(&host.urn).is_some_and(|now| {
                 now.spec == host.spec && matches!(&now.detail, Detail::Host(now) if now.since == detail.since)
             });
-            !is_same || task != Task::Check && self.fleet.is_connected(name)
+            // A leader without a quorum would not notice that the host has connected to its successor.
+            let may_be_back = self.fleet.is_connected(name) || !self.node.hears_from_quorum();
+            !is_same || task != Task::Check && may_be_back
         };
         let trouble =
             unless(is_outdated, self.call(host, detail, task)).await?.err().map(|error| error.trouble());

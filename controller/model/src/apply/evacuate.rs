@@ -89,6 +89,7 @@ impl Tx {
         })?;
         self.evict(subject);
         for (volume, file) in volumes {
+            self.spare_from_rebuild(volume);
             self.change_object(volume.uid, |tx, object| {
                 if let (Detail::Volume(detail), Some(file)) = (&mut object.detail, file) {
                     // The file still depends on the image from which it was created.
@@ -102,6 +103,19 @@ impl Tx {
         }
         self.restart_instance(subject, host, VolumeOutcome::Returned);
         Ok(Answer::Accepted)
+    }
+
+    /// Keeps an unfinished rebuild from deleting its former boot volume, which the tenant gave up when it had no data.
+    fn spare_from_rebuild(&mut self, volume: &Object) {
+        let state = self.state.clone();
+        for instance in state.of_tenant(Kind::Instance, volume.urn.tenant()) {
+            if matches!(&instance.detail, Detail::Instance(detail) if detail.replaced.contains(&volume.uid)) {
+                self.change_object(instance.uid, |_, object| {
+                    let Detail::Instance(detail) = &mut object.detail else { return };
+                    detail.replaced.retain(|uid| *uid != volume.uid);
+                });
+            }
+        }
     }
 
     /// Makes the host of an instance remove its copy before its fence, if it has one, is lifted.
@@ -131,7 +145,7 @@ impl Tx {
         let Some(mut object) = self.state.by_uid(before.uid).map(|object| (**object).clone()) else { return };
         let Detail::Instance(instance) = &mut object.detail else { return };
         instance.power.on |= resumes && instance.pending.is_none();
-        if is_off || outcome == VolumeOutcome::Lost {
+        if is_off || matches!(outcome, VolumeOutcome::Lost | VolumeOutcome::Returned) {
             instance.stay_off();
         }
         // A host that ran the guest earlier may still have a record of the current generation.

@@ -24,6 +24,13 @@ pub(crate) struct RecoveryUndo<'a> {
 }
 
 impl State {
+    /// Returns a volume of an instance whose data no host is asked to provide.
+    pub(crate) fn lost_volume_of<'a>(&'a self, instance: &'a Object) -> Option<&'a Object> {
+        self.volumes_moving_with(instance)
+            .into_iter()
+            .find(|volume| matches!(&volume.detail, Detail::Volume(detail) if detail.gone))
+    }
+
     /// Returns the complete file that `host` still has of a volume that is lost, or was restored from a backup elsewhere.
     pub(crate) fn file_left_behind(&self, volume: &Object, host: &str) -> Option<&LastVolume> {
         let Detail::Volume(detail) = &volume.detail else { return None };
@@ -63,7 +70,10 @@ impl<'a> RecoveryUndo<'a> {
                     subject.urn.name()
                 ));
             }
-            if !is_fenced && !is_stopped(instance) {
+            // A guest cannot start without one of its volumes, although its tenant may have tried.
+            let cannot_start =
+                instance.power_state == PowerState::Off && state.lost_volume_of(subject).is_some();
+            if !is_fenced && !cannot_start && !is_stopped(instance) {
                 return Err(format!(
                     "instance {} may be running; have its tenant stop it",
                     subject.urn.name()
@@ -97,7 +107,9 @@ fn check_volume(state: &State, volume: &Object, has_file: bool, is_fenced: bool)
         let is_busy = !detail.work.is_done() || snapshots.any(|snapshot| state.keeps_host_busy(snapshot));
         if is_busy && !is_fenced { Err("is being changed; try again afterwards") } else { Ok(()) }
     } else if !has_file {
-        Err("has no usable file on that host; have its tenant detach it, or detach the adopted volume")
+        Err(
+            "of the same instance has no file there; have the tenant detach the instance's data volumes, and attach them again afterwards",
+        )
     } else if !detail.gone && snapshots.next().is_some() {
         Err("has a snapshot or an unfinished backup of its present data; have its tenant delete that")
     } else {

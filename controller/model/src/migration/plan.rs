@@ -18,6 +18,9 @@ use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
 use crate::version::ClusterVersion;
 
+const STALE_COPY: &str =
+    "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";
+
 /// A report with this many orphans may omit others.
 const MAX_LEFTOVERS: usize = 100;
 
@@ -189,6 +192,9 @@ impl<'a> MigrationPlan<'a> {
 
     /// Returns the reason why `host` cannot take the resource.
     pub(crate) fn check_target(&self, host: &str) -> Result<(), String> {
+        if self.volumes.iter().any(|(volume, _)| self.state.file_left_behind(volume, host).is_some()) {
+            return Err(STALE_COPY.to_owned());
+        }
         self.check_host(host, |target| self.check_failover_target(target))
     }
 
@@ -254,10 +260,7 @@ impl<'a> MigrationPlan<'a> {
                     || leftovers.iter().any(|left| left.uid == volume.uid && !self.state.is_set_aside(left))
             };
             if pool.is_none() && may_have_copy() {
-                return Err(
-                    "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans"
-                        .to_owned(),
-                );
+                return Err(STALE_COPY.to_owned());
             }
             if !target.takes_part_in_fencing()
                 && (pool.is_some() || self.state.newest_backup(volume).is_some())

@@ -56,7 +56,14 @@ pub(crate) fn undo_recoveries(world: &mut World, host: &str) {
                 .on_host(&old.host)
                 .filter(|object| world.log.state.by_uid(object.uid).is_some_and(|now| now.is_on_host(host)));
             for object in moved.filter(|object| object.urn.kind() == Kind::Instance) {
-                world.hosts.get_mut(&*old.host).unwrap().remove_stopped_guest(object.uid);
+                let Detail::Instance(instance) = &object.detail else { continue };
+                let disks = instance.hardware.iter().flat_map(|hardware| &hardware.disks);
+                // Unlike an agent, a simulated host also starts a guest that has a lost volume.
+                let can_start = !disks
+                    .filter_map(|disk| before.by_uid(disk.volume))
+                    .any(|volume| crate::changes::is_lost(volume));
+                let could_run = world.hosts.get_mut(&*old.host).unwrap().remove_guest(object.uid);
+                assert!(!(can_start && could_run), "{} leaves while it may run", object.urn);
             }
         }
     }

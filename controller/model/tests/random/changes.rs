@@ -249,8 +249,8 @@ impl AppliedEntry<'_> {
             Command::Power(power) => power.action == PowerAction::Stop,
             Command::Instance(command) => command.action == InstanceAction::Stop,
             Command::Delete(_) | Command::Batch(_) => self.requests_deletion(&object.urn),
-            Command::WindDown(_) => true,
-            Command::Failover(_) | Command::Adopt(_) => {
+            Command::WindDown(_) | Command::Adopt(_) => true,
+            Command::Failover(_) => {
                 FailoverPriority::of(&object.extensions) == Some(FailoverPriority::Off)
                     || self.changes.iter().filter_map(|change| change.after.as_deref()).any(is_lost)
             }

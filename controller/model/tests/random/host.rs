@@ -155,11 +155,12 @@ impl SimulatedHost {
         self.volumes.retain(is_own);
     }
 
-    /// Removes a guest that an undone recovery has taken away, and checks that it could not have run here any more.
-    pub(crate) fn remove_stopped_guest(&mut self, uid: Uuid) {
+    /// Removes a guest that an undone recovery has taken away. Returns whether it ran here, or was about to.
+    pub(crate) fn remove_guest(&mut self, uid: Uuid) -> bool {
         self.work();
-        assert!(!self.is_running(uid), "{uid} leaves while it runs");
+        let was_running = self.is_running(uid);
         self.discard(uid);
+        was_running
     }
 
     /// Checks that no finished migration holds an object that is placed on the host. The agent would never run it.

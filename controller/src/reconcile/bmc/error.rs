@@ -52,6 +52,8 @@ pub(super) enum BmcError {
     OtherServer { own: Uuid, reported: Uuid },
     #[error("the BMC reports that its server is off, so it belongs to another one; correct bmcUrl")]
     ServerIsOff,
+    #[error("the BMC reports the power state {0}, so it is checked again in a minute")]
+    PowerChanging(String),
     #[error(
         "the BMC does not report the server's power state, so it could not confirm a power-off; update its firmware"
     )]

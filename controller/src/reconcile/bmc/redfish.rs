@@ -55,6 +55,11 @@ impl Bmc {
 
     /// Checks that the BMC could power off this host, which is running.
     pub(super) async fn check(&self) -> Result<(), BmcError> {
+        // Each attempt reads the power state again before it sends an order.
+        with_retries(|| self.check_once()).await
+    }
+
+    async fn check_once(&self) -> Result<(), BmcError> {
         let (_, system) = self.system().await?;
         let action = &system["Actions"][RESET_ACTION];
         let types = self.reset_types(action).await;
@@ -68,18 +73,16 @@ impl Bmc {
             Some("Off") => return Err(BmcError::ServerIsOff),
             Some("On") => {}
             // The order below could keep on a server that somebody is turning off.
-            Some(_) => return Ok(()),
+            Some(state) => return Err(BmcError::PowerChanging(state.to_owned())),
         }
         // Vendors disagree on what their roles permit, so the permission is tested with an order that changes nothing.
-        let Some(on) = ["On", "ForceOn"].into_iter().find(|on| allows(on)) else { return Ok(()) };
+        let on = if allows("ForceOn") && !allows("On") { "ForceOn" } else { "On" };
         match self.reset(&system, on).await {
             Err(BmcError::Status(status, _)) if matches!(status.as_u16(), 404 | 405 | 501) => {
                 Err(BmcError::NoPowerControl)
             }
             // These are the ways in which BMCs say that the server is on already.
-            Err(BmcError::Status(status, _))
-                if matches!(status.as_u16(), 400 | 406 | 409 | 412 | 422 | 500) =>
-            {
+            Err(BmcError::Status(status, _)) if matches!(status.as_u16(), 400 | 406 | 409 | 412 | 422) => {
                 Ok(())
             }
             outcome => outcome,
@@ -88,9 +91,9 @@ impl Bmc {
 
     /// Cuts the host's power, and returns once the BMC reports that it is off.
     pub(super) async fn power_off(&self) -> Result<(), BmcError> {
-        let (url, system) = self.system().await?;
+        let (url, system) = with_retries(|| self.system()).await?;
         // Many BMCs refuse the order for a server that is off already, and an order without a response may have had its effect.
-        let refusal = self.reset(&system, "ForceOff").await.err();
+        let refusal = with_retries(|| self.reset(&system, "ForceOff")).await.err();
         let deadline = Instant::now() + POWER_OFF_TIMEOUT;
         loop {
             let failure = match self.get(&url).await {
@@ -143,7 +146,7 @@ impl Bmc {
     async fn reset(&self, system: &Value, reset_type: &str) -> Result<(), BmcError> {
         let url =
             self.at(system["Actions"][RESET_ACTION]["target"].as_str().ok_or(BmcError::NoPowerControl)?);
-        match self.send(|| self.http.post(url.clone()).json(&json!({ "ResetType": reset_type }))).await {
+        match self.send(self.http.post(url).json(&json!({ "ResetType": reset_type }))).await {
             // The login has just succeeded, so this is how the BMC reports a missing permission.
             Err(BmcError::LoginRefused) => Err(BmcError::PermissionDenied),
             outcome => outcome.map(drop),
@@ -158,24 +161,10 @@ impl Bmc {
     }
 
     async fn get(&self, url: &Url) -> Result<Value, BmcError> {
-        serde_json::from_slice(&self.send(|| self.http.get(url.clone())).await?)
-            .map_err(|_| BmcError::NotJson)
+        serde_json::from_slice(&self.send(self.http.get(url.clone())).await?).map_err(|_| BmcError::NotJson)
     }
 
-    /// Sends an idempotent request, and repeats it after transient errors.
-    async fn send(&self, request: impl Fn() -> RequestBuilder) -> Result<Vec<u8>, BmcError> {
-        for delay_ms in RETRY_DELAYS_MS {
-            match self.send_once(request()).await {
-                Err(error) if error.is_transient() => {
-                    tokio::time::sleep(Duration::from_millis(delay_ms)).await
-                }
-                outcome => return outcome,
-            }
-        }
-        self.send_once(request()).await
-    }
-
-    async fn send_once(&self, request: RequestBuilder) -> Result<Vec<u8>, BmcError> {
+    async fn send(&self, request: RequestBuilder) -> Result<Vec<u8>, BmcError> {
         let describe = |error: reqwest::Error| {
             self.pin.rejected().cloned().map_or_else(|| BmcError::of_transport(&error), BmcError::Untrusted)
         };
@@ -202,6 +191,19 @@ impl Bmc {
             status => Err(BmcError::Status(status, response.url().path().to_owned())),
         }
     }
+}
+
+/// Repeats idempotent work after transient errors.
+async fn with_retries<T, F: Future<Output = Result<T, BmcError>>>(
+    work: impl Fn() -> F,
+) -> Result<T, BmcError> {
+    for delay_ms in RETRY_DELAYS_MS {
+        match work().await {
+            Err(error) if error.is_transient() => tokio::time::sleep(Duration::from_millis(delay_ms)).await,
+            outcome => return outcome,
+        }
+    }
+    work().await
 }
 
 /// Compares SMBIOS UUIDs. Vendors disagree on their byte order, and some leave them unset.

@@ -313,7 +313,8 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     check_zones(facts, findings);
     let leftovers: usize = facts.hosts.iter().map(|(.., host)| host.host.leftovers.len()).sum();
     if leftovers > 0 {
-        let message = format!("Hosts have {leftovers} orphaned objects that belong to no resource.");
+        let message =
+            format!("Hosts have {leftovers} orphaned objects, which may hold data that tenants still need.");
         add_finding(findings, Urgency::Note, "orphans", message, "rempart fleet orphans");
     }
 }

@@ -107,5 +107,5 @@ fn restored_cluster_abandons_a_rebuild_whose_new_volume_is_on_another_host() {
         things: serde_json::from_value(found).unwrap(),
     })));
     world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
-    assert_eq!((&*world.host_of(&new.urn), world.get(&vm()).pending_boot_volume()), ("h2", None));
+    assert_eq!((world.host_of(&new.urn), world.get(&vm()).pending_boot_volume()), ("h2", None));
 }

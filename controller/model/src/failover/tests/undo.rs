@@ -72,6 +72,8 @@ fn lost_volume_shows_as_lost_until_its_file_is_adopted() {
     let (mut world, _) = returned_host();
     assert_eq!(world.shown_state("unsaved"), "error");
     assert!(world.orphan("h1", "unsaved").adoptable);
+    assert!(world.orphan("h2", "unsaved").message.contains("still on host h1"));
+    world.instance_action(&instance("unsaved"), InstanceAction::Start).unwrap();
     world.adopt_file("h1", "unsaved").unwrap();
     world.settle();
     assert_eq!(world.shown_state("unsaved"), "active");
@@ -123,4 +125,24 @@ fn second_recovery_needs_no_copy_to_be_destroyed() {
     let order = |action| Command::Orphan(OrphanCommand { host: "h1".into(), uid: saved, action });
     refused(world.apply(order(OrphanAction::Quarantine)), RefusalClass::Conflict, "belongs to");
     world.apply(order(OrphanAction::Remove)).unwrap();
+}
+
+#[test]
+fn unfinished_rebuild_does_not_delete_an_adopted_file() {
+    let (mut world, _) = returned_host();
+    world.workflow(&instance("unsaved"), "rebuild", json!({"image": "debian-12"})).unwrap();
+    world.adopt_file("h1", "unsaved").unwrap();
+    world.settle();
+    assert_eq!(world.shown_state("unsaved"), "active");
+}
+
+#[test]
+fn migration_is_refused_before_it_meets_an_old_file() {
+    let (mut world, _) = returned_host();
+    let spec = json!({"resource": world.get(&instance("saved")).uid, "host": "h1"});
+    refused(
+        world.put(&Urn::global(Kind::Migration, "back"), spec),
+        RefusalClass::Conflict,
+        "adopt or quarantine it",
+    );
 }

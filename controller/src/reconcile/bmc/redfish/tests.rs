@@ -103,3 +103,10 @@ fn uuids_match_in_each_byte_order_or_if_unset() {
     assert!(same.iter().all(|reported| may_be_same_server(own, Uuid::from_u128(*reported))));
     assert!(!may_be_same_server(own, Uuid::from_u128(0x0011_2233_4455_6677_8899_aabb_ccdd_ffee)));
 }
+
+#[tokio::test]
+async fn repeated_check_does_not_turn_a_server_on() {
+    let (bmc, requests) = scripted(&[system("On"), status(500), system("Off")]).await;
+    assert_eq!(bmc.check().await, Err(BmcError::ServerIsOff));
+    assert_eq!(requests.lock().unwrap().len(), 3);
+}

@@ -6,7 +6,7 @@ use rempart_api::installation::{Finding, Urgency};
 use super::{FindingInputs, add_finding, names};
 
 /// The checks that are only warnings to Ceph, although the I/O of guests stands still. Agents add `PAUSED` for `ceph osd pause`.
-const STALLING_CHECKS: [&str; 2] = ["PAUSED", "PG_AVAILABILITY"];
+const STALLING_CHECKS: [&str; 3] = ["PAUSED", "PG_AVAILABILITY", "POOL_FULL"];
 
 pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     for status in facts.pools {
