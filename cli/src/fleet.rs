@@ -240,7 +240,9 @@ fn row(orphan: &Orphan) -> Vec<Cell> {
     let repairs: Vec<String> = adopt.into_iter().chain(repair).collect();
     let size = orphan.bytes.map(crate::quantity::bytes).unwrap_or_default();
     let details = match (&orphan.reference, &orphan.last_reference) {
-        (Some(reference), _) if orphan.adoptable => format!("{reference}. {}", orphan.message),
+        (Some(reference), _) if orphan.adoptable || orphan.class == OrphanClass::Quarantined => {
+            format!("{reference}. {}", orphan.message)
+        }
         (Some(reference), _) => reference.clone(),
         (None, Some(last_ref)) => format!("was {last_ref}. {}", orphan.message),
         (None, None) => orphan.message.clone(),

@@ -116,7 +116,8 @@ fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> 
         }
         Some(row) if state.is_set_aside(left) && lost_since(row).is_some() => (
             Some(Repair::Remove),
-            "It may be the only copy of this lost volume. To adopt it, move it back from the agent's quarantine directory.".to_owned(),
+            "It may be the only copy of this lost volume. To adopt it, move quarantine/UID/volume.qcow2 to volumes/UID.qcow2 in \
+             the agent's data directory.".to_owned(),
         ),
         Some(row) if state.is_set_aside(left) && !state.has_left(row, host) => {
             (Some(Repair::Remove), "It is an earlier copy of this resource. It is quarantined, and can be removed.".to_owned())

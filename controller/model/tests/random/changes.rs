@@ -148,8 +148,8 @@ impl AppliedEntry<'_> {
             _ if self.continues_migration(before) => (0, 4),
             // A volume that an instance waits for may arrive with an evacuation.
             Command::Failover(_) if urn.kind() == Kind::Instance => (0, 2),
-            // After a restore, an instance waits for its volumes that have moved since the backup.
-            Command::Resume(_) if urn.kind() == Kind::Instance => (0, 1),
+            // After a restore, an instance waits for its volumes that have moved since the backup. An adoption moves it.
+            Command::Resume(_) | Command::Adopt(_) if urn.kind() == Kind::Instance => (0, 1),
             // The change and the start that follows it count as one request each.
             Command::Report(_) if pending(before).is_some() => (0, 2),
             // Unlike a PUT, a start or a deletion may have nothing to do.

@@ -353,6 +353,9 @@ impl World {
             };
             let Detail::Volume(volume) = &new.detail else { continue };
             assert!(is_off && recovery, "the local volume {} leaves {name} without a recovery", old.urn);
+            if let Detail::Volume(old) = &old.detail {
+                self.log.failed_captures.extend(old.capture.as_ref().map(|capture| capture.image));
+            }
             self.log.note(if volume.gone {
                 "volume lost in a recovery"
             } else {

@@ -123,6 +123,10 @@ fn check_converged(world: &World) {
             continue;
         }
         assert_ne!(phase, Phase::Deleting, "{urn} never goes");
+        // The image stays failed, although its volume may have been restored or adopted since.
+        if phase == Phase::Error && world.log.failed_captures.contains(&object.uid) {
+            continue;
+        }
         let Detail::Instance(instance) = &object.detail else {
             assert_eq!(phase, expected(state, object), "{urn}: {object:?}");
             continue;

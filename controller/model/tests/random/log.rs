@@ -85,6 +85,8 @@ pub(crate) struct Log {
     clock: i64,
     /// One-time tokens that were used.
     used: BTreeSet<Uuid>,
+    /// The images whose capture a recovery has ended.
+    pub(crate) failed_captures: BTreeSet<Uuid>,
 }
 
 impl Log {
@@ -219,7 +221,8 @@ impl Log {
         for uid in now.keys().chain(self.desired.keys()) {
             let (before, after) = (self.desired.get(uid), now.get(uid));
             assert!(before == after || is_notified(uid), "{uid} is desired differently, in silence");
-            if let (Some(before), Some(after)) = (before, after) {
+            // Hosts get no desired state while a restored cluster compares their inventories.
+            if let (Some(before), Some(after), None) = (before, after, self.state.read_only()) {
                 let (raised, same) = compared(before, after);
                 assert!(
                     raised || same,

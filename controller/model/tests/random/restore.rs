@@ -179,6 +179,15 @@ fn remove_stale_copies(world: &mut World) {
     for (host, conflict) in world.log.state.resume_blockers(&[]).unwrap().conflicts {
         world.hosts.entry(host).or_default().discard(conflict.uid);
     }
+    // A restore forgets evictions. A stopped domain whose volumes have left is then an orphan, which the operator quarantines.
+    for instance in world.log.state.of_kind(Kind::Instance).filter(|instance| instance.placement().is_some())
+    {
+        let others = world
+            .hosts
+            .iter_mut()
+            .filter(|(name, host)| !instance.is_on_host(name) && host.runs(instance.uid) == Some(false));
+        others.for_each(|(_, host)| host.discard(instance.uid));
+    }
 }
 
 fn open(world: &mut World) {

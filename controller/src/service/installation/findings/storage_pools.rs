@@ -18,6 +18,10 @@ pub(super) fn check(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
 fn check_capacity(PoolStatus { pool, hosts, .. }: &PoolStatus, findings: &mut Vec<Finding>) {
     let (urgency, problem) = match pool.id {
         None => (Urgency::Now, format!("cannot be used: {}", pool.trouble)),
+        Some(_) if pool.ceph.is_some() && pool.disk.size_mib > 0 && pool.disk.free_mib == 0 => (
+            Urgency::Now,
+            "is full, so the writes of guests wait; delete volumes or snapshots, or add space".to_owned(),
+        ),
         Some(_) if pool.disk.is_nearly_full() => {
             (Urgency::Now, "is nearly full and accepts no new volumes".to_owned())
         }
