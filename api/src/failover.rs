@@ -82,6 +82,13 @@ pub struct FailoverStatus {
     pub remaining: Vec<FailoverItem>,
 }
 
+impl FailoverStatus {
+    /// Returns whether a resource should be moving, and cannot. The obstacle of any other resource is only a forecast.
+    pub fn is_blocked(&self, item: &FailoverItem) -> bool {
+        item.blocked.is_some() && self.state == FenceState::Fenced && (item.automatic || self.recovering)
+    }
+}
+
 /// The result of the checks of a host's BMC. Empty until the first check of its current settings.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

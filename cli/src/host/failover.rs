@@ -173,6 +173,10 @@ pub(crate) fn describe(view: &ResourceView) -> String {
         FailoverItem { blocked: None, automatic: true, .. } if failover.state == FenceState::Fenced => {
             describe_as(item, "moves once the fence covers all its volumes")
         }
+        FailoverItem { blocked: Some(why), .. } if !failover.is_blocked(item) => {
+            let waiting = describe_item(&FailoverItem { blocked: None, ..item.clone() });
+            format!("{waiting}. It could not move now: {}", sanitise(why))
+        }
         _ => describe_item(item),
     });
     [format!("Failover: {}.", sanitise(&summary(&failover)))]

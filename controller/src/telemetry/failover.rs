@@ -15,7 +15,7 @@ pub(super) fn add_series(metrics: &mut ScrapeMetrics, hosts: &[(&str, &str, &Fai
     metrics.gauge("rempart_host_failover_held", holds);
     let resources = hosts.iter().flat_map(|(host, zone, failover)| {
         ["automatic", "blocked", "manual"].map(|label| {
-            let count = failover.remaining.iter().filter(|item| item_label(item) == label).count();
+            let count = failover.remaining.iter().filter(|item| item_label(failover, item) == label).count();
             ([("host", *host), ("zone", *zone), ("state", label)], count as u64)
         })
     });
@@ -41,9 +41,9 @@ fn hold_label(hold: FenceHold) -> &'static str {
     }
 }
 
-fn item_label(item: &FailoverItem) -> &'static str {
+fn item_label(failover: &FailoverStatus, item: &FailoverItem) -> &'static str {
     match item {
-        FailoverItem { blocked: Some(_), .. } => "blocked",
+        _ if failover.is_blocked(item) => "blocked",
         FailoverItem { automatic: true, .. } => "automatic",
         FailoverItem { .. } => "manual",
     }

@@ -54,7 +54,10 @@ async fn operator_fences_recovers_and_removes_a_dead_host() {
     doomed.stop().expect("it ends");
     wait_for(&cluster, "operator", "host show h0", "/status/hostState", json!("unreachable")).await;
     assert_contains(&succeeds("host show h0"), &["Failover: not fenced", "waits for the host"]);
-    assert_contains(&succeeds("host recover h0 --dry-run"), &["volume \"web\" has no verified backup"]);
+    assert_contains(
+        &succeeds("host recover h0 --dry-run"),
+        &["volume \"web\" has no verified backup", "there is no other host"],
+    );
     assert_contains(&fails("host recover h0 --yes"), &["rempart host fence h0"]);
     assert_contains(&fails("host fence h0"), &["corrupt", "--yes"]);
     assert_contains(

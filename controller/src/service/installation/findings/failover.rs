@@ -60,11 +60,7 @@ pub(super) fn has_fence(status: &HostStatus) -> bool {
 
 fn check_fence(host: &str, failover: &FailoverStatus, findings: &mut Vec<Finding>) {
     let left = failover.remaining.len();
-    let blocked = failover
-        .remaining
-        .iter()
-        .filter(|item| item.blocked.is_some() && (item.automatic || failover.recovering))
-        .count();
+    let blocked = failover.remaining.iter().filter(|item| failover.is_blocked(item)).count();
     let (urgency, symptom, message, next) = match failover.state {
         FenceState::Unfenced => return,
         FenceState::Fencing if failover.powering_off => (
