@@ -98,14 +98,16 @@ fn failover_is_exported_with_its_hold_and_remaining_resources() {
         remaining: vec![item(true, Some(String::new())), item(false, None), item(false, None)],
     };
     let mut metrics = ScrapeMetrics::default();
-    failover::add_series(&mut metrics, &[("h1", "a", &status)]);
+    let fenced = FailoverStatus { state: FenceState::Fenced, hold: None, ..status.clone() };
+    failover::add_series(&mut metrics, &[("h1", "a", &status), ("h2", "a", &fenced)]);
     assert_series(
         &metrics,
         &[
             "rempart_host_fence{host=h1,zone=a,state=unfenced} 1",
             "rempart_host_failover_held{host=h1,zone=a,reason=many-hosts-silent} 1",
-            "rempart_host_failover_resources{host=h1,zone=a,state=automatic} 0",
-            "rempart_host_failover_resources{host=h1,zone=a,state=blocked} 1",
+            "rempart_host_failover_resources{host=h1,zone=a,state=automatic} 1",
+            "rempart_host_failover_resources{host=h1,zone=a,state=blocked} 0",
+            "rempart_host_failover_resources{host=h2,zone=a,state=blocked} 1",
             "rempart_host_failover_resources{host=h1,zone=a,state=manual} 2",
         ],
     );
