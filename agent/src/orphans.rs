@@ -300,6 +300,12 @@ fn execute_order(
     }
 }
 
+/// Returns whether a file in an orphan's quarantine directory is its volume, or a later copy of that volume.
+pub(crate) fn is_quarantined_volume(path: &Path) -> bool {
+    let suffix = path.file_name().and_then(|name| name.to_str()?.strip_prefix(QUARANTINED_VOLUME));
+    suffix.is_some_and(|suffix| suffix.trim_start_matches('.').bytes().all(|byte| byte.is_ascii_digit()))
+}
+
 /// Moves `from` to `to`, if it exists. Never overwrites: a second copy gets the suffix `.2`, and so on.
 fn quarantine(from: &Path, to: &Path) -> io::Result<()> {
     let (mut free, mut number) = (to.to_owned(), 1);

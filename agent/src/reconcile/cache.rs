@@ -54,8 +54,12 @@ impl CacheScan {
         let volumes = entries(&host.data.volumes_dir())?.into_iter();
         let volumes = volumes
             .filter(|path| path.extension().is_some_and(|extension| extension == ImageFormat::Qcow2.name()));
-        let quarantined = entries(&host.data.quarantine_dir())?.into_iter();
-        for path in volumes.chain(quarantined.map(|directory| directory.join(orphans::QUARANTINED_VOLUME))) {
+        let mut quarantined = Vec::new();
+        for directory in entries(&host.data.quarantine_dir())? {
+            quarantined
+                .extend(entries(&directory)?.into_iter().filter(|path| orphans::is_quarantined_volume(path)));
+        }
+        for path in volumes.chain(quarantined) {
             if let Some(file) = volume::read(&path)? {
                 scan.used.extend(file.base.map(|(base, _)| base));
             }

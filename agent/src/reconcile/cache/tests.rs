@@ -82,3 +82,20 @@ fn quarantined_or_open_volumes_keep_their_image() {
     let scan = CacheScan::at(&host, &LedgerSnapshot::default(), &running).unwrap();
     assert_eq!(scan.used, [quarantined, open].into());
 }
+
+#[test]
+fn second_quarantined_copy_keeps_its_image() {
+    let temp = tempfile::tempdir().unwrap();
+    let host = host(temp.path());
+    let (image, quarantine) = (host.images.file(&blob()), host.data.quarantine_of(VOLUME));
+    std::fs::write(&image, [0; 512]).unwrap();
+    std::fs::create_dir(&quarantine).unwrap();
+    std::fs::write(quarantine.join("seed.img.2"), "not a volume").unwrap();
+    crate::disk::volume::create(
+        &quarantine.join("volume.qcow2.2"),
+        1 << 20,
+        Some((&image, ImageFormat::Raw)),
+    )
+    .unwrap();
+    assert_eq!(CacheScan::at(&host, &LedgerSnapshot::default(), &[]).unwrap().used, [image].into());
+}
