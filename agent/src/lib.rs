@@ -27,6 +27,7 @@ pub mod ledger;
 pub mod migration;
 pub mod networks;
 pub mod orphans;
+mod periodic;
 pub mod plan;
 pub mod reconcile;
 pub mod report;

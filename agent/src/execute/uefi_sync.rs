@@ -8,6 +8,7 @@ use crate::desired::{Object, Presence};
 use crate::disk::saved_variables::SavePoint;
 use crate::disk::{DiskError, uefi_variables};
 use crate::ledger::{InstanceRecord, LedgerSnapshot};
+use crate::periodic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 use uuid::Uuid;
@@ -35,12 +36,14 @@ impl UefiSync {
     /// Saves changes until the process exits. Each storage pool gets a thread, so that one that hangs delays no other.
     pub fn spawn(executor: Executor) -> std::io::Result<()> {
         let mut served = BTreeSet::new();
-        repeat_in_thread(move || {
+        periodic::spawn("uefi-sync", INTERVAL, move || {
             let ledger = executor.ledger.lock().snapshot();
             let pools: BTreeSet<_> = ledger.volumes.keys().map(|volume| pool_of(&ledger, *volume)).collect();
             for pool in &pools - &served {
                 let mut sync = Self::new(executor.clone(), pool);
-                served.extend(repeat_in_thread(move || sync.save_changes()).map(|()| pool));
+                if periodic::spawn("uefi-sync", INTERVAL, move || sync.save_changes()).is_ok() {
+                    served.insert(pool);
+                }
             }
         })
     }
@@ -85,14 +88,6 @@ impl UefiSync {
         }
         Ok(())
     }
-}
-
-fn repeat_in_thread(mut work: impl FnMut() + Send + 'static) -> std::io::Result<()> {
-    let run = move || loop {
-        work();
-        std::thread::sleep(INTERVAL);
-    };
-    std::thread::Builder::new().name("uefi-sync".to_owned()).spawn(run).map(drop)
 }
 
 fn pool_of(ledger: &LedgerSnapshot, volume: Uuid) -> Option<Uuid> {

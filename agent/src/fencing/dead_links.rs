@@ -7,6 +7,7 @@ use crate::disk::volumes::Volumes;
 use crate::disk::{DiskError, pool};
 use crate::execute::SharedLedger;
 use crate::ledger::LedgerSnapshot;
+use crate::periodic;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -14,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Starts a thread that removes dead links until the process exits. It may wait for Ceph, unlike the scan for orphans.
 pub fn spawn_link_cleaner(ledger: SharedLedger, volumes: Volumes) -> std::io::Result<()> {
-    let run = move || loop {
+    periodic::spawn("dead-links", INTERVAL, move || {
         let known = ledger.lock().snapshot();
         for volume in known.volumes.keys() {
             if let Some(pool) = pool_if_abandoned(&known, *volume)
@@ -23,10 +24,7 @@ pub fn spawn_link_cleaner(ledger: SharedLedger, volumes: Volumes) -> std::io::Re
                 tracing::debug!(%volume, %error, "cannot check whether an orphan still has data");
             }
         }
-        drop(known);
-        std::thread::sleep(INTERVAL);
-    };
-    std::thread::Builder::new().name("dead-links".to_owned()).spawn(run).map(drop)
+    })
 }
 
 fn remove_if_dead(

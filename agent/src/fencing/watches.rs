@@ -8,6 +8,7 @@ use crate::disk::DiskError;
 use crate::disk::source::rbd_image_name;
 use crate::disk::volumes::Volumes;
 use crate::execute::{ActionError, Executor};
+use crate::periodic;
 use rempart_ceph::{CephPool, ImageWatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,31 +24,28 @@ pub struct SubstituteWatches {
     executor: Executor,
     volumes: Volumes,
     held: BTreeMap<Uuid, ImageWatch>,
+    next_check: Instant,
 }
 
 impl SubstituteWatches {
     /// Starts a thread that keeps the watches until the process exits.
     pub fn spawn(executor: Executor, volumes: Volumes) -> std::io::Result<()> {
-        let watches = Self { executor, volumes, held: BTreeMap::new() };
-        std::thread::Builder::new().name("rbd-watches".to_owned()).spawn(|| watches.run()).map(drop)
+        let mut watches = Self { executor, volumes, held: BTreeMap::new(), next_check: Instant::now() };
+        periodic::spawn("rbd-watches", TICK, move || watches.update())
     }
 
-    fn run(mut self) {
-        let mut next_check = Instant::now();
-        loop {
-            if self.volumes.ceph.take_unblocked() || Instant::now() >= next_check {
-                let outcome = self.replace_lost_watches();
-                if let Err(error) = &outcome {
-                    tracing::warn!(%error, "cannot check the watchers of RBD images; retrying");
-                }
-                // A new watch is verified by the next check.
-                let is_settled = outcome.is_ok_and(|replaced| replaced == 0);
-                next_check = Instant::now() + if is_settled { CHECK_INTERVAL } else { RETRY_DELAY };
+    fn update(&mut self) {
+        if self.volumes.ceph.take_unblocked() || Instant::now() >= self.next_check {
+            let outcome = self.replace_lost_watches();
+            if let Err(error) = &outcome {
+                tracing::warn!(%error, "cannot check the watchers of RBD images; retrying");
             }
-            if let Ok(open) = self.open_among(self.held.keys().copied().collect()) {
-                self.held.retain(|volume, _| open.contains(volume));
-            }
-            std::thread::sleep(TICK);
+            // A new watch is verified by the next check.
+            let is_settled = outcome.is_ok_and(|replaced| replaced == 0);
+            self.next_check = Instant::now() + if is_settled { CHECK_INTERVAL } else { RETRY_DELAY };
+        }
+        if let Ok(open) = self.open_among(self.held.keys().copied().collect()) {
+            self.held.retain(|volume, _| open.contains(volume));
         }
     }
 

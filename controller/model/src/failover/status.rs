@@ -23,7 +23,8 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
     }
     let entries = fence.iter().flat_map(|fence| fence.blocklists.values()).filter(|entry| entry.confirmed);
     let blocklisted: BTreeSet<_> = entries.flat_map(|entry| entry.addresses.iter().copied()).collect();
-    let powering_off = state.power_off_cause(host).is_some();
+    let power_off_cause = state.power_off_cause(host);
+    let powering_off = power_off_cause.is_some();
     let remaining = if detail.reachable { Vec::new() } else { evacuation_order(state, host) };
     // Planning for every host of a large outage would make the list of hosts slow, just when operators need it.
     let looks_ahead = fence.is_some()
@@ -49,7 +50,7 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
                 Some(FenceHold::LiftInterrupted)
             }
             // The leader looks for a hold again before it has a BMC cut the power.
-            Some(_) if state.power_off_cause(host) == Some(PowerOffCause::UncoveredVolumes) => {
+            Some(_) if power_off_cause == Some(PowerOffCause::UncoveredVolumes) => {
                 state.fence_hold(host, &BTreeSet::new(), state.core.clock)
             }
             Some(_) => None,

@@ -14,7 +14,7 @@ use rempart_api::storage::POOL;
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::{
     Command, Detail, FailoverCommand, FailoverStep, FenceObstacle, HostAction, InstanceCommand, ObjectChange,
-    ObjectReport, ReportCommand, State, evacuation_order,
+    ReportCommand, State, evacuation_order,
 };
 use serde_json::json;
 use uuid::Uuid;
@@ -300,13 +300,9 @@ impl World {
     /// Proposes the part of a delayed report that concerns resources which have left its host. A session keeps the rest in order.
     fn propose_late_report(&mut self, mut report: ReportCommand) {
         let before = self.log.state.clone();
-        let uid = |object: &ObjectReport| match object {
-            ObjectReport::Instance(instance) => instance.uid,
-            ObjectReport::Volume(volume) => volume.uid,
-        };
-        report.objects.retain(|object| before.on_host(&report.host).all(|placed| placed.uid != uid(object)));
+        report.objects.retain(|object| before.on_host(&report.host).all(|placed| placed.uid != object.uid()));
         let evicted = before.fence_of(&report.host).map(|fence| &fence.evicted);
-        if report.objects.iter().any(|object| evicted.is_some_and(|all| all.contains_key(&uid(object)))) {
+        if report.objects.iter().any(|object| evicted.is_some_and(|all| all.contains_key(&object.uid()))) {
             self.log.note("late report of an evicted instance");
         }
         let _ = self.propose(Command::Report(report));
