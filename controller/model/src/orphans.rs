@@ -91,6 +91,12 @@ fn orphan(host: &str, uid: &str, class: OrphanClass) -> Orphan {
     }
 }
 
+/// Returns whether an orphan is a fenced host's link into a storage pool. That host cannot tell yet whether it still leads to data.
+pub(crate) fn is_unchecked_link(host: &HostDetail, left: &Leftover) -> bool {
+    let object = left.last_desired.as_deref().map(|last| &last.object);
+    host.fence.is_some() && matches!(object, Some(LastObject::Volume(volume)) if volume.pool.is_some())
+}
+
 fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> Orphan {
     let quarantined = left.parts.iter().all(|part| *part == LeftoverPart::Quarantined);
     let row = state.by_uid(left.uid);
@@ -101,10 +107,8 @@ fn leftover(state: &State, host: &str, detail: &HostDetail, left: &Leftover) -> 
     let class = if quarantined { OrphanClass::Quarantined } else { OrphanClass::Leftover };
     let guest = guest_on(detail, left.uid);
     let is_left_behind = row.is_some_and(|volume| state.file_left_behind(volume, host).is_some());
-    // A fenced host cannot tell yet whether its links into Ceph still lead to data.
-    let is_unchecked = detail.fence.is_some()
-        && matches!(left.last_desired.as_deref().map(|last| &last.object), Some(LastObject::Volume(volume)) if volume.pool.is_some());
-    let adoptable = is_left_behind || row.is_none() && guest.is_none() && !is_unchecked && is_adoptable(left);
+    let adoptable = is_left_behind
+        || row.is_none() && guest.is_none() && !is_unchecked_link(detail, left) && is_adoptable(left);
     let (repair, mut message) = match row {
         Some(row) if is_left_behind => {
             let advice = match lost_since(row) {

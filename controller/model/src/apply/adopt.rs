@@ -26,7 +26,7 @@ use crate::kinds::Spec;
 use crate::object::{
     CpuFeatures, CustomerKey, DesiredPower, Detail, Hardware, HardwareDisk, HostDetail, Object, Placement,
 };
-use crate::orphans::guest_on;
+use crate::orphans::{guest_on, is_unchecked_link};
 use crate::refusal::{Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
 use crate::version::ClusterVersion;
@@ -144,6 +144,14 @@ impl Tx {
         urn: Urn,
     ) -> Result<(), Refusal> {
         orphan_host.check_has_part(left, Part::Volume)?;
+        if self.state.core().version >= ClusterVersion::WITH_WITHHELD_ORPHANS
+            && is_unchecked_link(orphan_host.detail, left)
+        {
+            return Err(Refusal::conflict(format!(
+                "host {} is fenced, and cannot check the data of {}; try again when its fence is lifted",
+                orphan_host.host, left.uid
+            )));
+        }
         let is_same_tenant = former_urn(last).is_some_and(|former| former.tenant() == urn.tenant());
         let sku_ref = match last.sku_ref.clone().filter(|_| is_same_tenant) {
             Some(known) => known,

@@ -100,8 +100,10 @@ function DataLoss({ item: { localVolumes = [] } }: { item: FailoverItem }) {
 
 export function FailoverProgress({ failover }: { failover: FailoverStatus }) {
   const { state, since, hold, blocklisted, confirmedBy, recovering, evicted, remaining } = failover;
+  // The obstacle of a resource that is not yet due to move is only a forecast.
+  const isDue = (item: FailoverItem) => state === "fenced" && (item.automatic || recovering);
   const stateOf = (item: FailoverItem) =>
-    item.blocked ? "blocked" : recovering ? "recovering" : item.automatic ? "automatic" : "manual";
+    item.blocked && isDue(item) ? "blocked" : recovering ? "recovering" : item.automatic ? "automatic" : "manual";
   const facts = [
     [t.started, ago(since)],
     [t.blocklisted, blocklisted?.join(", ")],

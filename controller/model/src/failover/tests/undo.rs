@@ -146,3 +146,23 @@ fn migration_is_refused_before_it_meets_an_old_file() {
         "adopt or quarantine it",
     );
 }
+
+#[test]
+fn fenced_hosts_link_into_a_storage_pool_cannot_be_adopted() {
+    let mut world = failed_host();
+    let mut link = leftover_of(world.state.desired(world.get(&volume("vm"))).unwrap());
+    link.uid = Uuid::from_u128(u128::MAX - 1);
+    world.recover("h1");
+    world.report_files("h1", &[link.clone()]);
+    let adopt = AdoptCommand {
+        host: "h1".into(),
+        uid: link.uid,
+        urn: Some(volume("link")),
+        workspace_uid: Uuid::max(),
+    };
+    refused(
+        world.apply(Command::Adopt(Box::new(adopt))),
+        RefusalClass::Conflict,
+        "try again when its fence is lifted",
+    );
+}
