@@ -28,7 +28,11 @@ impl Ceph {
         Ceph::start_at(dir, None, &format!("127.{}.{middle}.{}", high | 128, low % 254 + 1))
     }
 
-    pub(crate) fn start_at(dir: &Path, namespace: Option<PathBuf>, address: &str) -> anyhow::Result<Ceph> {
+    /// Starts a cluster in `dir` that listens on `address`, in the given network namespace or else the caller's.
+    ///
+    /// # Errors
+    /// If it does not start; the error includes the script's output.
+    pub fn start_at(dir: &Path, namespace: Option<PathBuf>, address: &str) -> anyhow::Result<Ceph> {
         let ceph = Ceph { dir: dir.to_owned(), namespace };
         checked(ceph.on_network(|| script("up", dir).arg(address).output())?, "scripts/ceph up")?;
         Ok(ceph)

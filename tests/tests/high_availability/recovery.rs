@@ -2,8 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use rempart_api::Kind;
+use rempart_api::workflow::{Mode, Rebuild, Workflow};
+use rempart_api::{Kind, Urn};
 use rempart_tests::{WAIT_TIMEOUT, create_backup_target, try_until_some, until_some, volume};
+use serde_json::json;
 
 use super::site::{CEPH_SKU, Site};
 use crate::migration::scenario::{NAME, host, rempart};
@@ -56,14 +58,22 @@ async fn recovered_host_starts_no_stale_guest_and_gives_its_newer_data_back() {
     site.write_records(2);
     let restored_records = std::mem::replace(&mut site.scenario.records, 6);
     site.forwarders[failed].set_frozen(false);
+    wait_for_orphans(&site, failed, 1).await;
+    let operator = &site.scenario.fixture.operator;
+    let back = json!({"spec": {"resource": site.scenario.guest.uid, "host": host(failed).name()}});
+    let refusal = operator
+        .put(&Urn::global(Kind::Migration, "back"), &back)
+        .await
+        .expect_err("the old file is in the way");
+    assert!(refusal.to_string().contains("adopt or quarantine it"), "{refusal}");
     rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
-    adopt_and_start(&mut site, failed).await;
+    adopt_and_start(&mut site, failed, 1).await;
     let seventh_record = "echo $(dd if=/dev/vda skip=500006 count=1 2>/dev/null | tr -d '\\0')";
     assert_eq!(site.scenario.connection().run(seventh_record), "");
 
     rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
     site.scenario.records = restored_records;
-    adopt_and_start(&mut site, 1 - failed).await;
+    adopt_and_start(&mut site, 1 - failed, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,6 +82,36 @@ async fn lost_encrypted_volume_returns_with_its_host() {
     let failed = site.scenario.guest.host;
     site.write_records(5);
     rempart(&site.scenario.fixture, &format!("volume detach {NAME} data --timeout 120"));
+    lose_volumes(&mut site).await;
+    // The failed host's link to this volume must not return as an orphan.
+    rempart(&site.scenario.fixture, "delete volume data --yes --timeout 120");
+    site.boot(failed);
+    site.forwarders[failed].set_frozen(false);
+    adopt_and_start(&mut site, failed, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unfinished_rebuild_does_not_delete_an_adopted_volume() {
+    let mut site = Site::open(2, 1, "le500", Some("le500")).await;
+    let failed = site.scenario.guest.host;
+    site.write_records(5);
+    lose_volumes(&mut site).await;
+    // The lost data volume keeps the rebuild from finishing.
+    let fixture = &site.scenario.fixture;
+    let instance = fixture.in_workspace(Kind::Instance, NAME);
+    fixture
+        .alice
+        .workflow(&instance, &Workflow::Rebuild(Rebuild::default()), &Mode::Run)
+        .await
+        .expect("accepted");
+    site.boot(failed);
+    site.forwarders[failed].set_frozen(false);
+    adopt_and_start(&mut site, failed, 2).await;
+}
+
+/// Cuts the power of the guest's host, and recovers that host although it has no backups.
+async fn lose_volumes(site: &mut Site) {
+    let failed = site.scenario.guest.host;
     site.cut_power();
     site.wait_for_host(failed, |status| status["failover"].is_object()).await;
     let fixture = &site.scenario.fixture;
@@ -79,26 +119,24 @@ async fn lost_encrypted_volume_returns_with_its_host() {
         fixture.operator.act(&host(failed), action).await.expect("accepted");
     }
     fixture.wait_for_status(&volume(NAME), "to be lost", |status| status["state"] == "error").await;
-    // The failed host's link to this volume must not return as an orphan.
-    rempart(fixture, "delete volume data --yes --timeout 120");
-    site.boot(failed);
-    site.forwarders[failed].set_frozen(false);
-    adopt_and_start(&mut site, failed).await;
 }
 
-/// Waits until the boot volume's file is the only orphan of a host, adopts it, and checks the records in the guest.
-async fn adopt_and_start(site: &mut Site, position: usize) {
+/// Waits until a host has exactly `count` orphans, all of them adoptable, and returns the id of the first.
+async fn wait_for_orphans(site: &Site, position: usize, count: usize) -> String {
     site.wait_for_host(position, |status| status["hostState"] == "ready").await;
-    let fixture = &site.scenario.fixture;
-    let id = until_some("one orphan", WAIT_TIMEOUT, || async {
-        let mut orphans = fixture.operator.orphans().await.expect("a list").items;
+    until_some("the adoptable files", WAIT_TIMEOUT, || async {
+        let mut orphans = site.scenario.fixture.operator.orphans().await.expect("a list").items;
         orphans.retain(|orphan| orphan.host == host(position).name());
-        match &orphans[..] {
-            [only] if only.adoptable => Ok(only.id.clone()),
-            _ => Err(format!("{orphans:?}")),
-        }
+        let are_ready = orphans.len() == count && orphans.iter().all(|orphan| orphan.adoptable);
+        if are_ready { Ok(orphans.remove(0).id) } else { Err(format!("{orphans:?}")) }
     })
-    .await;
+    .await
+}
+
+/// Adopts the guest's `files` on a host with one request, and checks the records in the guest.
+async fn adopt_and_start(site: &mut Site, position: usize, files: usize) {
+    let id = wait_for_orphans(site, position, files).await;
+    let fixture = &site.scenario.fixture;
     fixture.operator.adopt(&id, None).await.expect("accepted");
     site.scenario.wait_until_settled("off").await;
     rempart(fixture, &format!("start {NAME} --timeout 120"));

@@ -41,11 +41,18 @@ impl Guest<'_> {
         self.check_records().await;
     }
 
-    /// Waits for a new record, and checks all records. The writer would not survive a reboot or a failed write.
-    async fn check_records(&self) {
+    /// Waits for a new record, checks all records and returns their number. The writer would not survive a reboot or a failed write.
+    async fn check_records(&self) -> usize {
         let next = "n=$(wc -l </run/synced); timeout 300 sh -c \"while [ \\$(wc -l </run/synced) = $n ]; do sleep 1; done\" && wc -l </run/synced";
         self.servers.wait_for(&in_guest("true")).await;
         let count = self.servers.run(&in_guest(next)).parse().expect("a number");
+        self.assert_records(count).await;
+        count
+    }
+
+    /// Waits for the guest, and asserts that its volumes have the first `count` records.
+    pub(super) async fn assert_records(&self, count: usize) {
+        self.servers.wait_for(&in_guest("true")).await;
         assert_eq!(
             self.servers.run(&in_guest(&checksum_command(count))),
             format!("{} -", checksum_of_records(count))
@@ -57,15 +64,15 @@ impl Guest<'_> {
         let servers = self.servers;
         servers.run("rempart stop web --timeout 900");
         servers.run("rempart snapshot restore before --yes --timeout 900; rempart start web --timeout 900");
-        servers.wait_for(&in_guest("true")).await;
-        assert_eq!(servers.run(&in_guest(&checksum_command(1))), format!("{} -", checksum_of_records(1)));
+        self.assert_records(1).await;
         let later_records = r"dd if=/dev/vda skip=500001 count=1 2>/dev/null | tr -d '\0' | wc -c";
         assert_eq!(servers.run(&in_guest(later_records)), "0");
         servers.log_progress("the snapshot was restored");
     }
 
-    /// Asserts that the guest is intact and confined on `host`, and that migrations have left nothing behind.
-    pub(super) async fn assert_only_on(&self, host: usize) {
+    /// Asserts that the guest is intact and confined on `host`, and that migrations have left nothing behind. Returns the
+    /// number of its records.
+    pub(super) async fn assert_only_on(&self, host: usize) -> usize {
         for server in SERVERS {
             let left = if server == host { "overlay|merged|unfinished" } else { "." };
             wait_on(self.servers, server, &format!("! ls {VOLUMES} | grep -E '{left}'"));
@@ -74,7 +81,7 @@ impl Guest<'_> {
         for expected in ["(enforce)", " libvirt-qemu ", "-accel kvm"] {
             assert!(qemu.contains(expected), "{qemu}");
         }
-        self.check_records().await;
+        self.check_records().await
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! The servers are emulated and take minutes to start, so cases share a test where they can.
 
+mod ceph;
 pub(crate) mod emulator;
 mod guest;
 mod migration;
@@ -33,6 +34,15 @@ async fn guest_moves_between_debian_12_and_13() {
 async fn guest_moves_on_nfs_with_root_squash() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     nfs::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-ceph"]
+async fn guest_fails_over_on_ceph() {
+    let Some(mut servers) = StockServers::start(["host-ceph", "host-ceph"]).await else { return };
+    ceph::connect(&mut servers);
+    ceph::check(&servers).await;
     assert_no_denials(&servers);
 }
 

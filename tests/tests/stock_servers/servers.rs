@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use rempart_tests::{
-    Daemon, binary, built_image, cached_image, has_own_network, run, stdout_of, tiny_image, until, until_some,
+    Ceph, Daemon, binary, built_image, cached_image, has_own_network, run, stdout_of, tiny_image, until,
+    until_some,
 };
 
 use super::emulator::emulator;
@@ -34,12 +35,14 @@ spec: {iops: 500, minVolumeSize: 1, type: local-ephemeral}
 /// A running installation with the tenant `main`, the image `tiny`, the encrypted storage SKU `secret`, and the SSH key `key`.
 pub(super) struct StockServers {
     daemons: Vec<Daemon>,
+    /// A cluster in `dir`, which stops after the servers.
+    pub(super) ceph: Option<Ceph>,
     dir: tempfile::TempDir,
     started: Instant,
 }
 
 impl StockServers {
-    /// Starts the servers from these images: `host` is Debian 12, and `host-13` is Debian 13.
+    /// Starts the servers from these images, which `images/README.md` lists.
     ///
     /// The test runs again in a network namespace of its own, and only that run gets the servers.
     pub(super) async fn start(images: [&str; 2]) -> Option<StockServers> {
@@ -48,7 +51,7 @@ impl StockServers {
             return None;
         }
         let dir = tempfile::tempdir().expect("a directory");
-        let mut servers = StockServers { daemons: Vec::new(), dir, started: Instant::now() };
+        let mut servers = StockServers { daemons: Vec::new(), ceph: None, dir, started: Instant::now() };
         servers.run(&format!(
             "ssh-keygen -q -t ed25519 -N '' -f key; ip link set lo up; ip link add servers up type bridge
              ip address add {NETWORK}.254/24 dev servers"
@@ -140,6 +143,11 @@ impl StockServers {
         command.args(["-ec", script]).current_dir(self.dir.path()).env_clear().env("HOME", self.dir.path());
         command.env("PATH", format!("{}:/usr/sbin:/usr/bin", programs.display()));
         command
+    }
+
+    /// Returns a path in the working directory of the scripts.
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
     }
 
     /// Runs a script in [`StockServers::shell`], and returns its output.
