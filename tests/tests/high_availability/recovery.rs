@@ -8,6 +8,7 @@ use rempart_tests::{WAIT_TIMEOUT, create_backup_target, try_until_some, until_so
 use serde_json::json;
 
 use super::site::{CEPH_SKU, Site};
+use crate::migration::connection::{checksum_command, checksum_of_records};
 use crate::migration::scenario::{NAME, host, rempart};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -67,13 +68,13 @@ async fn recovered_host_starts_no_stale_guest_and_gives_its_newer_data_back() {
         .expect_err("the old file is in the way");
     assert!(refusal.to_string().contains("adopt or quarantine it"), "{refusal}");
     rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
-    adopt_and_start(&mut site, failed, 1).await;
+    adopt_and_start(&mut site, failed).await;
     let seventh_record = "echo $(dd if=/dev/vda skip=500006 count=1 2>/dev/null | tr -d '\\0')";
     assert_eq!(site.scenario.connection().run(seventh_record), "");
 
     rempart(&site.scenario.fixture, &format!("stop {NAME} --timeout 120"));
     site.scenario.records = restored_records;
-    adopt_and_start(&mut site, 1 - failed, 1).await;
+    adopt_and_start(&mut site, 1 - failed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,7 +88,7 @@ async fn lost_encrypted_volume_returns_with_its_host() {
     rempart(&site.scenario.fixture, "delete volume data --yes --timeout 120");
     site.boot(failed);
     site.forwarders[failed].set_frozen(false);
-    adopt_and_start(&mut site, failed, 1).await;
+    adopt_and_start(&mut site, failed).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,7 +107,21 @@ async fn unfinished_rebuild_does_not_delete_an_adopted_volume() {
         .expect("accepted");
     site.boot(failed);
     site.forwarders[failed].set_frozen(false);
-    adopt_and_start(&mut site, failed, 2).await;
+    let boot_file = wait_for_orphans(&site, failed, 2).await;
+    let fixture = &site.scenario.fixture;
+    fixture.operator.adopt(&boot_file, None).await.expect("accepted");
+    for line in [
+        format!("volume detach {NAME} data"),
+        format!("volume attach {NAME} {NAME}"),
+        format!("start {NAME}"),
+    ] {
+        rempart(fixture, &format!("{line} --timeout 120"));
+    }
+    let records = std::mem::take(&mut site.scenario.records);
+    site.scenario.follow_restart(1 - failed);
+    site.scenario.reconnect().await;
+    let sums = site.scenario.connection().run(&checksum_command(records));
+    assert!(sums.contains(&checksum_of_records(records)), "{sums}");
 }
 
 /// Cuts the power of the guest's host, and recovers that host although it has no backups.
@@ -133,9 +148,9 @@ async fn wait_for_orphans(site: &Site, position: usize, count: usize) -> String 
     .await
 }
 
-/// Adopts the guest's `files` on a host with one request, and checks the records in the guest.
-async fn adopt_and_start(site: &mut Site, position: usize, files: usize) {
-    let id = wait_for_orphans(site, position, files).await;
+/// Adopts the boot volume's file on a host, and checks the records in the guest.
+async fn adopt_and_start(site: &mut Site, position: usize) {
+    let id = wait_for_orphans(site, position, 1).await;
     let fixture = &site.scenario.fixture;
     fixture.operator.adopt(&id, None).await.expect("accepted");
     site.scenario.wait_until_settled("off").await;
