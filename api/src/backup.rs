@@ -269,6 +269,25 @@ pub struct BackupScheduleSpec {
     pub bucket_ref: Option<Reference>,
 }
 
+/// Status of a backup schedule.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ScheduleStatus {
+    /// State and history.
+    #[serde(flatten)]
+    pub status: Status,
+    /// Time at which the next backup is due, which is in the past until it has started. Absent if there is nothing to back up.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub next_run_at: Option<Timestamp>,
+    /// Time until which `releasedBackups` are kept.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub grace_period_ends_at: Option<Timestamp>,
+    /// Names of the backups that a shortened retention no longer keeps.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub released_backups: Vec<String>,
+}
+
 /// Status of a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -214,7 +214,7 @@ kinds! {
         name: "backup-schedule", collection: "backup-schedules", noun: "backup schedule",
         words: ["backup-schedule", "backup-schedules"],
         provider: Snapshots, scope: Workspace, metadata: RegionalWorkspace, since: 3, export: Imported(200),
-        spec: backup::ScheduleSpec, status: Some(Status),
+        spec: backup::ScheduleSpec, status: Some(backup::ScheduleStatus),
     }
     BackupBucket {
         name: "backup-bucket", collection: "backup-buckets", noun: "backup bucket",

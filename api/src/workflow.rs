@@ -33,6 +33,7 @@ pub const MAX_WRITES: usize = 1000;
 pub const DEFAULT_NETWORK: &str = "default";
 
 /// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
+/// From cluster version 5 on, `networks/NAME` names a network.
 pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 
 /// Like [`OWNER_ANNOTATION`], which takes precedence, for network resources. Released CLIs delete every resource that has this key

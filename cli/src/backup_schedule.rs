@@ -1,16 +1,21 @@
 //! `backup-schedule set`: creates a backup schedule, or changes only the settings that the command line names.
 
+use std::io::IsTerminal as _;
+
 use rempart_api::backup::ScheduleSpec;
-use rempart_api::workflow::{Batch, BatchWrite, Mode};
+use rempart_api::workflow::{ChangeAction, Plan};
 use rempart_api::{Kind, Reference, Urn};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use crate::args::Consent;
 use crate::argument::{self, Parsed};
 use crate::change::modify_if_different;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{self, Format};
 use crate::session::{Session, full_name};
+use crate::terminal::confirm;
+use crate::workflow::{self, DryRunOption};
 
 /// Subcommands of `backup-schedule`.
 #[derive(Debug, clap::Subcommand)]
@@ -24,7 +29,8 @@ Examples: rempart backup-schedule set nightly --all-instances --at 02:30 --time-
 A new schedule needs --instance, --volume, --all-instances or --all-volumes. For an existing schedule, these
 options replace its whole selection, and omitted options keep their values.
 
-A backup is kept if any of the retention options selects it. The schedule deletes its other backups.")]
+A backup is kept if any of the retention options selects it. The schedule deletes its other backups. If the
+change releases existing backups, the command lists them first, and asks for confirmation on a terminal.")]
     Set(Set),
 }
 
@@ -79,6 +85,10 @@ pub(crate) struct Set {
     /// Use your own bucket instead of a backup target; see rempart list backup-buckets
     #[arg(long, value_name = "NAME", value_parser = argument::target, conflicts_with = "target")]
     bucket: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    dry_run: DryRunOption,
 }
 
 /// The value of `--at`: `HH:MM`, or `None` for any time.
@@ -158,9 +168,26 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     }
     let mut spec = existing.as_ref().map_or_else(|| json!(ScheduleSpec::default()), |view| view.spec.clone());
     merge(&mut spec, &fields);
-    check_supported(session, &schedule, &spec).await?;
+    let body = json!({ "spec": spec });
+    if set.dry_run.dry_run {
+        let plan = session
+            .client
+            .plan_put(&schedule, &body)
+            .await
+            .map_err(|error| session.failure("plan", &schedule, &error))?;
+        return workflow::print_plan(session, format, &plan);
+    }
+    // Scripts without a terminal predate this question, and the grace period protects their backups.
+    if list_released(session, &schedule, &body).await? && std::io::stdin().is_terminal() {
+        confirm(session.screen, set.consent.yes, "Change the schedule?").await?;
+    }
+    if existing.is_none() {
+        let mut stated = json!({});
+        merge(&mut stated, &fields);
+        warn_of_default_retention(session, &schedule, &stated);
+    }
     let (verb, view) = match existing {
-        None => ("Created", session.create(&schedule, &json!({ "spec": spec })).await?),
+        None => ("Created", session.create(&schedule, &body).await?),
         Some(_) => {
             let change = |body: &mut Value| {
                 let before = body["spec"].clone();
@@ -174,26 +201,46 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     output::one(session.screen, format, Kind::BackupSchedule, &view)
 }
 
-/// Fails if the spec needs cluster version 4 and the server lacks it. An older controller would ignore the unknown fields, and then
-/// delete backups that the user meant to keep. Batches came with the same version.
-async fn check_supported(session: &Session<'_>, schedule: &Urn, spec: &Value) -> Result<()> {
-    if !ScheduleSpec::deserialize(spec).is_ok_and(|spec| spec.uses_calendar()) {
-        return Ok(());
+/// Warns if the `spec` of a new schedule leaves the number of recent backups to the default.
+pub(crate) fn warn_of_default_retention(session: &Session<'_>, schedule: &Urn, spec: &Value) {
+    if spec["keep"].is_null() {
+        let has_periods =
+            ["keepDaily", "keepWeekly", "keepMonthly"].iter().any(|field| spec[*field].as_u64() > Some(0));
+        session.screen.note(&format!(
+            "warning: keep defaults to 1, so {} keeps only the newest backup of each source{}. To keep more: rempart backup-schedule \
+             set {} --keep COUNT",
+            full_name(schedule),
+            if has_periods { " besides the daily, weekly or monthly ones" } else { "" },
+            schedule.name()
+        ));
     }
-    let mut write = BatchWrite::default();
-    write.path = format!("/providers/{schedule}");
-    write.body = Some(json!({ "spec": spec }));
-    let mut batch = Batch::default();
-    batch.writes.push(write);
-    match session.client.batch(&batch, &Mode::DryRun).await {
-        Err(error) if error.is_unsupported() => Err(Failure::new(
+}
+
+/// Lists the backups that writing `body` to a schedule would release, and returns whether there are any.
+pub(crate) async fn list_released(session: &Session<'_>, schedule: &Urn, body: &Value) -> Result<bool> {
+    let plan = plan(session, schedule, body).await?;
+    let released: Vec<&Urn> = plan.resources(ChangeAction::Delete).collect();
+    if !released.is_empty() {
+        session.screen.note(&format!("With this change, {} will delete these backups:", full_name(schedule)));
+        released.iter().for_each(|backup| session.screen.note(&format!("  {}", backup.name())));
+        plan.warnings.iter().for_each(|warning| workflow::warn(session, warning));
+    }
+    Ok(!released.is_empty())
+}
+
+/// Returns the plan of a write. Fails if the spec needs cluster version 4 and the server lacks it: an older controller would ignore
+/// the unknown fields, and then delete backups that the user meant to keep. Plans came with the same version.
+async fn plan(session: &Session<'_>, schedule: &Urn, body: &Value) -> Result<Plan> {
+    let uses_calendar = ScheduleSpec::deserialize(&body["spec"]).is_ok_and(|spec| spec.uses_calendar());
+    match session.client.plan_put(schedule, body).await {
+        Err(error) if error.is_unsupported() && uses_calendar => Err(Failure::new(
             Exit::Refused,
             "--at, --time-zone, --all-instances and retention by day, week or month need cluster version 4",
         )
         .next("Use --every-hours and --keep until the operator has upgraded all controllers")),
         Err(error) if error.is_transient() => Err(session.failure("write", schedule, &error)),
         // The write itself reports any other refusal.
-        _ => Ok(()),
+        plan => Ok(plan.unwrap_or_default()),
     }
 }
 

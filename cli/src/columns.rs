@@ -6,6 +6,8 @@
 mod rules;
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::failover::FAILOVER;
+use rempart_api::protection::is_protected;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
 use rempart_api::{Kind, ResourceView, Timestamp, Urn, sku};
@@ -137,6 +139,9 @@ const REASON: Column = ("REASON", |row| format_value(row.status("/conditions/0/r
 /// For instances, filled in by [`crate::addresses::add_for_table`].
 const ADDRESSES: Column = ("ADDRESSES", |row| format_value(row.status("/addresses")).into());
 const DEFAULT: Column = ("DEFAULT", |row| if sku::is_default(row.view) { "yes" } else { "" }.into());
+const PROTECTED: Column = ("PROTECTED", |row| {
+    if row.view.extensions.as_ref().is_some_and(is_protected) { "yes" } else { "" }.into()
+});
 const CIDR: Column = ("CIDR", |row| {
     let [v4, v6] = ["/cidr/ipv4", "/cidr/ipv6"].map(|block| format_value(row.status(block)));
     [v4, v6].into_iter().filter(|block| !block.is_empty()).collect::<Vec<_>>().join(",").into()
@@ -192,6 +197,8 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             REASON,
             ADDRESSES,
+            PROTECTED,
+            ("FAILOVER", |row| extension(row, FAILOVER).unwrap_or_default().into()),
         ],
         Kind::Nic => {
             &[NAME, STATE, AGE, ADDRESSES, ("PUBLIC-IPS", |row| targets(row.status("/publicIpRefs")))]
@@ -202,6 +209,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             ("ADDRESS", |row| format_value(row.status("/ipAddress")).into()),
             ("ATTACHED-TO", |row| target(row.status("/attachedTo"))),
+            PROTECTED,
         ],
         Kind::BlockStorage => &[
             NAME,
@@ -214,6 +222,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("LAST-BACKUP", |row| format_value(row.status("/backedUpAt")).into()),
             ("SERIAL", |row| format_value(row.status("/serial")).into()),
             ("KEY", |row| if row.status("/locked") == true { "locked" } else { "" }.into()),
+            PROTECTED,
         ],
         Kind::Snapshot => &[
             NAME,
@@ -246,6 +255,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             }),
             ("AT", time_of_day),
             ("ALSO-KEEP", retention),
+            ("NEXT-RUN", |row| format_value(row.status("/nextRunAt")).into()),
         ],
         Kind::BackupTarget | Kind::BackupBucket => {
             &[NAME, ("PLACE", |row| format_value(row.spec("/place")).into()), AGE, STATE, REASON]

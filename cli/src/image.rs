@@ -172,12 +172,21 @@ pub(crate) async fn ensure_image(
     }
     let wait_options = WaitOptions { no_wait: false, timeout: None };
     let view = wait::until(session, &image, Goal::Active, wait_options).await?;
-    if !upload.keep_volume && session.find(&volume).await?.is_some() {
+    if !upload.keep_volume && session.find(&volume).await?.as_ref().and_then(staging_mark) == Some(TEMPORARY)
+    {
         // The image holds its own copy of the data.
         request_deletion(session, &volume).await?;
         wait::until(session, &volume, Goal::Gone, wait_options).await?;
     }
     Ok(view)
+}
+
+/// Annotation of a volume that an upload created: [`TEMPORARY`], or `kept` after `--keep-volume`.
+const STAGING_ANNOTATION: &str = "rempart.image.staging";
+const TEMPORARY: &str = "temporary";
+
+fn staging_mark(volume: &ResourceView) -> Option<&str> {
+    volume.annotations.as_ref()?.get(STAGING_ANNOTATION).map(String::as_str)
 }
 
 /// Returns whether the image exists with this digest.
@@ -263,18 +272,24 @@ async fn ensure_volume(
         if existing.metadata.deleted_at.is_some() {
             let wait_options = WaitOptions { no_wait: false, timeout: None };
             wait::until(session, volume, Goal::Gone, wait_options).await?;
+        } else if staging_mark(&existing).is_none() {
+            return Err(Failure::new(Exit::Refused, format!("{} exists, and was not created by an upload", full_name(volume)))
+                .next("The upload needs that name. Choose another name for the image, or delete the volume if you no longer need it"));
         } else {
             if existing.spec["sizeGB"].as_u64().is_some_and(|size| size < size_gb) {
-                let mut spec = existing.spec.clone();
-                spec["sizeGB"] = json!(size_gb);
-                session.put(volume, &json!({ "spec": spec }), existing.metadata.resource_version).await?;
+                crate::change::modify_if_different(session, volume, |body| {
+                    body["spec"]["sizeGB"] = json!(size_gb);
+                    Ok(())
+                })
+                .await?;
             }
             return Ok(false);
         }
     }
     let sku = storage_sku(session, upload.volume_sku.as_deref()).await?;
     let spec = json!({ "sizeGB": size_gb, "skuRef": { "resource": format!("skus/{sku}") } });
-    Ok(session.create_or_find(volume, &json!({ "spec": spec })).await?.is_none())
+    let annotations = json!({ STAGING_ANNOTATION: if upload.keep_volume { "kept" } else { TEMPORARY } });
+    Ok(session.create_or_find(volume, &json!({ "annotations": annotations, "spec": spec })).await?.is_none())
 }
 
 /// Uploads a disk into a new volume. With `encrypt`, the server refuses an upload that it would store unencrypted.

@@ -1,5 +1,6 @@
 //! `list`, `get`, `explain` and `delete`, for resources of any kind.
 
+use rempart_api::backup::ScheduleStatus;
 use rempart_api::compute::PowerState;
 use rempart_api::standing::{Standing, StandingStep};
 use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
@@ -76,7 +77,21 @@ pub(crate) async fn explain(session: &Session<'_>, format: Format, explain: &Exp
     if format != Format::Table {
         return output::value(session.screen, format, &explanation);
     }
-    session.screen.print(&format_explanation(&full_name(&urn), &explanation, now_ms()))
+    let mut text = format_explanation(&full_name(&urn), &explanation, now_ms());
+    // The message names only the first few, and gives way to a more urgent one.
+    if urn.kind() == Kind::BackupSchedule
+        && let Ok(rempart_api::ResourceView { status: Some(status), .. }) = session.client.get(&urn).await
+        && let Ok(ScheduleStatus { grace_period_ends_at: Some(end), released_backups, .. }) =
+            serde_json::from_value(status)
+    {
+        text = format!(
+            "{}\n\nBackups that are deleted at {end:.16} UTC:",
+            text.trim_end(),
+            end = end.to_string().replace('T', " ")
+        );
+        text.extend(released_backups.iter().map(|name| format!("\n  {}", sanitise(name))));
+    }
+    session.screen.print(&text)
 }
 
 pub(crate) fn format_explanation(name: &str, explanation: &Standing, now: i64) -> String {

@@ -214,6 +214,6 @@ fn note_caveats(session: &Session<'_>, plan: &Plan, shown: &Plan) {
     }
 }
 
-fn warn(session: &Session<'_>, warning: &str) {
+pub(crate) fn warn(session: &Session<'_>, warning: &str) {
     session.screen.note(&format!("warning: {}", with_full_names(&sanitise(warning))));
 }

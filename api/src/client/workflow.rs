@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::{Client, ClientError, Idempotency, decode};
 use crate::Urn;
-use crate::workflow::{BATCHES, Batch, Mode, PROVIDER, Plan, Workflow};
+use crate::workflow::{BATCHES, Batch, BatchWrite, Mode, PROVIDER, Plan, Workflow};
 
 impl Client {
     /// Runs or plans a workflow on `urn`.
@@ -25,6 +25,13 @@ impl Client {
     /// A cluster before version 4 refuses the call and changes nothing; see [`ClientError::is_unsupported`].
     pub async fn batch(&self, batch: &Batch, mode: &Mode) -> Result<Plan, ClientError> {
         self.post_plan(&format!("{}{BATCHES}", self.base_url()), batch, mode, false).await
+    }
+
+    /// Returns the plan of a PUT, and changes nothing. That of a backup schedule lists the backups that it releases as deletions.
+    pub async fn plan_put(&self, urn: &Urn, body: &serde_json::Value) -> Result<Plan, ClientError> {
+        let path = self.write_url(urn).split_off(self.base_url().len());
+        let write = BatchWrite { path, body: Some(body.clone()), ..BatchWrite::default() };
+        self.batch(&Batch { writes: vec![write] }, &Mode::DryRun).await
     }
 
     async fn post_plan(

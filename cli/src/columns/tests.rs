@@ -30,12 +30,20 @@ fn instance_row() {
             json!({ "skuRef": { "resource": "skus/d2xs" }, "zone": "a" }),
             json!({ "state": "active", "powerState": "on", "addresses": ["203.0.113.7", "10.0.0.5"] })
         ),
-        "NAME  STATE   POWER  SKU   ZONE  AGE  REASON  ADDRESSES\n\
-         x     active  on     d2xs  a     10m  -       203.0.113.7,10.0.0.5\n"
+        "NAME  STATE   POWER  SKU   ZONE  AGE  REASON  ADDRESSES             PROTECTED  FAILOVER\n\
+         x     active  on     d2xs  a     10m  -       203.0.113.7,10.0.0.5  -          -\n"
     );
     let paused =
         json!({ "state": "active", "conditions": [{ "state": "active", "reason": "PausedForDiskSpace" }] });
-    assert!(table(Kind::Instance, json!({}), paused).ends_with("  PausedForDiskSpace  -\n"));
+    assert!(table(Kind::Instance, json!({}), paused).contains("  PausedForDiskSpace  -"));
+    let mut guarded = view(json!({}), Value::Null);
+    guarded.extensions =
+        serde_json::from_value(json!({ "rempart.lifecycle/deletion-protection": "on", FAILOVER: "high" }))
+            .unwrap();
+    assert_eq!(
+        Vec::from_iter(row(Kind::Instance, &guarded, NOW_MS).drain(8..).map(|cell| cell.text)),
+        ["yes", "high"]
+    );
 }
 
 #[test]
@@ -52,7 +60,7 @@ fn nic_and_public_ip_rows() {
     let attached = json!({ "state": "active", "ipAddress": "203.0.113.7", "attachedTo": { "resource": "instances/web" } });
     assert_eq!(
         table(Kind::PublicIp, json!({}), attached),
-        "NAME  STATE   AGE  ADDRESS      ATTACHED-TO\nx     active  10m  203.0.113.7  web\n"
+        "NAME  STATE   AGE  ADDRESS      ATTACHED-TO  PROTECTED\nx     active  10m  203.0.113.7  web          -\n"
     );
 }
 
@@ -65,8 +73,8 @@ fn volume_and_image_rows() {
             json!({ "sizeGB": 10, "skuRef": { "resource": "skus/le500" } }),
             json!({ "state": "creating", "attachedTo": { "resource": attached } })
         ),
-        "NAME  STATE     SIZE   SKU    FROM  ATTACHED-TO  AGE  LAST-BACKUP  SERIAL  KEY\n\
-         x     creating  10 GB  le500  -     web-1        10m  -            -       -\n"
+        "NAME  STATE     SIZE   SKU    FROM  ATTACHED-TO  AGE  LAST-BACKUP  SERIAL  KEY  PROTECTED\n\
+         x     creating  10 GB  le500  -     web-1        10m  -            -       -    -\n"
     );
     assert_eq!(
         table(
@@ -157,9 +165,10 @@ fn volume_row_shows_its_source() {
 fn schedule_row_shows_time_of_day_and_retention() {
     let spec =
         json!({ "allInstances": true, "at": "02:30", "keepDaily": 7, "keepWeekly": 0, "keepMonthly": 6 });
-    let cells = row(Kind::BackupSchedule, &view(spec, Value::Null), NOW_MS);
+    let cells =
+        row(Kind::BackupSchedule, &view(spec, json!({ "nextRunAt": "2027-01-16T02:30:00Z" })), NOW_MS);
     let texts: Vec<_> = cells[6..].iter().map(|cell| cell.text.as_str()).collect();
-    assert_eq!(texts, ["(all)", "02:30 UTC", "7 daily, 6 monthly"]);
+    assert_eq!(texts, ["(all)", "02:30 UTC", "7 daily, 6 monthly", "2027-01-16T02:30:00Z"]);
 }
 
 #[test]

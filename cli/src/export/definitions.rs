@@ -133,6 +133,11 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
             document[name] = all;
         }
     }
+    // The other owners are in an annotation already.
+    let owner = view.status.as_ref().and_then(|status| status["owner"].as_str()?.parse::<Urn>().ok());
+    if let Some(network) = owner.filter(|owner| owner.kind() == Kind::Network) {
+        document["annotations"][rempart_api::workflow::OWNER_ANNOTATION] = json!(network.resource());
+    }
     if urn.kind() == Kind::BlockStorage
         && let Value::Object(spec) = &mut document["spec"]
     {

@@ -95,16 +95,13 @@ impl LegacyRunner<'_> {
             .next(format!("Delete those first: rempart delete snapshot {name} -w {}", urn.workspace())))
     }
 
-    /// Returns an instance with its parts, or the parts that it left.
+    /// Returns an instance with its parts, or the network parts that it left. Nothing marks a volume as such a part.
     async fn instance_with_parts(&self, instance: &Urn, data_volumes: DataVolumes) -> Result<Vec<Urn>> {
         let mut urns = Vec::new();
         if let Some(view) = self.session.find(instance).await? {
             let count = if data_volumes == DataVolumes::All { usize::MAX } else { 1 };
             urns.push(instance.clone());
             urns.extend(instance_volumes(instance, &view).into_iter().take(count));
-        } else {
-            let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
-            urns.extend(self.session.find(&boot).await?.map(|_| boot));
         }
         for part in [Kind::Nic, Kind::PublicIp].map(|kind| instance.sibling(kind, instance.name())) {
             match self.session.find(&part).await {

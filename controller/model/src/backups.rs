@@ -12,7 +12,7 @@ use crate::object::{BackupDetail, Detail, Object};
 use crate::state::State;
 
 pub(crate) use lineage::choose_base;
-pub(crate) use schedule::overdue_volumes;
+pub(crate) use schedule::{GRACE_DAYS, Outlook, overdue_volumes};
 pub use schedule::{ScheduledAction, check_time_zone, scheduled, volumes_without_backup};
 
 /// Failure reason for a backup that cannot be stored in format 1 because its volume has grown.

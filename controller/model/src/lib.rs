@@ -95,7 +95,7 @@ pub use object::{
 };
 pub use object::{
     BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange, PendingSize,
-    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, TargetDetail,
+    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, TargetDetail,
 };
 pub use object::{BlocklistEntry, Fence, FenceObstacle};
 pub use occupancy::Allocation;

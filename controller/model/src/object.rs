@@ -27,7 +27,7 @@ mod snapshot;
 mod volume;
 mod work;
 
-pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, TargetDetail};
+pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
@@ -85,7 +85,7 @@ pub struct Object {
     /// Record of a missed step deadline. Use [`crate::overdue`] to check whether it still applies.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub overdue: Option<Box<Overdue>>,
-    /// The resource that it was created for, from cluster version 4 on. Never changes.
+    /// The resource that it was created for, from cluster version 4 on. From version 5 on, it follows the annotation.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub owner: Option<Box<Owner>>,
 }
@@ -99,6 +99,10 @@ pub struct Owner {
     /// The owner is a composite resource, and only its reconciler changes the part.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub manages: bool,
+    /// Uid of the owner; nil while the part waits for its owner to be created. `None` if the part is managed, or was recorded before
+    /// cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub uid: Option<Uuid>,
 }
 
 /// A client's labels, annotations or extensions. Most objects have none, so the empty map costs only a pointer.
@@ -261,6 +265,8 @@ pub enum Detail {
     BackupTarget(Box<TargetDetail>),
     /// Detail of a migration.
     Migration(Box<MigrationDetail>),
+    /// Detail of a backup schedule whose retention has been shortened.
+    BackupSchedule(ScheduleDetail),
 }
 
 impl Detail {

@@ -1,13 +1,14 @@
 //! Owners and their parts.
 //!
 //! A workflow records the instance, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
-//! a plain DELETE keeps the parts, and they belong to the next resource of the owner's name. The parts of a composite resource are
-//! *managed* instead (`composite.rs`).
+//! a plain DELETE keeps the parts, and a later resource of the owner's name does not inherit them. `apply/owners.rs` records the
+//! uids. The parts of a composite resource are *managed* instead (`composite.rs`).
 
 use std::sync::Arc;
 
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{Kind, Provider, StringMap, Urn};
+use uuid::Uuid;
 
 use crate::object::Object;
 use crate::state::State;
@@ -33,11 +34,32 @@ impl Object {
         else {
             return self.owner.as_ref().map(|owner| owner.urn.clone());
         };
+        if let Some(network) = name.strip_prefix("networks/") {
+            return rempart_api::check_name(network).ok().map(|()| self.urn.sibling(Kind::Network, network));
+        }
         rempart_api::check_name(name).ok()?;
         Some(match self.urn.kind() {
             Kind::BlockStorage | Kind::Nic | Kind::PublicIp => self.urn.sibling(Kind::Instance, name),
             _ => Urn::in_tenant(Kind::Workspace, self.urn.tenant(), name),
         })
+    }
+
+    /// Returns whether this resource, which names `owner`, was created for it and not for an earlier resource of that name. Without a
+    /// `recorded` uid, only the order of their creation tells.
+    pub(crate) fn was_created_for(&self, recorded: Option<Uuid>, owner: &Object) -> bool {
+        recorded.map_or(self.created_at >= owner.created_at, |uid| uid == owner.uid)
+    }
+
+    /// Returns whether this is a part of `owner`. `is_attached` says whether that owner uses it.
+    pub(crate) fn is_part_of(&self, owner: &Object, is_attached: bool) -> bool {
+        // Before cluster version 5, imports and the CLI of 0.2.0 left only an annotation, and created the parts first.
+        let is_annotated_only = self.owner.as_ref().is_none_or(|recorded| recorded.urn != owner.urn);
+        self.owner().as_ref() == Some(&owner.urn)
+            && (self.was_created_for(self.owner_uid(), owner) || is_annotated_only && is_attached)
+    }
+
+    pub(crate) fn owner_uid(&self) -> Option<Uuid> {
+        self.owner.as_ref()?.uid
     }
 
     /// Returns the composite resource that manages this one.
@@ -59,9 +81,31 @@ impl State {
         self.parts_of(owner).filter(|part| part.manager().is_some())
     }
 
+    /// Returns the subnet, route table and gateway that have the name of `network` and no owner. Before cluster version 5, these
+    /// count as its parts, because the CLI of 0.2.0 and imports recorded nothing else.
+    pub(crate) fn unrecorded_parts(&self, network: &Urn) -> Vec<&Object> {
+        let name = network.name();
+        let inside = |kind| Urn::in_network(kind, network.tenant(), network.workspace(), name, name);
+        let gateway = Some(network.sibling(Kind::InternetGateway, name))
+            .filter(|gateway| self.routes_through(network, gateway));
+        let candidates = [Kind::Subnet, Kind::RouteTable].map(inside).into_iter().chain(gateway);
+        candidates
+            .filter_map(|urn| self.get(&urn))
+            .map(|part| &**part)
+            .filter(|part| part.owner().is_none())
+            .collect()
+    }
+
+    /// Returns whether a route of `network` leads to `gateway`.
+    pub(crate) fn routes_through(&self, network: &Urn, gateway: &Urn) -> bool {
+        let tables =
+            Urn::in_network(Kind::RouteTable, network.tenant(), network.workspace(), network.name(), "");
+        let mut tables = self.collection(&tables).filter(|table| !table.is_deleting());
+        tables.any(|table| self.targets(table, Kind::InternetGateway).any(|target| target == *gateway))
+    }
+
     pub(crate) fn index_ownership(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        // An object keeps its kind and its recorded owner for life.
-        if old.map(|old| old.uid) == new.map(|new| new.uid) {
+        if old.map(|old| (old.uid, &old.owner)) == new.map(|new| (new.uid, &new.owner)) {
             return;
         }
         let entry = |object: &Object| Some((object.owner.as_ref()?.urn.clone(), object.urn.clone()));

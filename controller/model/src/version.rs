@@ -142,6 +142,12 @@ impl ClusterVersion {
     /// The first in which an unchanged password requests a new check of a failing BMC.
     pub const WITH_BMC_RETRIES: ClusterVersion = ClusterVersion(5);
 
+    /// The first that records the uid of a part's owner, and of a backup's schedule and instance.
+    pub const WITH_OWNER_UIDS: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which the backups that a shorter retention releases stay for a grace period.
+    pub const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

@@ -11,6 +11,7 @@ use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceVie
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
+use crate::backups::Outlook;
 use crate::composite;
 use crate::explain::{explain, host_state};
 use crate::kinds::Spec;
@@ -288,6 +289,17 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
             }
             if let Some(limits) = state.volume_limits(object) {
                 members.insert("limits".to_owned(), json!(limits));
+            }
+        }
+        (Spec::BackupSchedule(_), _) => {
+            let outlook = Outlook::of(state, object);
+            members.extend(outlook.next_run.map(|time| ("nextRunAt".to_owned(), json!(time))));
+            if let Some(end) = outlook.grace_end {
+                members.insert("gracePeriodEndsAt".to_owned(), json!(end));
+                members.insert(
+                    "releasedBackups".to_owned(),
+                    outlook.released.iter().map(|urn| urn.name()).collect(),
+                );
             }
         }
         (_, Detail::Host(_)) => {

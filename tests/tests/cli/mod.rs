@@ -253,7 +253,18 @@ spec: {routes: [{destinationCidrBlock: 192.168.0.0/16, targetRef: 10.0.0.1}]}
     let mut lines = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     assert_eq!(
         lines.next(),
-        Some(vec!["NAME", "STATE", "POWER", "SKU", "ZONE", "AGE", "REASON", "ADDRESSES"])
+        Some(vec![
+            "NAME",
+            "STATE",
+            "POWER",
+            "SKU",
+            "ZONE",
+            "AGE",
+            "REASON",
+            "ADDRESSES",
+            "PROTECTED",
+            "FAILOVER"
+        ])
     );
     assert_eq!(lines.next().map(|line| line[..5].to_vec()), Some(vec!["web", "pending", "off", "d2xs", "b"]));
     assert!(!table.contains('\u{1b}'), "no colours where nobody sees them");
@@ -315,7 +326,7 @@ fn uploads(alice: &CliUser) {
         "{output:?}"
     );
     // Interrupted before the bytes were sent: the volume waits for them.
-    let waiting = "metadata: {kind: volume, name: late-upload}\nspec: {sizeGB: 1, skuRef: skus/le500}\n";
+    let waiting = "metadata: {kind: volume, name: late-upload}\nannotations: {rempart.image.staging: temporary}\nspec: {sizeGB: 1, skuRef: skus/le500}\n";
     assert_eq!(alice.pipes(waiting, "apply -f -").code, Some(0));
     alice.succeeds("image upload other.raw --name late --keep-volume");
     assert!(alice.succeeds("get image late").contains("active"));

@@ -85,8 +85,15 @@ async fn upload_accepts_common_disk_formats() {
     alice.fails(REFUSED, &upload("short.qcow2", "x"), &["is the file complete?"]);
     alice.fails(REFUSED, &upload("odd.raw", "x"), &["truncate -s %512"]);
     assert_eq!(alice.succeeds("list volumes"), "");
-    // A volume left behind by an older CLI is grown to fit.
+    // A volume that merely has the name of the staging volume is neither filled nor deleted.
+    alice.succeeds("create volume large-upload --size-gb 1");
+    alice.fails(REFUSED, &upload("large.img", "large"), &["was not created by an upload"]);
+    // One that an earlier attempt left is grown to fit.
+    let left = "{metadata: {kind: volume, name: large-upload}, annotations: {rempart.image.staging: temporary}, spec: {sizeGB: 1, skuRef: le500}}";
+    assert_eq!(alice.pipes(left, "apply -f -").code, Some(0));
+    alice.succeeds(&upload("large.img", "large"));
     alice.succeeds("create volume large-upload --size-gb 1");
     alice.succeeds(&upload("large.img", "large"));
+    alice.succeeds("delete volume large-upload --yes");
     assert_eq!(alice.succeeds("list volumes"), "");
 }

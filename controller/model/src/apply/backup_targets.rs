@@ -83,6 +83,8 @@ impl Tx {
             others: detail.others,
             instance: detail.instance,
             settings: detail.settings,
+            schedule_uid: detail.schedule_uid,
+            instance_uid: detail.instance_uid,
             ..BackupDetail::new(detail.first, target.urn.name().into(), bucket)
         };
         let urn = collection.with_name(urn.name());

@@ -60,11 +60,18 @@ impl Tx {
         let records_settings = self.state.core.version >= ClusterVersion::WITH_WORKFLOWS;
         let instance = self.state.linked(object, Kind::Instance).next().filter(|_| records_settings);
         let settings = instance.and_then(|instance| self.state.instance_settings(instance));
+        let records_uids = self.state.core.version >= ClusterVersion::WITH_OWNER_UIDS;
+        let schedule = spec
+            .schedule
+            .as_ref()
+            .and_then(|name| self.state.get(&object.urn.sibling(Kind::BackupSchedule, name)));
         object.detail = Detail::Backup(Box::new(BackupDetail {
             kept: members,
             others: disks.collect(),
             instance: self.instance_backed_up(object),
             settings: settings.map(Arc::new),
+            schedule_uid: schedule.filter(|_| records_uids).map(|schedule| schedule.uid),
+            instance_uid: instance.filter(|_| records_uids).map(|instance| instance.uid),
             ..BackupDetail::new(first, target.urn.name().into(), bucket)
         }));
         object.status.enter(Phase::Creating, self.now);

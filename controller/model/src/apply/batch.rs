@@ -37,8 +37,11 @@ impl Tx {
         match step {
             BatchStep::Put(put) => self.put(put).map(drop),
             BatchStep::Create { put, owner } => {
-                let owner =
-                    owner.clone().map(|urn| Owner { manages: self.manager.as_ref() == Some(&urn), urn });
+                let owner = owner.clone().map(|urn| Owner {
+                    manages: self.manager.as_ref() == Some(&urn),
+                    urn,
+                    uid: None,
+                });
                 self.create(put, owner).map(drop)
             }
             BatchStep::Delete(delete) => self.delete_unless_protected(delete).map(drop),

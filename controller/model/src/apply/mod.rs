@@ -30,6 +30,7 @@ mod maintenance;
 mod migrations;
 mod offline;
 mod orphans;
+mod owners;
 mod permissions;
 mod place;
 mod power;

@@ -99,8 +99,12 @@ impl Tx {
         adopt_identity(&mut object, put, created);
         object.count_request(self.now);
         self.update_default_sku(&object);
-        self.admit_by_kind(object, old_spec.as_ref(), put.host.as_deref())
-            .map(|object| Answer::Put { created, object })
+        self.record_owner(&mut object);
+        let object = self.admit_by_kind(object, old_spec.as_ref(), put.host.as_deref())?;
+        if created {
+            self.claim_parts(&object);
+        }
+        Ok(Answer::Put { created, object })
     }
 
     /// Runs the kind-specific part of a PUT and its state transitions. An object that needs no host work becomes `active` at once.
@@ -144,6 +148,9 @@ impl Tx {
                 self.admit_subnet(&mut object, &new, old)?;
             }
             (Spec::BackupBucket(new), old) => keep_secret(Arc::make_mut(new), old)?,
+            (Spec::BackupSchedule(new), Some(Spec::BackupSchedule(old))) => {
+                self.start_grace_period(&mut object.detail, new, old);
+            }
             (Spec::RouteTable(_), _) => self.check_routes(&object)?,
             (Spec::Nic(new), _) => {
                 let new = new.clone();

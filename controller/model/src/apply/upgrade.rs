@@ -36,6 +36,9 @@ impl Tx {
         if command.version == ClusterVersion::WITH_DEFAULT_SKUS {
             self.state.record_legacy_default_skus();
         }
+        if command.version == ClusterVersion::WITH_OWNER_UIDS {
+            self.record_network_parts();
+        }
         Ok(Answer::Done)
     }
 

@@ -1,9 +1,10 @@
 //! Evaluates backup schedules: which backups are due, and which have expired.
 //!
-//! A schedule has no state of its own; everything follows from its spec and from the backups that exist. Nothing here runs in
+//! Everything follows from a schedule's spec, its grace period and the backups that exist. Nothing here runs in
 //! `apply`, because local times depend on the time zone database of the release.
 
 mod cadence;
+mod outlook;
 mod overdue;
 mod retention;
 mod sources;
@@ -17,6 +18,7 @@ use rempart_api::backup::{BackupSpec, ScheduleSpec};
 use rempart_api::{Kind, Reference, Timestamp, Urn};
 
 use self::cadence::Cadence;
+pub(crate) use self::outlook::{GRACE_DAYS, Outlook};
 pub(crate) use self::overdue::overdue_volumes;
 pub use self::overdue::volumes_without_backup;
 use self::sources::{SeriesIndex, instances, volumes};
@@ -109,8 +111,9 @@ fn evaluate(
             }
         }
         let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
-        let expired = retention::expired(spec, &zone, history).into_iter();
-        actions.extend(expired.map(|position| ScheduledAction::Delete(series[position].0.urn.clone())));
+        let expired = retention::expired(spec, &zone, history).into_iter().map(|position| series[position].0);
+        let due = expired.filter(|backup| outlook::grace_end(schedule, backup).is_none_or(|end| now >= end));
+        actions.extend(due.map(|backup| ScheduledAction::Delete(backup.urn.clone())));
     }
 }
 

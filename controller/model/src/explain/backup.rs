@@ -3,7 +3,8 @@
 use rempart_api::Kind;
 
 use super::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::backups::{BackupTask, backup_task, overdue_volumes};
+use crate::apply::list_names;
+use crate::backups::{BackupTask, Outlook, backup_task, overdue_volumes};
 use crate::kinds::Spec;
 use crate::object::{BackupDetail, Object, TargetDetail};
 use crate::state::State;
@@ -78,7 +79,9 @@ pub(super) fn explain_target(target: &TargetDetail) -> Option<Explanation> {
 pub(super) fn explain_schedule(state: &State, object: &Object) -> Option<Explanation> {
     let Spec::BackupSchedule(spec) = &object.spec else { return None };
     let behind = overdue_volumes(state, object, spec);
-    let Some(first) = behind.first() else { return explain_missing_source(state, object) };
+    let Some(first) = behind.first() else {
+        return explain_grace_period(state, object).or_else(|| explain_missing_source(state, object));
+    };
     let more =
         if behind.len() > 1 { format!(" and {} more volumes", behind.len() - 1) } else { String::new() };
     let message = format!(
@@ -87,6 +90,16 @@ pub(super) fn explain_schedule(state: &State, object: &Object) -> Option<Explana
         spec.every_hours
     );
     Some(Explanation::new("BackupsMissing", message.clone(), message))
+}
+
+fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
+    let outlook = Outlook::of(state, schedule);
+    let day: String = outlook.grace_end?.to_string().chars().take(10).collect();
+    let names = list_names(outlook.released.iter().map(|backup| backup.name().to_owned()));
+    let message = format!(
+        "The retention was shortened. Unless you extend it again, these backups are deleted on {day} (UTC): {names}."
+    );
+    Some(Explanation::new("RetentionShortened", message.clone(), message))
 }
 
 fn explain_missing_source(state: &State, schedule: &Object) -> Option<Explanation> {

@@ -65,6 +65,12 @@ pub struct BackupDetail {
     /// The further settings of `instance`. None before cluster version 4.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub settings: Option<Arc<InstanceSettings>>,
+    /// Uid of the schedule that created it. None before cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub schedule_uid: Option<Uuid>,
+    /// Uid of `instance`. None before cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub instance_uid: Option<Uuid>,
 }
 
 /// One attempt to store a backup in format 2. It names the attempt's files, and is never used again.
@@ -85,6 +91,14 @@ impl BackupGeneration {
             ..self
         }
     }
+}
+
+/// Internal state of a backup schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScheduleDetail {
+    /// Time of the last PUT that may have released backups. The grace period of all earlier backups counts from here.
+    pub shortened_at: Timestamp,
 }
 
 /// The health of a backup target or bucket since it was last saved.
@@ -161,6 +175,8 @@ impl BackupDetail {
             oldest_read_at: None,
             needs_scrub: false,
             settings: None,
+            schedule_uid: None,
+            instance_uid: None,
         }
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use rempart_api::{Kind, Urn};
 
 use crate::apply::ObjectChange;
+use crate::kinds::Spec;
 use crate::object::Object;
 use crate::state::State;
 
@@ -22,6 +23,10 @@ impl State {
         dependents.extend(self.volumes_affected_by_sku(change).map(|volume| volume.urn.clone()));
         dependents.extend(self.groups_affected_by(change));
         dependents.extend(before.or(after).and_then(Object::manager).cloned());
+        if let Some(Spec::Backup(backup)) = before.xor(after).map(|object| &object.spec) {
+            let schedule = backup.schedule.iter().map(|name| change.urn.sibling(Kind::BackupSchedule, name));
+            dependents.extend(schedule.filter(|schedule| self.get(schedule).is_some()));
+        }
         // A host's report changes no reference.
         if let (Some(before), Some(after)) = (before, after)
             && before.spec == after.spec

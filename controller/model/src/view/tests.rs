@@ -1,4 +1,4 @@
-use rempart_api::backup::BackupStatus;
+use rempart_api::backup::{BackupStatus, ScheduleStatus};
 use rempart_api::compute::{InstanceSpec, InstanceStatus};
 use rempart_api::effective_rules::EffectiveGroupStatus;
 use rempart_api::network::{NetworkStatus, NicStatus, PublicIpStatus, RouteTableStatus, SubnetStatus};
@@ -187,6 +187,7 @@ fn every_status_matches_its_api_type() {
             Kind::SecurityGroup => status_round_trip::<EffectiveGroupStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
+            Kind::BackupSchedule => status_round_trip::<ScheduleStatus>(&view),
             Kind::Backup => status_round_trip::<BackupStatus>(&view),
             Kind::Migration => status_round_trip::<rempart_api::migration::MigrationStatus>(&view),
             Kind::Tenant | Kind::WorkspaceQuota => status_round_trip::<UsageStatus>(&view),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use rempart_api::workflow::{ChangeAction, DataVolumes, Delete, KeepReason};
 use rempart_api::{ErrorCode, Kind, Provider, Scope, Urn};
+use uuid::Uuid;
 
 use super::Planner;
 use super::lookup::workspace_of;
@@ -16,6 +17,7 @@ use crate::apply::{MAX_LISTED, list_names};
 use crate::object::{Detail, Object};
 use crate::permissions::VerbSet;
 use crate::refusal::Refusal;
+use crate::version::ClusterVersion;
 
 /// Maximum number of leftover parts that are deleted with a workspace.
 const MAX_LEFTOVERS: usize = 1000;
@@ -29,7 +31,10 @@ impl Planner<'_> {
         };
         let attached =
             |kind| instance.into_iter().flat_map(|instance| state.linked(instance, kind)).collect::<Vec<_>>();
-        let is_owned = |part: &Object| part.owner().as_ref() == Some(urn);
+        let is_owned = |part: &Object| match instance {
+            Some(instance) => part.is_part_of(instance, state.referrers(&part.urn).next().is_some()),
+            None => part.owner().as_ref() == Some(urn),
+        };
         let detached = |kind| {
             let recorded =
                 state.parts_of(urn).map(|part| &**part).filter(move |part| part.urn.kind() == kind);
@@ -37,7 +42,11 @@ impl Planner<'_> {
         };
         let volumes = match instance {
             Some(_) => attached(Kind::BlockStorage),
-            None => own(Kind::BlockStorage, "-boot").into_iter().collect(),
+            None => {
+                let had_the_instance =
+                    |boot: &&Object| is_owned(boot) && boot.owner_uid() != Some(Uuid::nil());
+                own(Kind::BlockStorage, "-boot").filter(had_the_instance).into_iter().collect()
+            }
         };
         let data_volumes = 1..volumes.len();
         // The old boot volumes of a rebuild that has not succeeded yet.
@@ -119,25 +128,27 @@ impl Planner<'_> {
     pub(super) fn delete_network(&mut self, urn: &Urn) -> Result<(), Refusal> {
         let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
         let state = self.state().clone();
+        let has_uids = state.core().version >= ClusterVersion::WITH_OWNER_UIDS;
+        let unrecorded = if has_uids { Vec::new() } else { state.unrecorded_parts(urn) };
         for kind in [Kind::Subnet, Kind::RouteTable] {
-            // Released clients recorded no owner, but gave the parts the network's name.
-            let is_part = |part: &&Arc<Object>| part.urn.name() == urn.name() || part.owner().is_some();
+            // These cannot outlive their network, so any owner shows that they were created with this one.
+            let is_part = |part: &&Arc<Object>| part.owner().is_some() || unrecorded.contains(&part.as_ref());
             let mut parts = state.collection(&inside(urn, kind, "")).filter(is_part);
             parts.try_for_each(|part| self.delete_unless_deleting(part))?;
         }
-        let is_ours = |table: &Object| table.urn.parent().as_ref() == Some(urn);
         self.delete_unless_deleting(&network)?;
         let Some(gateway) = self.live(&urn.sibling(Kind::InternetGateway, urn.name())) else { return Ok(()) };
-        let networks = state.collection(&urn.with_name(""));
-        let tables = networks.flat_map(|other| state.collection(&inside(&other.urn, Kind::RouteTable, "")));
-        let users = tables
-            .filter(|table| state.targets(table, Kind::InternetGateway).any(|target| target == gateway.urn));
-        let (ours, others): (Vec<_>, Vec<_>) =
-            users.filter(|table| !table.is_deleting()).partition(|table| is_ours(table));
-        match (others.is_empty(), !ours.is_empty() || gateway.owner().is_some()) {
-            (false, _) => self.keep(&gateway.urn, KeepReason::InUse),
-            (true, false) => self.keep(&gateway.urn, KeepReason::NotOwned),
-            (true, true) => self.delete(&gateway.urn)?,
+        let mut others = state.collection(&urn.with_name("")).filter(|other| other.urn != *urn);
+        // A default or restored network belongs to the workspace, together with its gateway.
+        let is_part = gateway.is_part_of(&network, state.routes_through(urn, &gateway.urn))
+            || network.owner().is_some() && gateway.owner() == network.owner()
+            || unrecorded.contains(&gateway.as_ref());
+        if others.any(|other| state.routes_through(&other.urn, &gateway.urn)) {
+            self.keep(&gateway.urn, KeepReason::InUse);
+        } else if is_part {
+            self.delete(&gateway.urn)?;
+        } else {
+            self.keep(&gateway.urn, KeepReason::NotOwned);
         }
         Ok(())
     }

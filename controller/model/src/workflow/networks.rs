@@ -59,7 +59,7 @@ impl Planner<'_> {
             layout.subnet_cidr.ipv4 = Some(format!("0.0.0.0/{}", (prefix + 4).min(29)));
         }
         self.check_free(network)?;
-        // Deleting the network would delete a gateway of its name.
+        // The new routes must not lead to a gateway that was set up for something else.
         self.check_free(&network.sibling(Kind::InternetGateway, network.name()))?;
         self.complete_network(network, &layout, None).map(drop)
     }

@@ -12,6 +12,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::PlanContext;
+use crate::backups::{GRACE_DAYS, Outlook};
 use crate::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand};
 use crate::kinds::{Spec, check_references, check_ssh_keys};
 use crate::object::{Detail, Object};
@@ -91,9 +92,25 @@ impl<'a> Planner<'a> {
             _ => ChangeAction::Create,
         };
         self.note(action, &urn);
+        if urn.kind() == Kind::BackupSchedule {
+            self.note_released_backups(&urn, &after);
+        }
         self.state = after;
         self.steps.push(step);
         Ok(())
+    }
+
+    /// Lists the backups that a schedule keeps now, but not in the state `after` its update.
+    fn note_released_backups(&mut self, schedule: &Urn, after: &State) {
+        let Some((old, new)) = self.state.get(schedule).zip(after.get(schedule)) else { return };
+        let (old, new) = (Outlook::of(&self.state, old), Outlook::of(after, new));
+        let released = new.released.difference(&old.released);
+        let listed = self.changes.len();
+        self.changes
+            .extend(released.map(|backup| Change::new(ChangeAction::Delete, (*backup).clone(), None)));
+        if self.changes.len() > listed && new.grace_end.is_some() {
+            self.warn(format!("the backups that {schedule} releases are deleted in {GRACE_DAYS} days, unless you extend its retention again"));
+        }
     }
 
     /// Completes the batch.

@@ -3,6 +3,7 @@ mod delete;
 mod launch;
 mod nics;
 mod offline;
+mod owners;
 mod restore;
 
 use rempart_api::{ErrorCode, Kind, Urn};

@@ -37,6 +37,7 @@ labels!(detail_label, DETAILS, Detail {
     Backup => "backup",
     BackupTarget => "backup-target",
     Migration => "migration",
+    BackupSchedule => "backup-schedule",
 });
 
 labels!(answer_label, ANSWERS, RecordedAnswer {
@@ -409,6 +410,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::migrations::rows(&objects));
     objects.extend(crate::failover::rows(&objects));
     objects.extend(crate::migrations::rows_of_version_5(&objects));
+    objects.extend(crate::workflows::rows_with_uids(&objects));
     objects
 }
 
@@ -470,6 +472,8 @@ fn backup() -> BackupDetail {
         oldest_read_at: None,
         needs_scrub: false,
         settings: None,
+        schedule_uid: None,
+        instance_uid: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use rempart_api::{Kind, Urn};
 use rempart_model::{
     BatchCommand, BatchOrigin, BatchStep, Command, DeleteCommand, Detail, ExpectedVersion, Object, Owner,
-    PendingBootVolume, PendingChange, PendingSize,
+    PendingBootVolume, PendingChange, PendingSize, ScheduleDetail,
 };
 use serde_json::json;
 
@@ -60,7 +60,8 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
                 instance.pending =
                     Some(Box::new(PendingChange { migration: false, start: true, size, boot_volume }));
                 instance.replaced = [uuid(5)].into();
-                object.owner = Some(Box::new(Owner { urn: urn(Kind::InternetGateway), manages: true }));
+                object.owner =
+                    Some(Box::new(Owner { urn: urn(Kind::InternetGateway), manages: true, uid: None }));
             }
             Detail::Backup(backup) => {
                 backup.settings = Some(serde_json::from_value(settings.clone()).unwrap())
@@ -69,4 +70,16 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
         }
         object
     })
+}
+
+/// Returns a part and a backup with the uids of their owners, and a schedule in its grace period.
+pub(crate) fn rows_with_uids(objects: &[Object]) -> [Object; 3] {
+    let [mut part, mut backup, mut schedule] = [Kind::Subnet, Kind::Backup, Kind::BackupSchedule]
+        .map(|kind| objects.iter().find(|object| object.spec.kind() == kind).unwrap().clone());
+    part.owner = Some(Box::new(Owner { urn: urn(Kind::Network), manages: false, uid: Some(uuid(3)) }));
+    if let Detail::Backup(backup) = &mut backup.detail {
+        (backup.schedule_uid, backup.instance_uid) = (Some(uuid(6)), Some(uuid(2)));
+    }
+    schedule.detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: schedule.created_at });
+    [part, backup, schedule]
 }

@@ -77,18 +77,19 @@ impl<'a> SeriesIndex<'a> {
         index
     }
 
-    /// Returns the schedule's backups of a volume or instance. Excludes those of an earlier resource with the same name.
-    pub(super) fn series(&self, schedule: &Object, source: &Object) -> &[(&'a Object, &'a BackupDetail)] {
+    /// Returns the schedule's backups of a volume or instance. Excludes those of an earlier schedule or source with the same name.
+    pub(super) fn series(&self, schedule: &Object, source: &Object) -> Series<'a> {
         let is_instance = source.urn.kind() == Kind::Instance;
         let key = if is_instance {
             SeriesSource::Instance(source.urn.clone())
         } else {
             SeriesSource::Volume(source.uid)
         };
-        let Some(series) = self.0.get(schedule.urn.name()).and_then(|sources| sources.get(&key)) else {
-            return &[];
+        let series = self.0.get(schedule.urn.name()).and_then(|sources| sources.get(&key));
+        let is_own = |(backup, detail): &(&Object, &BackupDetail)| {
+            backup.was_created_for(detail.schedule_uid, schedule)
+                && (!is_instance || backup.was_created_for(detail.instance_uid, source))
         };
-        &series
-            [..series.partition_point(|(backup, _)| !is_instance || backup.created_at >= source.created_at)]
+        series.into_iter().flatten().copied().filter(is_own).collect()
     }
 }

@@ -194,3 +194,55 @@ fn schedule_names_a_source_that_does_not_exist() {
     world.deleted(&volume("data"));
     assert!(status(&world).contains("SourceMissing") && status(&world).contains("block-storages/data"));
 }
+
+#[test]
+fn new_schedule_leaves_the_backups_of_its_namesake_alone() {
+    for (first, second) in [(4, 4), (4, 5), (5, 5)] {
+        let mut world = world();
+        world.upgrade(first);
+        world.created(&schedule(), json!({ "keep": 30 }));
+        ["a", "b"].into_iter().for_each(|name| back_up(&mut world, name));
+        world.deleted(&schedule());
+        world.upgrade(second);
+        world.created(&schedule(), json!({}));
+        ["c", "d"].into_iter().for_each(|name| back_up(&mut world, name));
+        assert_eq!(due_actions(&world, 1000).1, ["c"], "{first} {second}");
+    }
+}
+
+#[test]
+fn shorter_retention_releases_backups_only_after_a_grace_period() {
+    for longer in [json!({ "keep": 9 }), json!({ "keepDaily": 9 })] {
+        let mut world = world();
+        world.upgrade(5);
+        world.created(&schedule(), longer.clone());
+        for name in ["a", "b", "c"] {
+            world.clock += DAY_MS;
+            back_up(&mut world, name);
+        }
+        let put = crate::BatchStep::Put(Box::new(world.put_command(&schedule(), json!({}))));
+        let planned = world.with_context(|state, context| {
+            let mut planner = crate::workflow::Planner::new(state, crate::BatchOrigin::Client, context);
+            planner.push(put).and_then(|()| planner.finish()).unwrap()
+        });
+        assert_eq!(listed(&planned)[1..], ["Delete backup/a", "Delete backup/b"]);
+
+        world.updated(&schedule(), json!({ "everyHours": 168 }));
+        assert!(world.explanation(&schedule()).unwrap().tenant.ends_with("on 2027-01-25 (UTC): a, b."));
+        assert_eq!(world.status(&schedule())["releasedBackups"], json!(["a", "b"]));
+        ["d", "e"].into_iter().for_each(|name| back_up(&mut world, name));
+        assert_eq!(due_actions(&world, 10 * 24 - 1).1, ["d"]);
+        assert_eq!(due_actions(&world, 10 * 24 + 1).1, ["d", "c", "b", "a"]);
+        world.updated(&schedule(), longer);
+        assert!(!due_actions(&world, 1000).1.contains(&"a".to_owned()));
+    }
+}
+
+#[test]
+fn status_has_the_next_run() {
+    let mut world = world();
+    world.created(&schedule(), json!({ "at": "02:30", "timeZone": "Europe/Paris" }));
+    assert_eq!(world.status(&schedule())["nextRunAt"], json!(utc("01-16 01:30")));
+    run_at(&mut world, "01-16 01:30");
+    assert_eq!(world.status(&schedule())["nextRunAt"], json!(utc("01-17 01:30")));
+}

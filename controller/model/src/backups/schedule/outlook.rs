@@ -1,0 +1,58 @@
+//! Tells users what a schedule will do: its next run, and the backups that its retention no longer keeps.
+
+use std::collections::BTreeSet;
+
+use rempart_api::{Timestamp, Urn};
+
+use super::cadence::Cadence;
+use super::sources::{SeriesIndex, instances, volumes};
+use super::zone::LocalZone;
+use super::{DAY_MS, retention};
+use crate::kinds::Spec;
+use crate::object::{Detail, Object};
+use crate::state::State;
+
+/// Length of the grace period. It outlasts a weekend and a weekly review.
+pub(crate) const GRACE_DAYS: i64 = 7;
+
+/// Returns the end of a backup's grace period, if it predates a shortening of its schedule's retention.
+pub(super) fn grace_end(schedule: &Object, backup: &Object) -> Option<Timestamp> {
+    let Detail::BackupSchedule(detail) = &schedule.detail else { return None };
+    (backup.created_at <= detail.shortened_at)
+        .then(|| Timestamp::from_unix_ms(detail.shortened_at.unix_ms() + GRACE_DAYS * DAY_MS))
+}
+
+/// The upcoming actions of a schedule.
+#[derive(Default)]
+pub(crate) struct Outlook<'a> {
+    /// The time at which its next backup is due; `None` if it has no source with data.
+    pub(crate) next_run: Option<Timestamp>,
+    /// The backups that its retention does not keep.
+    pub(crate) released: BTreeSet<&'a Urn>,
+    /// The end of the grace period, if that holds any of them back.
+    pub(crate) grace_end: Option<Timestamp>,
+}
+
+impl<'a> Outlook<'a> {
+    /// Evaluates `schedule`. The result is empty for any other kind.
+    pub(crate) fn of(state: &'a State, schedule: &Object) -> Outlook<'a> {
+        let mut outlook = Outlook::default();
+        let Spec::BackupSchedule(spec) = &schedule.spec else { return outlook };
+        let (index, zone) = (SeriesIndex::new(state, &schedule.urn), LocalZone::of(spec));
+        let cadence = Cadence::new(spec, &zone, schedule.created_at);
+        for source in volumes(state, schedule, spec).chain(instances(state, schedule, spec)) {
+            let series = index.series(schedule, source);
+            let due = cadence.due_at(source.created_at, series.first().map(|(newest, _)| newest.created_at));
+            let due = due.max(source.created_at).max(schedule.created_at);
+            outlook.next_run = Some(outlook.next_run.map_or(due, |earlier| earlier.min(due)));
+            let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
+            for position in retention::expired(spec, &zone, history) {
+                let backup = series[position].0;
+                outlook.released.insert(&backup.urn);
+                outlook.grace_end =
+                    outlook.grace_end.or(grace_end(schedule, backup).filter(|end| *end > state.core().clock));
+            }
+        }
+        outlook
+    }
+}
