@@ -6,6 +6,7 @@
 //! Deliberately absent: finding tokens and server addresses. The caller supplies both.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -22,17 +23,20 @@ mod auth;
 mod cluster;
 mod codes;
 mod download;
+mod error;
 mod list;
 mod operate;
 mod servers;
 mod tls;
 mod unlock;
+mod update;
 mod upload;
 mod wait;
 mod watch;
 mod workflow;
 
 pub use download::Download;
+pub use error::ClientError;
 pub use list::{Deleted, Page};
 pub use wait::{Goal, Obstacle, Progress, WaitError, WaitFailure};
 pub use watch::{Event, Watch};
@@ -55,74 +59,14 @@ pub struct Client {
     patience: Duration,
     for_assistant: bool,
     error_codes: bool,
+    /// The cluster version in the latest response that had one; 0 if none did.
+    cluster_version: Arc<AtomicU32>,
 }
 
 impl std::fmt::Debug for Client {
     /// Omits the token.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Client").field("base_url", &self.base_url()).finish_non_exhaustive()
-    }
-}
-
-/// The error of a failed call.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    /// The server returned a problem response.
-    #[error("{}: {} (HTTP {})", .0.title, .0.detail, .0.status)]
-    Problem(Box<Problem>),
-    /// The response does not conform to this API.
-    #[error("unexpected HTTP {status} response from {url}: {body}")]
-    Unexpected {
-        /// HTTP status.
-        status: u16,
-        /// Request URL.
-        url: String,
-        /// Beginning of the body.
-        body: String,
-    },
-    /// The response is incomplete.
-    #[error("incomplete response from {url}: {why}")]
-    Cut {
-        /// Request URL.
-        url: String,
-        /// Cause of the truncation.
-        why: String,
-    },
-    /// No response was received.
-    #[error("no response from {url}: {error}; check the address and that the controller is running")]
-    Transport {
-        /// Request URL.
-        url: String,
-        /// Underlying transport error.
-        error: reqwest::Error,
-    },
-}
-
-impl ClientError {
-    /// Returns the HTTP status, if there was a response.
-    pub fn status(&self) -> Option<u16> {
-        match self {
-            ClientError::Problem(problem) => Some(problem.status),
-            ClientError::Unexpected { status, .. } => Some(*status),
-            ClientError::Cut { .. } | ClientError::Transport { .. } => None,
-        }
-    }
-
-    /// Returns the server's problem response, if there was one.
-    pub fn problem(&self) -> Option<&Problem> {
-        match self {
-            ClientError::Problem(problem) => Some(problem),
-            _ => None,
-        }
-    }
-
-    /// Returns whether the same call may succeed later without intervention, because the server is busy or unreachable.
-    pub fn is_transient(&self) -> bool {
-        match self {
-            ClientError::Problem(problem) => matches!(problem.status, 408 | 429 | 503 | 504),
-            ClientError::Unexpected { status, .. } => *status >= 500,
-            ClientError::Cut { .. } | ClientError::Transport { .. } => true,
-        }
     }
 }
 
@@ -186,6 +130,7 @@ impl Client {
             patience: Duration::ZERO,
             for_assistant: false,
             error_codes: false,
+            cluster_version: Arc::default(),
         })
     }
 
@@ -461,6 +406,7 @@ impl Client {
         let response = self.servers.send(request).await;
         let response = response
             .map_err(|error| ClientError::Transport { url: self.servers.error_target(url), error })?;
+        self.note_cluster_version(response.headers());
         let status = response.status();
         if status.is_success() || status == reqwest::StatusCode::SWITCHING_PROTOCOLS {
             return Ok(response);

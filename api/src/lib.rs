@@ -39,6 +39,7 @@ pub mod protection;
 mod reference;
 pub mod region;
 pub mod session;
+pub mod settings;
 pub mod sku;
 pub mod snapshot;
 pub mod ssh_key;

@@ -82,6 +82,8 @@ struct DesiredResource {
     urn: Urn,
     body: Value,
     version: Option<u64>,
+    /// The resource that it replaces, once that has been read.
+    existing: Option<ResourceView>,
 }
 
 /// A resource document and its position in its file.
@@ -165,15 +167,16 @@ pub(crate) async fn run(
     apply: &Apply,
     documents: &[Document],
 ) -> Result<()> {
-    let wanted = documents
+    let mut wanted = documents
         .iter()
         .map(|document| resolve_document(session, &document.location, &document.content))
         .collect::<Result<Vec<_>>>()?;
     if apply.atomic {
         atomic::check_size(&wanted, apply.create_only)?;
     }
-    for (document, one) in documents.iter().zip(&wanted) {
+    for (document, one) in documents.iter().zip(&mut wanted) {
         check_unknown(session, apply, document, &one.urn).await?;
+        write::prepare(session, one).await?;
     }
     if apply.dry_run {
         let problems = if apply.atomic {
@@ -394,7 +397,7 @@ fn resolve_document(session: &Session<'_>, at: &str, document: &Value) -> Result
             body.insert(part.to_owned(), value.clone());
         }
     }
-    Ok(DesiredResource { urn, body: Value::Object(body), version })
+    Ok(DesiredResource { urn, body: Value::Object(body), version, existing: None })
 }
 
 fn urn_from_name(

@@ -24,8 +24,8 @@ pub async fn take_over(
     if !has_default_settings(&view) {
         return None;
     }
-    keep_bmc(&view.spec, &mut body["spec"]);
-    let updated = client.put_if(host, body, view.metadata.resource_version).await;
+    let body = client.keeping_omitted(host.kind(), Some(&view), body);
+    let updated = client.put_if(host, &body, view.metadata.resource_version).await;
     Some(updated.map(|(_, view)| view))
 }
 
@@ -33,14 +33,6 @@ pub async fn take_over(
 /// make Terraform plan an update of every host in an existing state.
 pub fn is_bmc_field(member: &str) -> bool {
     member.starts_with("bmc")
-}
-
-/// Copies the BMC's settings from the `stored` spec, because a PUT without them removes the BMC.
-pub fn keep_bmc(stored: &Json, spec: &mut Json) {
-    for (member, value) in stored.as_object().into_iter().flatten().filter(|(member, _)| is_bmc_field(member))
-    {
-        spec[member] = value.clone();
-    }
 }
 
 /// Returns the spec without the default overcommit that the server fills in, unless `known` sets `overcommit`.
@@ -72,11 +64,4 @@ pub async fn has_joined(client: &Client, host: &Urn) -> bool {
         // If in doubt, leave the host unchanged.
         Err(failure) => failure.status() != Some(404),
     }
-}
-
-#[test]
-fn write_keeps_the_bmc_and_nothing_else() {
-    let mut spec = json!({ "zone": "a" });
-    keep_bmc(&json!({ "zone": "b", "cordoned": true, "bmcUrl": "u", "bmcUsername": "n" }), &mut spec);
-    assert_eq!(spec, json!({ "zone": "a", "bmcUrl": "u", "bmcUsername": "n" }));
 }

@@ -36,6 +36,7 @@ pub mod run;
 pub mod schema;
 pub mod serving;
 pub mod session;
+pub mod settings;
 pub mod ssh_keys;
 pub mod upload;
 pub mod value;

@@ -28,7 +28,7 @@ use crate::run::Run;
 use crate::schema::{Attribute, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
-use crate::{hosts, protection, ssh_keys};
+use crate::{hosts, protection, settings, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -73,7 +73,8 @@ impl Lifecycle<'_> {
         match self.client.get(&urn).await {
             Ok(view) if view.metadata.deleted_at.is_some() => (None, Vec::new()),
             Ok(view) if is_recreated(known, &view) => (None, vec![recreated(&urn)]),
-            Ok(view) => {
+            Ok(mut view) => {
+                settings::hide_unmanaged(known, &mut view);
                 let mut found = self.to_state(known, &urn, &view);
                 for secret in secrets(self.resource).filter(|_| is_untraced) {
                     found.insert(secret.name.clone(), Value::Null);

@@ -113,6 +113,7 @@ impl Provider {
         let mut warnings = Vec::new();
         if let (Some(prior), Some(client)) = (prior, &session.client) {
             warnings = resize::check(resource, client, prior, &mut plan).await?;
+            warnings.extend(crate::settings::warn_of_released_backups(resource, client, prior, &plan).await);
         }
         self.check_replacement(resource, session, prior, &plan).await.map_err(|mut fault| {
             // The cause of a cascade is not visible in the configuration.

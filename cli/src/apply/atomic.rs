@@ -7,7 +7,7 @@ use rempart_api::workflow::{Batch, BatchWrite, ChangeAction, MAX_WRITES, Mode};
 use rempart_api::{Problem, ResourceView};
 use serde_json::json;
 
-use super::write::{prepare, report};
+use super::write::report;
 use super::{DesiredResource, Document};
 use crate::failure::{Exit, Failure, Result};
 use crate::legacy;
@@ -61,25 +61,19 @@ pub(super) async fn write(
     wanted: &[DesiredResource],
     create_only: bool,
 ) -> Result<Vec<ResourceView>> {
-    let mut batch = batch(wanted, create_only);
-    let mut replaced = Vec::new();
-    for (one, write) in wanted.iter().zip(&mut batch.writes) {
-        let (body, before) = prepare(session, one, create_only).await?;
-        write.body = Some(body);
-        replaced.push(before);
-    }
+    let batch = batch(wanted, create_only);
     session.screen.if_interrupted("Interrupted; either all resources were written or none.");
     let response = session.client.batch(&batch, &Mode::Run).await;
     let plan = response.map_err(|error| refusal(session, documents, wanted, &error))?;
     let mut created: BTreeSet<_> = plan.resources(ChangeAction::Create).collect();
     let mut views = Vec::new();
-    for (one, before) in wanted.iter().zip(replaced) {
+    for one in wanted {
         let after = match session.get(&one.urn).await {
             Err(failure) if format != Format::Table => return Err(failure.next("All resources were written")),
             view => view.ok(),
         };
         let is_new = created.remove(&one.urn) || create_only;
-        report(session, format, &one.urn, is_new, (before.as_ref(), after.as_ref()))?;
+        report(session, format, &one.urn, is_new, (one.existing.as_ref(), after.as_ref()))?;
         views.extend(after);
     }
     Ok(views)

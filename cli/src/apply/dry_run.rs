@@ -2,11 +2,11 @@
 
 use rempart_api::difference::changes;
 use rempart_api::dry_run::MAX_WRITES;
+use rempart_api::settings::{self, KEEP_OMITTED};
 use rempart_api::{Problem, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::DesiredResource;
-use super::write::keep_owner_and_protection;
 use crate::failure::{Exit, Failure, Result};
 use crate::output::{self, Format};
 use crate::preflight::{self, NOTHING_CHANGED};
@@ -25,12 +25,8 @@ pub(super) async fn run(
     let mut refusals = Vec::new();
     for (one, problem) in wanted.iter().zip(problems) {
         let (name, reference) = (full_name(&one.urn), one.urn.to_string());
-        let existing = match session.find(&one.urn).await {
-            // Reading inside a tenant that does not exist yet is forbidden. The server's dry run included the tenant's creation.
-            Err(failure) if failure.forbidden => None,
-            found => found?,
-        };
-        let why = existing
+        let why = one
+            .existing
             .as_ref()
             .and_then(|existing| conflict_reason(existing, one, create_only))
             .or(problem.map(|problem| problem.detail));
@@ -38,16 +34,17 @@ pub(super) async fn run(
             refusals.push(format!("{name} would be refused: {why}"));
             continue;
         }
-        let Some(existing) = existing else {
+        let Some(existing) = &one.existing else {
             results.push((
                 format!("{name} would be created"),
                 json!({ "ref": reference, "action": "create", "changes": [] }),
             ));
             continue;
         };
-        let mut body = one.body.clone();
-        keep_owner_and_protection(&existing, &mut body);
-        let changes = changes(&existing, &body);
+        let changes = match one.body[KEEP_OMITTED] == true {
+            true => changes(existing, &settings::merge(one.urn.kind(), &json!(existing), &one.body)),
+            false => changes(existing, &one.body),
+        };
         let action = if changes.is_empty() { "none" } else { "replace" };
         let line = match &changes[..] {
             [] => format!("{name} would stay as it is"),
@@ -83,8 +80,8 @@ pub(super) async fn preflight(
         // A repeated resource has another version by the time it is written again.
         if seen.insert(&one.urn)
             && (create_only || one.version.is_some())
-            && let Ok(existing) = session.client.get(&one.urn).await
-            && let Some(why) = conflict_reason(&existing, one, create_only)
+            && let Some(existing) = &one.existing
+            && let Some(why) = conflict_reason(existing, one, create_only)
         {
             let text = format!("cannot write {}: {why}", full_name(&one.urn));
             return Err(Failure::new(Exit::Refused, text).next(NOTHING_CHANGED));

@@ -114,23 +114,3 @@ fn document_count_is_unlimited() {
             .repeat(15_000);
     assert_eq!(documents("many.yaml", &text).unwrap().len(), 15_000);
 }
-
-#[test]
-fn failover_priority_is_kept_unless_the_file_sets_it() {
-    use rempart_api::failover::FAILOVER;
-    let existing = json!({
-        "metadata": {
-            "name": "db", "provider": "seca.compute/v1", "resource": "instances/db", "verb": "get", "apiVersion": "v1",
-            "kind": "instance", "ref": "seca.compute/v1/tenants/t/workspaces/w/instances/db", "resourceVersion": 1,
-            "createdAt": "2026-01-01T00:00:00Z", "lastModifiedAt": "2026-01-01T00:00:00Z",
-        },
-        "extensions": { FAILOVER: "off" },
-        "spec": {},
-    });
-    let existing = serde_json::from_value(existing).unwrap();
-    for (mut body, expected) in [(json!({}), "off"), (json!({ "extensions": { FAILOVER: "high" } }), "high")]
-    {
-        super::write::keep_owner_and_protection(&existing, &mut body);
-        assert_eq!(body["extensions"][FAILOVER], expected);
-    }
-}

@@ -1,12 +1,13 @@
 //! Writes one resource from a file as desired state.
 
 use rempart_api::failover::FAILOVER;
-use rempart_api::protection::{self, DELETION_PROTECTION};
+use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
-use rempart_api::{Kind, Provider, ResourceView, Urn};
-use serde_json::{Value, json};
+use rempart_api::{Kind, ResourceView, Urn, settings};
+use serde_json::json;
 
 use super::DesiredResource;
+use crate::backup_schedule;
 use crate::failure::Result;
 use crate::output::{self, Format};
 use crate::session::{Session, full_name};
@@ -18,49 +19,43 @@ pub(super) async fn write(
     create_only: bool,
     format: Format,
 ) -> Result<ResourceView> {
-    let (body, before) = prepare(session, wanted, create_only).await?;
     let (created, view) = match create_only {
-        true => (true, session.create(&wanted.urn, &body).await?),
-        false => session.put(&wanted.urn, &body, wanted.version).await?,
+        true => (true, session.create(&wanted.urn, &wanted.body).await?),
+        false => session.put(&wanted.urn, &wanted.body, wanted.version).await?,
     };
-    report(session, format, &wanted.urn, created, (before.as_ref(), Some(&view)))?;
+    report(session, format, &wanted.urn, created, (wanted.existing.as_ref(), Some(&view)))?;
     Ok(view)
 }
 
-/// Returns the body to send, and the instance that it replaces.
-pub(super) async fn prepare(
-    session: &Session<'_>,
-    wanted: &DesiredResource,
-    create_only: bool,
-) -> Result<(Value, Option<ResourceView>)> {
-    let mut body = wanted.body.clone();
+/// Settings that only an explicit value changes, even in an edited copy of the resource, because they guard against losses.
+const SAFEGUARDS: [&str; 4] = [OWNER_ANNOTATION, NETWORK_OWNER_ANNOTATION, DELETION_PROTECTION, FAILOVER];
+
+/// Reads the resource that `wanted` replaces, and makes its body keep the settings that the file omits.
+pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource) -> Result<()> {
     let kind = wanted.urn.kind();
-    if create_only || !(protection::KINDS.contains(&kind) || kind.info().provider == Provider::Network) {
-        return Ok((body, None));
-    }
-    let existing = match session.find(&wanted.urn).await {
+    wanted.existing = match session.find(&wanted.urn).await {
+        // Reading inside a tenant that does not exist yet is forbidden.
         Err(failure) if failure.forbidden => None,
         found => found?,
     };
-    existing.iter().for_each(|existing| keep_owner_and_protection(existing, &mut body));
-    Ok((body, existing.filter(|_| kind == Kind::Instance)))
-}
-
-/// Copies the owner, deletion protection and failover priority of a resource into the body that replaces it, unless that sets them.
-pub(super) fn keep_owner_and_protection(existing: &ResourceView, body: &mut Value) {
-    for (field, map, key) in [
-        ("annotations", &existing.annotations, OWNER_ANNOTATION),
-        ("annotations", &existing.annotations, NETWORK_OWNER_ANNOTATION),
-        ("extensions", &existing.extensions, DELETION_PROTECTION),
-        ("extensions", &existing.extensions, FAILOVER),
-    ] {
-        if let Some(value) = map.as_ref().and_then(|map| map.get(key))
-            && (body[field].is_null() || body[field].is_object())
-            && body[field].get(key).is_none()
-        {
-            body[field][key] = json!(value);
+    // A file with a version is an edited copy of the resource, so its author has removed what it lacks.
+    if let Some(mut copied) = wanted.version.and(wanted.existing.clone()) {
+        for map in copied.annotations.iter_mut().chain(&mut copied.extensions) {
+            map.retain(|key, _| !SAFEGUARDS.contains(&key.as_str()));
         }
+        settings::clear_removed(kind, &json!(copied), &mut wanted.body);
     }
+    wanted.body = session.client.keeping_omitted(kind, wanted.existing.as_ref(), &wanted.body);
+    match (kind, &wanted.existing) {
+        (Kind::BackupSchedule, None) => {
+            backup_schedule::warn_of_default_retention(session, &wanted.urn, &wanted.body["spec"])
+        }
+        (Kind::BackupSchedule, Some(_)) => {
+            _ = backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// Prints the outcome of a write, given the resource before and after it where known.

@@ -148,6 +148,9 @@ impl ClusterVersion {
     /// The first in which the backups that a shorter retention releases stay for a grace period.
     pub const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which a PUT can keep the settings that it omits.
+    pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

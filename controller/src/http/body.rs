@@ -3,6 +3,7 @@
 use rempart_api::action::Resize;
 use rempart_api::fields::{self, UnknownField};
 use rempart_api::migration::Drain;
+use rempart_api::settings::{self, KEEP_OMITTED};
 use rempart_api::storage::BlobSpec;
 use rempart_api::{Kind, ProblemSource, StringMap, Urn, json};
 use rempart_model::{Spec, SpecError, SpecErrorKind, canonical_tenant, read_shape};
@@ -28,6 +29,18 @@ pub(super) fn parse_put(
 
 /// Like [`parse_put`], for already parsed JSON.
 pub(super) fn read_put(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
+    match &json[KEEP_OMITTED] {
+        Value::Null | Value::Bool(false) => read_replacement(urn, region, json),
+        Value::Bool(true) => {
+            let (body, unknown) =
+                read_replacement(urn, region, &settings::merge(urn.kind(), &Value::Null, json))?;
+            Ok((body.keeping_all_but(json), unknown))
+        }
+        _ => Err(wrong_type("/keepOmitted", "must be true or false")),
+    }
+}
+
+fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
     let Value::Object(json) = json else {
         return Err(ApiError::BadRequest("the body must be a JSON object".to_owned()));
     };
@@ -36,7 +49,7 @@ pub(super) fn read_put(urn: &Urn, region: &str, json: &Value) -> Result<(Body, V
     match (metadata, parse_spec(urn, json), labels, annotations, map(json, "extensions")) {
         (Ok(()), Ok(spec), Ok(labels), Ok(annotations), Ok(extensions)) => {
             let unknown = json.get("spec").map(|spec| fields::unknown(urn.kind(), spec)).unwrap_or_default();
-            Ok((Body { labels, annotations, extensions, spec }, unknown))
+            Ok((Body { labels, annotations, extensions, spec, stated: None }, unknown))
         }
         (metadata, spec, labels, annotations, extensions) => {
             let failures = [metadata.err(), spec.err(), labels.err(), annotations.err(), extensions.err()];

@@ -149,10 +149,15 @@ async fn resource(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequ
         return web_console::serve_index(&settings, request.headers()).await;
     }
     let form = route.as_ref().map(|route| route.target.form());
-    with_context(&settings, settings.statuses, form, request, |context, request| {
+    let mut response = with_context(&settings, settings.statuses, form, request, |context, request| {
         answer(&settings, context, route, request)
     })
-    .await
+    .await;
+    if response.status() != StatusCode::UNAUTHORIZED {
+        let version = settings.service.cluster_version().0;
+        response.headers_mut().insert(rempart_api::settings::CLUSTER_VERSION_HEADER, version.into());
+    }
+    response
 }
 
 async fn answer(

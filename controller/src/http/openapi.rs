@@ -249,10 +249,14 @@ fn request_schema(row: &KindInfo, spec: Value) -> Value {
     // A spec is optional if it has no required field.
     let optional = matches!(row.kind, Kind::Workspace | Kind::InternetGateway);
     let spec = if optional { or_null(spec) } else { spec };
+    let keep = json!({
+        "type": ["boolean", "null"],
+        "description": "Keeps the Rempart settings that the request omits; null clears a setting. Requires cluster version 5",
+    });
     json!({
         "type": "object",
         "required": if optional { json!([]) } else { json!(["spec"]) },
-        "properties": { "labels": labels, "annotations": annotations, "metadata": ignored(), "spec": spec },
+        "properties": { "labels": labels, "annotations": annotations, "metadata": ignored(), "spec": spec, "keepOmitted": keep },
     })
 }
 
@@ -277,6 +281,10 @@ fn resource(spec: Value, status: Option<Value>) -> Value {
 fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
     let of = fields::status_schema(kind, schemas)?;
     let mut status = json!({ "allOf": [of] });
+    if kind == Kind::BackupSchedule {
+        // Clients that were generated from a release know this status as the shared type.
+        status["allOf"] = json!([schemas.subschema_for::<rempart_api::Status>(), of]);
+    }
     if matches!(kind, Kind::Tenant | Kind::WorkspaceQuota) {
         status["properties"] = json!({ "usage": { "$ref": "#/components/schemas/UsageByCountable" } });
     }

@@ -294,6 +294,9 @@ impl Call {
     pub(super) fn since(&self) -> ClusterVersion {
         match self {
             // An older leader would drop the fields that it does not know, and accept the rest.
+            Call::Put { body, .. } if body.stated.is_some() => {
+                body.spec.since().max(ClusterVersion::WITH_KEPT_SETTINGS)
+            }
             Call::Put { body, .. } => body.spec.since(),
             Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
             Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
@@ -307,7 +310,10 @@ impl Call {
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
             Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
-            Call::Workflow { .. } | Call::Batch { .. } => ClusterVersion::WITH_WORKFLOWS,
+            Call::Workflow { .. } => ClusterVersion::WITH_WORKFLOWS,
+            Call::Batch { writes, .. } => {
+                writes.iter().map(Call::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+            }
             _ => ClusterVersion::FIRST,
         }
     }
@@ -381,6 +387,9 @@ pub struct Body {
     pub extensions: StringMap,
     /// Desired state.
     pub spec: Spec,
+    /// For a request that keeps its omitted settings: the section and key of each member that it has, even as null.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub stated: Option<Vec<(String, String)>>,
 }
 
 impl Body {
@@ -391,6 +400,7 @@ impl Body {
             annotations: StringMap::new(),
             extensions: StringMap::new(),
             spec: Spec::from(WorkspaceSpec::default()),
+            stated: None,
         }
     }
 }

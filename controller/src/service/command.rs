@@ -18,7 +18,14 @@ impl Service {
     pub(super) fn command(&self, state: &State, call: &Call) -> Result<Command, ServiceError> {
         Ok(match call {
             Call::Put { urn, if_unmodified_since, body } => {
-                Command::Put(self.put_command(state, urn, *if_unmodified_since, body)?)
+                let completed =
+                    call.kept_from(state).map(|existing| self.complete(state, existing, body)).transpose()?;
+                Command::Put(self.put_command(
+                    state,
+                    urn,
+                    *if_unmodified_since,
+                    completed.as_ref().unwrap_or(body),
+                )?)
             }
             Call::Create { urn, body } => Command::Create(self.put_command(state, urn, None, body)?),
             Call::Delete { urn, if_unmodified_since } => {

@@ -26,6 +26,7 @@ mod self_service;
 mod shared_reads;
 mod trace;
 mod unlock;
+mod update;
 mod upload;
 mod view_cache;
 mod watch;
@@ -215,6 +216,11 @@ impl Service {
         self.inner.settings.operators.iter().any(|operator| operator == subject)
     }
 
+    /// Returns the cluster version that this replica has reached.
+    pub fn cluster_version(&self) -> ClusterVersion {
+        self.inner.replica.state().core().version
+    }
+
     /// Name of the region this installation serves.
     pub fn region(&self) -> String {
         self.inner.replica.state().core().region.to_string()
@@ -320,18 +326,23 @@ impl Service {
         if request.call.is_planned() {
             return self.carry_out(request).await;
         }
-        let admitted = match self.admit(&self.inner.replica.state(), request) {
-            // A refusal writes no entry, so nothing would reveal that it came from a deposed leader with stale state. An accepted
-            // command is validated again when it is applied.
-            Err(ServiceError::Refused(_) | ServiceError::Forbidden | ServiceError::Revoked) => {
-                self.linearize().await?;
-                self.admit(&self.inner.replica.state(), request)
+        // Only a guarded update is repeated, and the deadline of the call ends the loop.
+        loop {
+            let admitted = match self.admit(&self.inner.replica.state(), request) {
+                // A refusal writes no entry, so nothing would reveal that it came from a deposed leader with stale state. An accepted
+                // command is validated again when it is applied.
+                Err(ServiceError::Refused(_) | ServiceError::Forbidden | ServiceError::Revoked) => {
+                    self.linearize().await?;
+                    self.admit(&self.inner.replica.state(), request)
+                }
+                other => other,
+            };
+            let (envelope, operator) = admitted?;
+            let outcome = self.inner.node.propose(Proposal(envelope.encode().into())).await?;
+            if !(*outcome).as_ref().is_err_and(update::is_overtaken) {
+                return self.reply(&outcome, request, operator);
             }
-            other => other,
-        };
-        let (envelope, operator) = admitted?;
-        let outcome = self.inner.node.propose(Proposal(envelope.encode().into())).await?;
-        self.reply(&outcome, request, operator)
+        }
     }
 
     /// Returns the reply to an earlier attempt executed after log index `since`, if there was one. Runs before authorisation,
@@ -372,6 +383,7 @@ impl Service {
             // Verified when applied. If the host no longer fits by then, the instance waits instead of being refused.
             put.host = put.host.take().or_else(|| propose_host(state, &answer));
         }
+        envelope.command = update::guarded(state, &request.call, envelope.command);
         Ok((envelope, operator))
     }
 
@@ -398,6 +410,18 @@ impl Service {
                 let view = view_in(&state, &opened, &requested_urn, show, view_context(&state, object, show));
                 let view = Json::of(&view)?;
                 Ok(Reply::Resource { created: *created, view })
+            }
+            // The batch of a guarded update does not return its resource.
+            Ok(Answer::Accepted) if matches!(request.call, Call::Put { .. }) => {
+                let urn = request.call.urn();
+                let object = self
+                    .inner
+                    .replica
+                    .state()
+                    .get(urn)
+                    .cloned()
+                    .ok_or_else(|| ServiceError::not_found(urn))?;
+                self.reply(&Ok(Answer::Put { created: false, object }), request, operator)
             }
             // An earlier attempt was carried out. Its plan is not stored.
             Ok(_) if request.call.is_planned() => Ok(Reply::Plan(Box::default())),

@@ -101,6 +101,7 @@ impl Service {
                 authorise::authorise(planner.state(), &request.caller, call)?;
                 let command = self.command(planner.state(), call)?;
                 planner.state().check_version(command.since())?;
+                call.kept_from(state).into_iter().for_each(|existing| planner.depend_on(existing));
                 Ok(planner.push(match command {
                     Command::Put(put) => BatchStep::Put(put),
                     Command::Create(put) => BatchStep::Create { put, owner: None },

@@ -155,6 +155,8 @@ impl Plan {
             let body = json!({
                 "labels": view.labels, "annotations": view.annotations, "extensions": view.extensions, "spec": spec,
             });
+            // The plan is bound to this version, and has to show the result.
+            let body = rempart_api::settings::merge(urn.kind(), &json!(view), &body);
             let changes = changes(view, &body);
             if changes.is_empty() {
                 return Ok((format!("{name} is already up to date: nothing to do."), None));

@@ -17,7 +17,7 @@ use crate::extra_attributes::add_untraced;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Type};
 use crate::value::{Object, Value};
-use crate::{first_boot, protection, resize, ssh_keys};
+use crate::{first_boot, protection, resize, settings, ssh_keys};
 
 /// Provider-only attributes that affect the PUT body.
 const SENT: [&str; 2] = [protection::ATTRIBUTE, ssh_keys::COPIED];
@@ -62,13 +62,15 @@ impl Lifecycle<'_> {
         }
         let mut body = body(self.resource, planned);
         add_untraced(self.resource, config, Some(prior), &stored.spec, &mut body["spec"]);
+        let body = self.client.keeping_omitted(
+            urn.kind(),
+            Some(&stored),
+            &settings::changes(self.resource, prior, body),
+        );
         if self.needs_put(&urn, prior, planned) {
             let mut body = body.clone();
             if urn.kind() == Kind::Instance {
                 body["spec"]["skuRef"] = stored.spec["skuRef"].clone();
-            }
-            if urn.kind() == Kind::Host {
-                crate::hosts::keep_bmc(&stored.spec, &mut body["spec"]);
             }
             let written = self.write(run, timeout(planned, "update"), || self.client.put(&urn, &body)).await;
             written.map_err(|failure| refused("change", failure))?;

@@ -153,7 +153,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Binds the batch to the current version of `object`, unless the batch itself creates it.
-    pub(crate) fn depend_on(&mut self, object: &Object) {
+    pub fn depend_on(&mut self, object: &Object) {
         if let Some(original) = self.before.by_uid(object.uid) {
             self.expected.insert(original.uid, original.resource_version);
         }

@@ -1,0 +1,156 @@
+//! Updates that keep the Rempart settings which they omit.
+//!
+//! A plain PUT replaces the whole resource. With [`KEEP_OMITTED`] in its body, each *setting* that it omits keeps its value, and `null`
+//! clears one. A setting is anything that SECA does not define:
+//!
+//! - an extension or annotation whose key begins with `rempart.`;
+//! - an optional top-level field in the spec of one of Rempart's own kinds.
+//!
+//! The rule lists no settings, so it covers later ones. The server applies it; clients use it for previews and for older servers.
+
+use serde_json::{Map, Value};
+
+use crate::{Kind, fields};
+
+/// Member of a PUT's body: `true` keeps the omitted settings. Older servers ignore it, so check [`CLUSTER_VERSION_HEADER`] first.
+pub const KEEP_OMITTED: &str = "keepOmitted";
+
+/// The first cluster version that accepts [`KEEP_OMITTED`].
+pub const SINCE: u32 = 5;
+
+/// Response header of requests for resources, with the cluster version. Releases up to 0.3.0 omit it.
+pub const CLUSTER_VERSION_HEADER: &str = "rempart-cluster-version";
+
+/// The members of a body that hold settings.
+pub const SECTIONS: [&str; 3] = ["annotations", "extensions", "spec"];
+
+/// Fields of a backup schedule that express one choice. Giving one of them a value replaces them all.
+const ALTERNATIVES: [&[&str]; 2] =
+    [&["allInstances", "instanceRefs", "blockStorageRefs"], &["target", "bucketRef"]];
+
+fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
+    if section != "spec" {
+        return key.starts_with("rempart.");
+    }
+    let required = fields::inlined_schema(kind).and_then(|schema| schema["required"].as_array());
+    // Omitting the keys of a service account revokes them, and a revocation must never be ignored.
+    kind.info().provider.name().starts_with("rempart.")
+        && (kind, key) != (Kind::ServiceAccount, "keys")
+        && !required.is_some_and(|required| required.iter().any(|field| field == key))
+}
+
+/// Returns the settings in a body or resource, each with its section and key.
+fn settings(kind: Kind, resource: &Value) -> impl Iterator<Item = (&'static str, &str, &Value)> {
+    let entries = SECTIONS.into_iter().flat_map(|section| {
+        resource[section]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .map(move |(key, value)| (section, key.as_str(), value))
+    });
+    entries.filter(move |(section, key, _)| is_setting(kind, section, key))
+}
+
+fn alternatives(kind: Kind, key: &str) -> &'static [&'static str] {
+    ALTERNATIVES
+        .into_iter()
+        .find(|group| kind == Kind::BackupSchedule && group.contains(&key))
+        .unwrap_or_default()
+}
+
+/// Adds a member that `body` lacks. A malformed section is left for the server to refuse.
+fn add(body: &mut Value, section: &str, key: &str, value: &Value) {
+    let Some(members) = body.as_object_mut().map(|body| body.entry(section).or_insert(Value::Null)) else {
+        return;
+    };
+    if members.is_null() {
+        *members = Map::new().into();
+    }
+    if let Some(members) = members.as_object_mut() {
+        members.entry(key).or_insert_with(|| value.clone());
+    }
+}
+
+/// Returns the body of the plain PUT that has the effect of `update` on the resource `existing`, which is null if there is none.
+pub fn merge(kind: Kind, existing: &Value, update: &Value) -> Value {
+    let mut body = update.clone();
+    let removes_bmc = kind == Kind::Host && update["spec"].get("bmcUrl").is_some_and(Value::is_null);
+    for (section, key, value) in settings(kind, existing) {
+        let is_superseded = alternatives(kind, key).iter().any(|other| is_chosen(&update["spec"][*other]));
+        if !(is_superseded || removes_bmc && key.starts_with("bmc")) {
+            add(&mut body, section, key, value);
+        }
+    }
+    for (section, key, _) in settings(kind, update).filter(|(.., value)| value.is_null()) {
+        body[section].as_object_mut().and_then(|members| members.remove(key));
+    }
+    body
+}
+
+/// Returns whether a field selects something. `false` and an empty list only clear that field.
+fn is_chosen(value: &Value) -> bool {
+    !(value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty))
+}
+
+/// Makes `update` clear the settings that it lacks and that `before` has, for a caller who derived it from `before`.
+pub fn clear_removed(kind: Kind, before: &Value, update: &mut Value) {
+    settings(kind, before).for_each(|(section, key, _)| add(update, section, key, &Value::Null));
+}
+
+/// Omits the settings that have not changed since `before`, so that `update` undoes no change that was made in the meantime.
+pub fn omit_unchanged(kind: Kind, before: &Value, update: &mut Value) {
+    for (section, key, value) in
+        settings(kind, before).filter(|(_, key, _)| alternatives(kind, key).is_empty())
+    {
+        if update[section].get(key) == Some(value) {
+            update[section].as_object_mut().and_then(|members| members.remove(key));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_rempart_settings_are_kept() {
+        let notes = json!({"rempart.later": "x", "rempart.cleared": "x", "own": "x"});
+        let existing =
+            json!({"labels": notes, "annotations": notes, "extensions": notes, "spec": {"sshKeys": ["k"]}});
+        let update = json!({"extensions": {"rempart.cleared": null}, "annotations": {"rempart.cleared": "y"}, "spec": {}});
+        let expected = json!({"extensions": {"rempart.later": "x"}, "annotations": {"rempart.cleared": "y", "rempart.later": "x"}, "spec": {}});
+        assert_eq!(merge(Kind::Instance, &existing, &update), expected);
+    }
+
+    #[test]
+    fn related_fields_change_together() {
+        let schedule = json!({"instanceRefs": ["a"], "keep": 9});
+        let host = json!({"zone": "a", "cordoned": true, "bmcUrl": "u", "bmcUsername": "n"});
+        for (kind, existing, update, expected) in [
+            (
+                Kind::BackupSchedule,
+                &schedule,
+                json!({"allInstances": true}),
+                json!({"allInstances": true, "keep": 9}),
+            ),
+            (
+                Kind::BackupSchedule,
+                &schedule,
+                json!({"allInstances": false, "keep": null}),
+                json!({"allInstances": false, "instanceRefs": ["a"]}),
+            ),
+            (Kind::Host, &host, json!({"zone": "a"}), host.clone()),
+            (Kind::Host, &host, json!({"bmcUrl": null}), json!({"cordoned": true})),
+            (Kind::Host, &host, json!("malformed"), json!("malformed")),
+            (Kind::ServiceAccount, &json!({"keys": ["k"]}), json!({}), json!({})),
+        ] {
+            assert_eq!(
+                merge(kind, &json!({"spec": existing}), &json!({"spec": update}))["spec"],
+                expected,
+                "{update}"
+            );
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Leaves the Rempart settings alone that a configuration does not change (`rempart_api::settings`).
+//!
+//! Invariant: an apply changes a setting only if its plan showed that change, even if the plan was saved long before.
+
+use rempart_api::client::Client;
+use rempart_api::failover::FAILOVER;
+use rempart_api::workflow::ChangeAction;
+use rempart_api::{Kind, ResourceView, settings};
+use serde_json::Value as Json;
+
+use crate::diagnostics::{full_name, warning};
+use crate::kinds::Resource;
+use crate::lifecycle::{CREATED_BY, body};
+use crate::plan::{Plan, urn_of};
+use crate::protocol::Diagnostic;
+use crate::value::{Object, Value};
+
+/// Reduces the settings in the PUT body `planned` to those that differ from `prior`. Removed ones become null.
+pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
+    let before = body(resource, prior);
+    settings::clear_removed(resource.kind, &before, &mut planned);
+    settings::omit_unchanged(resource.kind, &before, &mut planned);
+    // The mark has served its purpose once a state records the resource.
+    planned["annotations"][CREATED_BY] = Json::Null;
+    planned
+}
+
+/// Hides a failover priority that was set outside the state `known`, so that no plan removes it.
+pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {
+    let is_managed =
+        matches!(known.get("extensions"), Some(Value::Object(all)) if all.contains_key(FAILOVER));
+    if let Some(extensions) = view.extensions.as_mut().filter(|_| !is_managed && !is_import(known)) {
+        extensions.remove(FAILOVER);
+    }
+}
+
+/// Returns whether `known` is the state of an import, which has only the identity of its resource.
+pub fn is_import(known: &Object) -> bool {
+    known.get("state").and_then(Value::text).is_none()
+}
+
+/// Returns a warning with the backups that the planned change of a schedule releases.
+pub async fn warn_of_released_backups(
+    resource: &Resource,
+    client: &Client,
+    prior: &Object,
+    plan: &Plan,
+) -> Option<Diagnostic> {
+    let is_update =
+        *prior != plan.state && plan.replacing.is_empty() && plan.state.values().all(Value::is_known);
+    let urn = urn_of(resource, prior).filter(|urn| urn.kind() == Kind::BackupSchedule && is_update)?;
+    let preview = client.plan_put(&urn, &body(resource, &plan.state)).await.ok()?;
+    let names: Vec<&str> = preview.resources(ChangeAction::Delete).map(|backup| backup.name()).collect();
+    let detail = format!("Its new retention does not keep: {}.", names.join(", "));
+    (!names.is_empty()).then(|| warning(format!("{} will delete backups", full_name(&urn)), detail))
+}

@@ -1,0 +1,99 @@
+//! The provider and `rempart apply` clear no setting that their user did not mention, and neither does the request that they send.
+
+use rempart_api::failover::FAILOVER;
+use rempart_api::protection::DELETION_PROTECTION;
+use rempart_api::{Kind, Urn};
+use rempart_tests::{instance, stdout_of, tenant_command, volume};
+use serde_json::{Value, json};
+
+use crate::terraform::client::{Fixture, fixture, object};
+
+fn rempart(fixture: &Fixture, line: &str) -> String {
+    stdout_of(&mut tenant_command(&fixture.cluster, fixture.dir.path(), &format!("-w w {line}")))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn saved_plan_changes_only_the_settings_that_it_shows() {
+    let fixture = fixture().await;
+    let _host = fixture.simulated_host().await;
+    let mut provider = fixture.provider().await;
+    provider
+        .create("rempart_block_storage", &object(json!({ "name": "boot", "size_gb": 1, "sku_ref": "le500" })))
+        .await;
+    let config = object(
+        json!({ "name": "db", "sku_ref": "d2xs", "zone": "a", "boot_volume": { "device_ref": "boot" } }),
+    );
+    let state = provider.create("rempart_instance", &config).await;
+    let mut labelled = config.clone();
+    labelled.insert("labels".to_owned(), json!({ "tier": "db" }).into());
+    let (planned, _) = provider.plan("rempart_instance", Some(&state), &labelled).await.expect("a plan");
+    let read = async || json!(fixture.alice.get(&instance("db")).await.expect("it exists"));
+    let mut body = read().await;
+    body["extensions"] = json!({ DELETION_PROTECTION: "on", FAILOVER: "high" });
+    fixture.alice.put(&instance("db"), &body).await.expect("accepted");
+    let state = provider.apply("rempart_instance", Some(&state), Some(planned)).await.0.expect("a state");
+    assert_eq!(
+        (&read().await["labels"]["tier"], &read().await["extensions"]),
+        (&json!("db"), &body["extensions"])
+    );
+
+    // After a refresh, the plan shows that the protection returns to its default.
+    let state = provider.read("rempart_instance", &state).await.expect("a state");
+    let (planned, _) = provider.plan("rempart_instance", Some(&state), &labelled).await.expect("a plan");
+    provider.apply("rempart_instance", Some(&state), Some(planned)).await;
+    assert_eq!(read().await["extensions"], json!({ FAILOVER: "high" }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn applied_file_clears_a_setting_only_on_request() {
+    let fixture = fixture().await;
+    rempart(&fixture, "backup-schedule set nightly --all-instances --keep 30 --keep-daily 7 --quiesce");
+    let apply = |document: &Value, options: &str| {
+        std::fs::write(fixture.dir.path().join("file.json"), document.to_string()).expect("written");
+        let applied = rempart(&fixture, &format!("apply -f file.json -o json {options}"));
+        serde_json::from_str::<Value>(&applied).expect("JSON")[0].take()
+    };
+    let file = |spec| json!({ "metadata": { "kind": "backup-schedule", "name": "nightly" }, "spec": spec });
+    assert_eq!(apply(&file(json!({})), "--dry-run")["action"], "none");
+    let kept = json!({ "allInstances": true, "everyHours": 6, "keep": 30, "keepDaily": 7 });
+    assert_eq!(apply(&file(json!({ "everyHours": 6, "quiesce": false })), "")["spec"], kept);
+    let mut copy = apply(&file(json!({ "keepDaily": null })), "--atomic");
+    assert_eq!(copy["spec"], json!({ "allInstances": true, "everyHours": 6, "keep": 30 }));
+    copy["spec"] = json!({ "keep": 30 });
+    assert_eq!(apply(&copy, "")["spec"], json!({ "everyHours": 24, "keep": 30 }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_updates_keep_each_others_settings() {
+    let fixture = fixture().await;
+    let spec = json!({ "sizeGB": 1, "skuRef": "le500" });
+    fixture.alice.create(&volume("data"), &json!({ "spec": spec })).await.expect("created");
+    let mut updates = tokio::task::JoinSet::new();
+    for number in 0..12 {
+        let alice = fixture.alice.clone();
+        let body = json!({ "keepOmitted": true, "annotations": { format!("rempart.later/{number}"): "x" }, "spec": spec });
+        updates.spawn(async move { alice.put(&volume("data"), &body).await.expect("accepted") });
+    }
+    updates.join_all().await;
+    let annotations = fixture.alice.get(&volume("data")).await.expect("it exists").annotations;
+    assert_eq!(annotations.unwrap_or_default().len(), 12);
+    let (_, replaced) = fixture.alice.put(&volume("data"), &json!({ "spec": spec })).await.expect("accepted");
+    assert_eq!(replaced.annotations, None, "a plain PUT replaces");
+
+    let put_host = async |spec: Value| {
+        let body = json!({ "keepOmitted": true, "spec": spec });
+        fixture.operator.put(&Urn::global(Kind::Host, "h"), &body).await.map(|(_, view)| view.spec)
+    };
+    put_host(json!({ "zone": "a", "bmcUrl": "https://127.0.0.1:1", "bmcUsername": "u", "bmcPassword": "p" }))
+        .await
+        .expect("accepted");
+    assert_eq!(
+        put_host(json!({ "zone": "a", "cordoned": true })).await.expect("accepted")["bmcUsername"],
+        "u"
+    );
+    put_host(json!({ "zone": "a", "bmcUrl": "https://127.0.0.1:2" }))
+        .await
+        .expect_err("the password does not follow the URL");
+    let without_bmc = put_host(json!({ "zone": "a", "bmcUrl": null })).await.expect("accepted");
+    assert!(without_bmc["cordoned"] == true && without_bmc["bmcUsername"].is_null(), "{without_bmc}");
+}
