@@ -210,6 +210,9 @@ fn restore(arguments: RestoreArgs) -> anyhow::Result<()> {
         print_line(&format!("image file to copy to {}: {name}", data_dir.join("blobs").display()))?;
     }
     if check {
+        if !missing.is_empty() && !data_dir.join("blobs").is_dir() {
+            print_line("the restore creates that directory; to copy the files earlier, create it yourself")?;
+        }
         return print_line(
             "the backup is intact and can be restored with these options; nothing was written",
         );

@@ -9,6 +9,7 @@ mod host;
 mod locked;
 mod migration;
 mod network;
+mod overlap;
 mod snapshot;
 mod waiting;
 
@@ -16,6 +17,7 @@ use rempart_api::compute::PowerState;
 use rempart_api::{Phase, Timestamp};
 use uuid::Uuid;
 
+pub(crate) use self::overlap::explain_overlap;
 use crate::apply::resume_phase;
 use crate::kinds::Spec;
 use crate::object::{Detail, Failure, ImageDetail, InstanceDetail, Object, OffCause};
@@ -50,7 +52,8 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .or_else(explain_dangling)
-        .or_else(|| network::explain(state, object));
+        .or_else(|| network::explain(state, object))
+        .or_else(|| explain_overlap(state, object));
     match overdue(state, object) {
         Some(overdue) => Some(deadline::explain(object, overdue, why)),
         None => why,

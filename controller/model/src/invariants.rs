@@ -183,7 +183,7 @@ impl State {
         for target in self.strong_targets(object) {
             let target = self.objects.get(&target).unwrap_or_else(|| panic!("{urn} dangles: {target}"));
             assert!(
-                !target.is_deleting() || object.is_deleting(),
+                !target.is_deleting() || !self.prevents_deletion(object),
                 "{urn} references an object that is being deleted: {}",
                 target.urn
             );

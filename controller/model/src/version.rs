@@ -151,6 +151,12 @@ impl ClusterVersion {
     /// The first in which a PUT can keep the settings that it omits.
     pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which a protected instance keeps its boot volume, whatever the requests.
+    pub const WITH_PROTECTED_BOOT_VOLUMES: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which a volume can be deleted as soon as its backup is stored.
+    pub const WITH_DELETION_AFTER_BACKUP: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

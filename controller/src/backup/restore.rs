@@ -226,7 +226,8 @@ impl VerifiedBackup {
         };
         let state = state.restored(from, incarnation);
         let position = raft::position_of_one(settings.replica_id, &settings.address, state.applied_index());
-        fs::create_dir_all(&settings.data_dir)?;
+        // The operator copies the image files there before the first start.
+        fs::create_dir_all(settings.data_dir.join(BLOBS_DIR))?;
         let store = open(&settings, &head).await?;
         if store.load().await?.mark.is_some() {
             store.close().await;

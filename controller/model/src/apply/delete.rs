@@ -9,6 +9,7 @@ use crate::command::DeleteCommand;
 use crate::object::{Detail, Object, SnapshotState};
 use crate::planted;
 use crate::refusal::Refusal;
+use crate::state::State;
 use crate::version::ClusterVersion;
 
 /// Maximum number of blocking resources named in a refusal.
@@ -18,6 +19,15 @@ pub(crate) const MAX_LISTED: usize = 5;
 pub(crate) fn list_names(mut all: impl Iterator<Item = String>) -> String {
     let some = all.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
     if all.next().is_some() { format!("{some} and others") } else { some }
+}
+
+impl State {
+    /// Returns whether `user` prevents the deletion of the resources that it references. The others only delay their removal: a
+    /// stored backup, for example, until the host has dropped its snapshot.
+    pub(crate) fn prevents_deletion(&self, user: &Object) -> bool {
+        let is_stored = matches!(&user.detail, Detail::Backup(backup) if backup.is_stored());
+        !(user.is_deleting() || is_stored && self.core.version >= ClusterVersion::WITH_DELETION_AFTER_BACKUP)
+    }
 }
 
 impl Tx {
@@ -45,7 +55,7 @@ impl Tx {
                 delete.urn, user.urn
             )).with_code(ErrorCode::NotReleased, []));
         }
-        let users = self.state.referrers(&delete.urn).filter(|user| !user.is_deleting());
+        let users = self.state.referrers(&delete.urn).filter(|user| self.state.prevents_deletion(user));
         let users: Vec<Urn> = users.take(MAX_LISTED + 1).map(|user| user.urn.clone()).collect();
         if !users.is_empty() {
             return Err(Refusal::conflict(format!(

@@ -37,6 +37,22 @@ impl Tx {
         self.delete(delete)
     }
 
+    /// Returns whether `instance` is protected, and that extends to its boot volume.
+    pub(super) fn protects_boot_volume(&self, instance: &Object) -> bool {
+        instance.is_protected() && self.state.core.version >= ClusterVersion::WITH_PROTECTED_BOOT_VOLUMES
+    }
+
+    /// Refuses to give a protected instance another boot volume, after which the old one could be deleted. The stored protection
+    /// counts, because a client that does not know the extension drops it in the same request.
+    pub(super) fn check_boot_volume_stays(&self, updated: &Object) -> Result<(), Refusal> {
+        let Some(stored) = self.state.get(&updated.urn).filter(|stored| self.protects_boot_volume(stored))
+        else {
+            return Ok(());
+        };
+        let boot_volume = |instance| self.state.targets(instance, Kind::BlockStorage).next();
+        if boot_volume(updated) == boot_volume(stored) { Ok(()) } else { stored.check_not_protected() }
+    }
+
     pub(super) fn can_be_protected(&self, kind: Kind) -> bool {
         protection::KINDS.contains(&kind) && self.state.core.version >= ClusterVersion::WITH_WORKFLOWS
     }

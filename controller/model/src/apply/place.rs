@@ -35,6 +35,7 @@ impl Tx {
         new: &InstanceSpec,
         old: &InstanceSpec,
     ) -> Result<Arc<Object>, Refusal> {
+        self.check_boot_volume_stays(&object)?;
         if let Some(pending) = object.pending_boot_volume() {
             let mut volumes = self.state.targets(&object, Kind::BlockStorage);
             if new.boot_volume != old.boot_volume || volumes.any(|volume| volume == *pending) {

@@ -176,6 +176,8 @@ impl Tx {
         }
         let is_ready = !deleting && is_converged(instance);
         let replaced = if is_ready { std::mem::take(&mut instance.replaced) } else { Default::default() };
+        // Protection that was turned on during the rebuild saves the old volumes.
+        let replaced = if self.protects_boot_volume(&object) { Default::default() } else { replaced };
         if !deleting {
             self.transition(&mut object);
         }

@@ -8,11 +8,15 @@ use serde_json::json;
 use super::Planner;
 use super::lookup::{invalid, named, relative, workspace_of};
 use crate::apply::zone_of;
+use crate::cidr_block::CidrBlock;
 use crate::object::InternetAccess;
 use crate::refusal::{Refusal, RefusalClass};
 
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
 pub(super) const NOWHERE: &str = "192.0.2.0/32";
+
+/// The IPv4 block of a network whose request names none.
+const ANY_BLOCK: &str = "0.0.0.0/16";
 
 /// The layout of a new network, which has one subnet for all zones.
 #[derive(Clone)]
@@ -29,7 +33,7 @@ impl NetworkLayout {
     pub(super) fn automatic(network: &Urn) -> NetworkLayout {
         let cidr = |ipv4: &str, ipv6: &str| Cidr { ipv4: Some(ipv4.to_owned()), ipv6: Some(ipv6.to_owned()) };
         NetworkLayout {
-            cidr: cidr("0.0.0.0/16", "::/56"),
+            cidr: cidr(ANY_BLOCK, "::/56"),
             subnet: network.name().to_owned(),
             subnet_cidr: cidr("0.0.0.0/20", "::/64"),
             internet: InternetAccess {
@@ -81,7 +85,7 @@ impl Planner<'_> {
             blocks => json!({ "routes": Vec::from_iter(blocks.iter().map(|block| route(block))) }),
         };
         let parts = [
-            (network, json!({ "cidr": layout.cidr, "skuRef": relative(&sku) })),
+            (network, json!({ "cidr": self.distinct_cidr(network, &layout.cidr), "skuRef": relative(&sku) })),
             (&gateway, json!({ "egressOnly": layout.internet.egress_only.then_some(true) })),
             (&table, routes),
             (&subnet, json!({ "cidr": layout.subnet_cidr, "routeTableRef": relative(&table), "zone": "" })),
@@ -93,6 +97,22 @@ impl Planner<'_> {
             }
         }
         Ok(subnet)
+    }
+
+    /// Replaces [`ANY_BLOCK`] by one that no other network of the workspace uses, so that an instance can join several of them.
+    ///
+    /// `apply` would choose 10.0.0.0/16 each time, and exports and configurations with addresses in that block rely on it.
+    fn distinct_cidr(&self, network: &Urn, cidr: &Cidr) -> Cidr {
+        let used: Vec<CidrBlock> =
+            self.state().collection(&network.with_name("")).flat_map(|other| other.blocks()).collect();
+        if cidr.ipv4.as_deref() != Some(ANY_BLOCK) || used.is_empty() {
+            return cidr.clone();
+        }
+        let is_free = |text: &String| {
+            CidrBlock::parse_any(text).is_ok_and(|block| !used.iter().any(|other| other.overlaps(&block)))
+        };
+        let free = (0..=255).map(|second| format!("10.{second}.0.0/16")).find(is_free);
+        Cidr { ipv4: free.or_else(|| cidr.ipv4.clone()), ..cidr.clone() }
     }
 
     /// Returns the first subnet of `network` that serves `zone`.

@@ -11,6 +11,7 @@ use super::Planner;
 use super::launch::asks_for_nic;
 use super::lookup::{absolute, invalid, named};
 use crate::apply::zone_of;
+use crate::explain::explain_overlap;
 use crate::kinds::Spec;
 use crate::object::Object;
 use crate::ownership;
@@ -41,7 +42,11 @@ impl Planner<'_> {
         self.update_instance(urn, |spec| match &spec.primary_nic_ref {
             None => spec.primary_nic_ref = Some(Box::new(Reference::to_urn(&nic))),
             Some(_) => spec.additional_nic_refs.get_or_insert_default().push(Reference::to_urn(&nic)),
-        })
+        })?;
+        if let Some(overlap) = explain_overlap(self.state(), &*self.existing(urn)?) {
+            self.warn(overlap.tenant);
+        }
+        Ok(())
     }
 
     /// Creates a further NIC. By default it has the security groups of the first, so that it opens nothing new.

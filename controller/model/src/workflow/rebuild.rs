@@ -62,7 +62,8 @@ impl Planner<'_> {
             request,
             request.image.as_ref().map(|_| login_name_of(&image)),
         )?;
-        let delete_old = self.state().snapshots_of(&old.urn).all(|(copy, _)| copy.is_deleting());
+        let delete_old =
+            self.state().snapshots_of(&old.urn).all(|(copy, _)| !self.state().prevents_deletion(copy));
         self.change_offline(
             &instance,
             BatchStep::ReplaceBootVolume { urn: urn.clone(), volume: volume.clone(), delete_old },

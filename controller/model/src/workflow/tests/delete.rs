@@ -117,3 +117,21 @@ fn workspace_takes_its_default_network_but_no_volume() {
     world.converge();
     assert!(world.is_gone(&workspace("w1")));
 }
+
+#[test]
+fn volumes_are_released_as_soon_as_their_backup_is_active() {
+    for workflow in ["delete", "rebuild"] {
+        let (mut world, web) = with_parts();
+        let backup = in_workspace(Kind::Backup, "last");
+        world.created(&backup, json!({"instanceRef": web}));
+        world.converge();
+        assert_eq!(code(world.plan(&web, "delete", json!({}))), Some(ErrorCode::UsedBy));
+        world.back_up(&backup, crate::BackupEvent::Stored(1));
+        world.workflow(&web, workflow, json!({})).unwrap();
+        world.converge();
+        assert!(
+            world.is_gone(&volume("web-boot")) && world.status(&backup)["state"] == "active",
+            "{workflow}"
+        );
+    }
+}

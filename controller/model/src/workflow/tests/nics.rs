@@ -42,3 +42,17 @@ fn moved_address_outlives_both_instances() {
     }
     assert!(!world.is_gone(&public_ip("old")));
 }
+
+#[test]
+fn networks_get_distinct_blocks_and_an_overlap_is_reported() {
+    let mut world = World::for_workflows();
+    world.workflow(&network("first"), "create-network", json!({})).unwrap();
+    let web = world.launched("web", json!({}));
+    world.workflow(&network("third"), "create-network", json!({})).unwrap();
+    world.workflow(&network("same"), "create-network", json!({"cidr": "10.0.0.0/16"})).unwrap();
+    let warnings = ["first", "third", "same"].map(|name| {
+        world.workflow(&web, "attach-nic", json!({"network": {"name": name}})).unwrap().warnings.len()
+    });
+    assert_eq!(warnings, [0, 0, 1]);
+    assert_eq!(world.status(&network("default"))["cidr"]["ipv4"], "10.1.0.0/16");
+}

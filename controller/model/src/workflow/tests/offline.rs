@@ -167,3 +167,27 @@ fn unreachable_host_refuses_a_change_that_could_not_be_withdrawn() {
         assert!(world.plan(&web, name, body).unwrap_err().detail.contains("is unavailable"), "{name}");
     }
 }
+
+#[test]
+fn protected_instance_keeps_its_boot_volume_through_single_requests() {
+    for version in [4, 5] {
+        let mut world = World::for_workflows_at(version);
+        world.created(&volume("old"), volume_spec(1));
+        world.created(&volume("new"), volume_spec(1));
+        world.created(&instance("db"), instance_spec("old"));
+        world.protect(&instance("db"), "on").unwrap();
+        let refusal = world.put(&instance("db"), instance_spec("new")).err().and_then(|refusal| refusal.code);
+        assert_eq!(refusal, (version == 5).then_some(ErrorCode::Protected));
+        assert_eq!(world.delete(&volume("old")).is_err(), version == 5);
+    }
+}
+
+#[test]
+fn protection_during_a_rebuild_saves_the_old_boot_volume() {
+    let mut world = World::for_workflows();
+    let db = world.launched("db", json!({}));
+    world.workflow(&db, "rebuild", json!({})).unwrap();
+    world.protect(&db, "on").unwrap();
+    world.converge();
+    assert_eq!(world.status(&volume("db-boot"))["state"], "active");
+}
