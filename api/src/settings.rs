@@ -10,7 +10,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::{Kind, fields};
+use crate::{Kind, backup, fields, portability, snapshot};
 
 /// Member of a PUT's body: `true` keeps the omitted settings. Older servers ignore it, so check [`CLUSTER_VERSION_HEADER`] first.
 pub const KEEP_OMITTED: &str = "keepOmitted";
@@ -27,6 +27,13 @@ pub const SECTIONS: [&str; 3] = ["annotations", "extensions", "spec"];
 /// Fields of a backup schedule that express one choice. Giving one of them a value replaces them all.
 const ALTERNATIVES: [&[&str]; 2] =
     [&["allInstances", "instanceRefs", "blockStorageRefs"], &["target", "bucketRef"]];
+
+/// Returns whether an extension gives the source or identity with which a resource was created. Backups and exports record those in
+/// their own way, and copy every other extension, including later ones.
+pub fn is_creation_only(extension: &str) -> bool {
+    [snapshot::COPIED_FROM, backup::RESTORED_FROM].contains(&extension)
+        || portability::EXTENSIONS.contains(&extension)
+}
 
 fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
     if section != "spec" {

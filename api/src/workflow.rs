@@ -43,6 +43,10 @@ pub const NETWORK_OWNER_ANNOTATION: &str = "rempart.run.made-for";
 /// Annotation of a restored volume: the image that the original was created from, as `TENANT/NAME`. A rebuild uses it by default.
 pub const ORIGINAL_IMAGE_ANNOTATION: &str = "rempart.original-image";
 
+/// Annotation of a volume that a rebuild or a restore in place created: the names of its predecessors, the first one first, separated
+/// by commas.
+pub const REPLACES_ANNOTATION: &str = "rempart.replaces";
+
 /// A workflow with its request body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "workflow", content = "body", rename_all = "kebab-case")]

@@ -22,9 +22,9 @@ use crate::lifecycle::body;
 use crate::plan::{Plan, urn_of};
 use crate::protocol::Diagnostic;
 use crate::protocol::diagnostic::Severity;
-use crate::resize;
 use crate::schema::Presence;
 use crate::value::{Object, Value};
+use crate::{resize, restored};
 
 /// The dry-run state of everything that this process has planned.
 #[derive(Debug, Default)]
@@ -122,6 +122,9 @@ impl DryRunner {
             let powers_off = state.get("power_state").and_then(Value::text) == Some("off");
             if *prior == state || !plan.replacing.is_empty() || powers_off {
                 return None;
+            }
+            if restored::is_restored(prior) {
+                state.remove(restored::SOURCE_IMAGE);
             }
         } else if planned.existing.contains(urn) {
             // This is the replacement of an existing resource.

@@ -32,6 +32,7 @@ pub mod provider;
 pub mod reference;
 pub mod replacement;
 pub mod resize;
+pub mod restored;
 pub mod run;
 pub mod schema;
 pub mod serving;

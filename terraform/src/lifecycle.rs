@@ -28,7 +28,7 @@ use crate::run::Run;
 use crate::schema::{Attribute, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
-use crate::{hosts, protection, settings, ssh_keys};
+use crate::{hosts, protection, restored, settings, ssh_keys};
 
 /// Default timeout of every wait; `timeouts` overrides it.
 const TIMEOUT: Duration = Duration::from_secs(20 * 60);
@@ -75,6 +75,7 @@ impl Lifecycle<'_> {
             Ok(view) if is_recreated(known, &view) => (None, vec![recreated(&urn)]),
             Ok(mut view) => {
                 settings::hide_unmanaged(known, &mut view);
+                restored::add_source_image(known, &mut view);
                 let mut found = self.to_state(known, &urn, &view);
                 for secret in secrets(self.resource).filter(|_| is_untraced) {
                     found.insert(secret.name.clone(), Value::Null);

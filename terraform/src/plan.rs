@@ -16,7 +16,7 @@ use crate::protocol::{AttributePath, Diagnostic};
 use crate::schema::{Attribute, Mutability, Presence, Type};
 use crate::session::Session;
 use crate::value::{Object, Value};
-use crate::{first_boot, ssh_keys};
+use crate::{first_boot, restored, ssh_keys};
 
 /// The plan for one resource.
 #[derive(Debug, Default, PartialEq)]
@@ -74,6 +74,11 @@ pub fn plan(
                 _ => Value::Unknown,
             },
             (Presence::Defaulted, Value::Null) => omitted_value(&attribute, before, config, prior.is_none()),
+            (_, specified)
+                if attribute.has_two_nothings() && restored::adds_only_provenance(before, &specified) =>
+            {
+                before.clone()
+            }
             (_, Value::Null) if attribute.has_two_nothings() && before.is_empty() => before.clone(),
             (_, specified)
                 if *before != Value::Null
@@ -86,8 +91,10 @@ pub fn plan(
             (_, specified) => specified,
         };
         let differs = prior.is_some() && !is_same(&attribute.kind, before, &value, &from);
-        if differs && attribute.is_immutable() && !(name == "cidr" && is_assigned_cidr(prior, &value, &from))
-        {
+        let is_harmless = name == "cidr" && is_assigned_cidr(prior, &value, &from)
+            || name == restored::SOURCE_IMAGE
+                && prior.is_some_and(|prior| restored::relabels_source(prior, &value));
+        if differs && attribute.is_immutable() && !is_harmless {
             replacing.push(path(&[name]));
         }
         faults.extend(validate_change(&attribute, before, &value));

@@ -112,6 +112,9 @@ impl Provider {
         self.note_holder(resource, prior, Some(&plan.state));
         let mut warnings = Vec::new();
         if let (Some(prior), Some(client)) = (prior, &session.client) {
+            crate::restored::check_volumes(resource, client, prior, &plan.state)
+                .await
+                .map_err(|fault| vec![fault])?;
             warnings = resize::check(resource, client, prior, &mut plan).await?;
             warnings.extend(crate::settings::warn_of_released_backups(resource, client, prior, &plan).await);
         }

@@ -13,11 +13,15 @@ use crate::kinds::Resource;
 use crate::lifecycle::{CREATED_BY, body};
 use crate::plan::{Plan, urn_of};
 use crate::protocol::Diagnostic;
+use crate::restored::is_provenance;
 use crate::value::{Object, Value};
 
 /// Reduces the settings in the PUT body `planned` to those that differ from `prior`. Removed ones become null.
 pub fn changes(resource: &Resource, prior: &Object, mut planned: Json) -> Json {
-    let before = body(resource, prior);
+    let mut before = body(resource, prior);
+    for section in ["annotations", "extensions"] {
+        before[section].as_object_mut().into_iter().for_each(|all| all.retain(|key, _| !is_provenance(key)));
+    }
     settings::clear_removed(resource.kind, &before, &mut planned);
     settings::omit_unchanged(resource.kind, &before, &mut planned);
     // The mark has served its purpose once a state records the resource.

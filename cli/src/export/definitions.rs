@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, portability};
+use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, settings};
 use serde_json::{Map, Value, json};
 
 use super::manifest::Manifest;
@@ -14,9 +14,6 @@ use crate::failure::{Exit, Failure, Result};
 use crate::kinds::plural;
 use crate::output::yaml_text;
 use crate::session::{Session, full_name};
-
-/// Extensions that name a volume's source. They are dropped, because the export contains the data.
-const ORIGINS: [&str; 2] = [rempart_api::snapshot::COPIED_FROM, rempart_api::backup::RESTORED_FROM];
 
 /// Returns all resources of a workspace, in creation order.
 pub(super) async fn of_workspace(
@@ -118,9 +115,8 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
     }
     let mut document = json!({ "metadata": metadata, "spec": relative(&view.spec, urn) });
     let non_empty = |all: &Option<rempart_api::StringMap>| {
-        // The manifest has the present identity, which may differ from the one that the resource was created with.
-        let is_kept = |key: &str| !ORIGINS.contains(&key) && !portability::EXTENSIONS.contains(&key);
-        let all = all.iter().flatten().filter(|(key, _)| is_kept(key));
+        // The export has a volume's data instead of its source, and the manifest has the present identity.
+        let all = all.iter().flatten().filter(|(key, _)| !settings::is_creation_only(key));
         let all: Map<String, Value> = all.map(|(key, value)| (key.to_string(), json!(value))).collect();
         (!all.is_empty()).then_some(Value::Object(all))
     };

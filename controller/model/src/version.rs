@@ -157,6 +157,9 @@ impl ClusterVersion {
     /// The first in which a volume can be deleted as soon as its backup is stored.
     pub const WITH_DELETION_AFTER_BACKUP: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which a backup saves the extensions and disk buses of its instance.
+    pub const WITH_SAVED_EXTENSIONS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

@@ -72,6 +72,10 @@ impl Lifecycle<'_> {
             if urn.kind() == Kind::Instance {
                 body["spec"]["skuRef"] = stored.spec["skuRef"].clone();
             }
+            if urn.kind() == Kind::BlockStorage {
+                // The state of a restored volume has the image of its original, and the server has none.
+                body["spec"]["sourceImageRef"] = stored.spec["sourceImageRef"].clone();
+            }
             let written = self.write(run, timeout(planned, "update"), || self.client.put(&urn, &body)).await;
             written.map_err(|failure| refused("change", failure))?;
         }

@@ -1,10 +1,12 @@
 //! Records an instance's settings for its backup.
 //!
-//! `apply` stores the result, so it can change only with the cluster version.
+//! `apply` stores the result, so it can change only with the cluster version. Extensions are saved without being listed, and
+//! `workflow/tests/round_trip.rs` fails if a new spec field is not restored.
 
 use std::collections::BTreeSet;
 
 use rempart_api::network::SecurityGroupRuleSpec;
+use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::ORIGINAL_IMAGE_ANNOTATION;
 use rempart_api::{Kind, Reference, StringMap, Urn};
 use serde::Serialize;
@@ -15,6 +17,7 @@ use crate::object::{
     Detail, InstanceSettings, InternetAccess, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
 };
 use crate::state::State;
+use crate::version::ClusterVersion;
 
 /// Limit of the rules and metadata in one backup, in bytes of JSON. Every controller keeps them in memory.
 const BUDGET_BYTES: usize = 96 << 10;
@@ -31,15 +34,27 @@ impl Budget {
         self.0 = self.0.checked_sub(serde_json::to_vec(&value).ok()?.len())?;
         Some(value)
     }
-
-    fn metadata(&mut self, object: &Object) -> SavedMetadata {
-        let mut save = |map: &StringMap| self.spend(map.clone()).unwrap_or_default();
-        let (labels, annotations) = (save(&object.labels), save(&object.annotations));
-        SavedMetadata { labels, annotations, protected: object.is_protected() }
-    }
 }
 
 impl State {
+    fn saved_metadata(&self, object: &Object, budget: &mut Budget) -> SavedMetadata {
+        let mut save = |map: &StringMap| budget.spend(map.clone()).unwrap_or_default();
+        SavedMetadata {
+            labels: save(&object.labels),
+            annotations: save(&object.annotations),
+            ..self.saved_extensions(object)
+        }
+    }
+
+    /// Saves the extensions outside the budget, because `apply` accepts only known ones with short values.
+    fn saved_extensions(&self, object: &Object) -> SavedMetadata {
+        let mut extensions = (*object.extensions).clone();
+        extensions.retain(|key, _| {
+            self.core.version >= ClusterVersion::WITH_SAVED_EXTENSIONS && !is_creation_only(key)
+        });
+        SavedMetadata { protected: object.is_protected(), extensions, ..SavedMetadata::default() }
+    }
+
     pub(crate) fn instance_settings(&self, instance: &Object) -> Option<InstanceSettings> {
         let (Spec::Instance(spec), Detail::Instance(detail)) = (&instance.spec, &instance.detail) else {
             return None;
@@ -54,13 +69,15 @@ impl State {
             uid: group.uid,
             rules: budget.spend(self.flattened_rules(group)),
         });
+        let buses = || {
+            std::iter::once(&spec.boot_volume).chain(spec.data_volumes.iter().flatten()).map(|disk| disk.bus)
+        };
+        let saves_buses =
+            self.core.version >= ClusterVersion::WITH_SAVED_EXTENSIONS && buses().any(|bus| bus.is_some());
         Some(InstanceSettings {
             groups: groups.collect(),
-            metadata: SavedMetadata {
-                labels,
-                annotations: StringMap::new(),
-                protected: instance.is_protected(),
-            },
+            metadata: SavedMetadata { labels, ..self.saved_extensions(instance) },
+            buses: if saves_buses { buses().collect() } else { Vec::new() },
             zone: spec.zone.to_string(),
             instance_id: detail.instance_id(instance.uid),
             anti_affinity_group: spec.anti_affinity_group.clone(),
@@ -74,7 +91,7 @@ impl State {
     }
 
     fn saved_volume(&self, volume: &Object, budget: &mut Budget) -> SavedMetadata {
-        let mut saved = budget.metadata(volume);
+        let mut saved = self.saved_metadata(volume, budget);
         if let Some(image) = self.targets(volume, Kind::Image).next() {
             saved
                 .annotations
@@ -90,14 +107,14 @@ impl State {
             let Detail::PublicIp(detail) = &public.detail else { return None };
             Some(SavedPublicIp {
                 name: public.urn.name().to_owned(),
-                metadata: budget.metadata(public),
+                metadata: self.saved_metadata(public, budget),
                 address: detail.address,
             })
         });
         let public_ips = public_ips.collect();
         Some(SavedNic {
             urn: nic.urn.clone(),
-            metadata: budget.metadata(nic),
+            metadata: self.saved_metadata(nic, budget),
             subnet: detail.subnet.clone(),
             network_cidr: effective_cidrs(&network.spec, &network.detail).cidr,
             subnet_cidr: effective_cidrs(&subnet.spec, &subnet.detail).cidr,

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use rempart_api::compute::VolumeBus;
 use rempart_api::network::{Cidr, SecurityGroupRuleSpec};
 use rempart_api::{Reference, StringMap, Urn};
 use serde::{Deserialize, Serialize};
@@ -33,9 +34,12 @@ pub struct InstanceSettings {
     /// The security groups of the instance and its NICs, as far as they fit the size limit.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub groups: Vec<SavedGroup>,
+    /// The bus of each disk, if the spec names any. Empty before cluster version 5.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub buses: Vec<Option<VolumeBus>>,
 }
 
-/// A resource's labels, annotations and deletion protection.
+/// A resource's labels, annotations and extensions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SavedMetadata {
@@ -48,6 +52,9 @@ pub struct SavedMetadata {
     /// Whether deletion protection was on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
+    /// The extensions, without those of its source and identity. Empty before cluster version 5.
+    #[serde(skip_serializing_if = "StringMap::is_empty")]
+    pub extensions: StringMap,
 }
 
 /// A NIC and its network configuration.

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use rempart_api::workflow::{ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, Rebuild, Resize};
+use rempart_api::settings::is_creation_only;
+use rempart_api::workflow::{
+    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize,
+};
 use rempart_api::{Kind, Reference, Urn, login};
 
 use super::Planner;
@@ -15,6 +18,9 @@ use crate::object::{Detail, Object};
 use crate::permissions::VerbSet;
 use crate::placement;
 use crate::refusal::Refusal;
+
+/// Number of names that always fit into an annotation.
+const MAX_PREDECESSORS: usize = 7;
 
 impl Planner<'_> {
     pub(super) fn resize(&mut self, urn: &Urn, request: &Resize) -> Result<(), Refusal> {
@@ -113,6 +119,25 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// Returns the command that creates `urn` with the spec and settings of the volume `old`, which it is going to replace.
+    pub(super) fn successor_of(&self, old: &Object, urn: &Urn) -> PutCommand {
+        let mut put = PutCommand {
+            labels: (*old.labels).clone(),
+            annotations: (*old.annotations).clone(),
+            extensions: (*old.extensions).clone(),
+            ..self.put_spec(urn, old.spec.clone())
+        };
+        put.extensions.retain(|key, _| !is_creation_only(key));
+        let earlier = old.annotations.get(REPLACES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
+        let mut names: Vec<&str> =
+            earlier.filter(|name| rempart_api::check_name(name).is_ok()).take(MAX_PREDECESSORS - 1).collect();
+        if !names.contains(&old.urn.name()) {
+            names.push(old.urn.name());
+        }
+        put.annotations.insert(REPLACES_ANNOTATION.to_owned(), names.join(","));
+        put
+    }
+
     /// Creates a volume like `old` from `image`, and checks that the instance can boot it.
     fn create_boot_volume(
         &mut self,
@@ -122,11 +147,7 @@ impl Planner<'_> {
     ) -> Result<Urn, Refusal> {
         let name = format!("{}-boot", instance.urn.name());
         let urn = self.free_name(&instance.urn.sibling(Kind::BlockStorage, &name));
-        let mut put = PutCommand {
-            labels: (*old.labels).clone(),
-            annotations: (*old.annotations).clone(),
-            ..self.put_spec(&urn, old.spec.clone())
-        };
+        let mut put = self.successor_of(old, &urn);
         put.annotations.remove(ORIGINAL_IMAGE_ANNOTATION);
         if let Spec::BlockStorage(spec) = &mut put.spec {
             let spec = Arc::make_mut(spec);

@@ -24,6 +24,7 @@ use groups::RestoredGroups;
 fn apply_metadata(put: &mut PutCommand, saved: &SavedMetadata) {
     put.labels.clone_from(&saved.labels);
     put.annotations.extend(saved.annotations.clone());
+    put.extensions.extend(saved.extensions.clone());
     if saved.protected {
         protect(put);
     }
@@ -51,7 +52,12 @@ impl Planner<'_> {
         let mut volumes = Vec::new();
         let copies =
             CopySource::of_backup(&backup.urn, detail, instance).copies(self, instance, sku.as_ref())?;
-        for (position, mut put) in copies.into_iter().enumerate() {
+        for (position, (mut put, disk)) in copies.into_iter().zip(detail.disks()).enumerate() {
+            // Configurations and schedules know the volumes of the same instance by their original names.
+            let original_urn = put.urn.with_name(disk.volume.name());
+            if instance.name() == original.name && self.state().get(&original_urn).is_none() {
+                put.urn = original_urn;
+            }
             // The volumes of the original may still exist.
             put.urn = self.free_name(&put.urn);
             settings
@@ -65,6 +71,13 @@ impl Planner<'_> {
             settings.map(|settings| settings.zone.clone()).filter(|zone| self.state().zones().contains(zone));
         let zone = request.zone.clone().or(original_zone).unwrap_or_else(|| self.default_zone(&[]));
         let mut spec = spec_with_volumes(&volumes);
+        for (position, bus) in
+            settings.iter().flat_map(|settings| &settings.buses).take(volumes.len()).enumerate()
+        {
+            let disk =
+                if position == 0 { &mut spec["bootVolume"] } else { &mut spec["dataVolumes"][position - 1] };
+            disk["type"] = json!(bus);
+        }
         spec["skuRef"] = match &request.sku {
             Some(name) => relative(&self.sku(instance, Kind::InstanceSku, "/sku", Some(name))?),
             None => json!(original.sku_ref),

@@ -5,6 +5,7 @@ mod nics;
 mod offline;
 mod owners;
 mod restore;
+mod round_trip;
 
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::{Value, json};
