@@ -2,20 +2,22 @@
 
 use rempart_api::backup::{BackedUpVolume, BackupStatus, RESTORED_FROM};
 use rempart_api::compute::PowerState;
-use rempart_api::workflow::{self as api, Workflow};
+use rempart_api::workflow::{self as api, ChangeAction, Workflow};
 use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
-use crate::args::WaitOptions;
+use crate::args::{Consent, WaitOptions};
 use crate::argument;
 use crate::failure::{Exit, Failure, Result};
 use crate::import::is_same_sku;
 use crate::launch::NetworkOptions;
 use crate::output::{self, Format};
+use crate::resize::{restarts, wait_for_change};
 use crate::session::{Session, full_name, referred};
 use crate::snapshot::source;
+use crate::terminal::confirm;
 use crate::wait::{self, Goal};
-use crate::workflow::{self, DryRunOption, name_beside};
+use crate::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
 
 /// Subcommands of `backup`.
 #[derive(Debug, clap::Subcommand)]
@@ -28,15 +30,19 @@ Examples: rempart backup create monday --instance db-1
 All volumes are captured at the same moment. Without --quiesce the backup is crash-consistent. Unlike a
 snapshot, it survives the loss of the volumes and their host.")]
     Create(Create),
-    /// Restore a backup to a new instance or volume
+    /// Restore a backup to a new instance or volume, or roll its instance back
     #[command(after_help = "\
 Examples: rempart backup restore monday db-2
           rempart backup restore monday db-1 --to-workspace drill --start
           rempart backup restore monday old-data --volume db-1-data
+          rempart backup restore monday db-1 --in-place --dry-run
 
 A restored instance has the original's settings and security groups, and its addresses if they are free. It is
 powered off unless you pass --start, which waits until it is on. A restored volume is populated when an instance
-first uses it.")]
+first uses it.
+
+With --in-place, the instance keeps its settings and addresses, and gets new volumes with the backup's data. A
+running guest is shut down and started again. The old volumes are deleted once the new ones are ready.")]
     Restore(Restore),
 }
 
@@ -74,7 +80,7 @@ pub(crate) struct Restore {
     /// Name of the backup
     #[arg(value_parser = argument::name)]
     name: String,
-    /// Name of the new instance or volume
+    /// Name of the new instance or volume; with --in-place, of the existing instance
     #[arg(value_name = "NEW", value_parser = argument::target)]
     to: String,
     /// Restore only this volume from an instance backup
@@ -98,6 +104,14 @@ pub(crate) struct Restore {
     /// Start the new instance
     #[arg(long, conflicts_with = "volume")]
     start: bool,
+    /// Roll the existing instance back; its changes since the backup are lost
+    #[arg(long, conflicts_with_all = ["volume", "size", "sku", "volume_sku", "zone"])]
+    in_place: bool,
+    /// With --in-place, keep the replaced volumes instead of deleting them
+    #[arg(long, requires = "in_place")]
+    keep_volumes: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     network: NetworkOptions,
     #[command(flatten)]
@@ -156,6 +170,7 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
         ("--public-ip or --security-group", restore.network.need_nic()),
         ("--to-workspace", restore.to_workspace.is_some()),
         ("--zone", restore.zone.is_some()),
+        ("--in-place", restore.in_place),
         ("--start", restore.start),
         ("--dry-run", restore.dry_run.dry_run),
     ];
@@ -214,9 +229,14 @@ async fn restore_instance(
     request.zone = restore.zone.clone();
     request.network = restore.network.request(session, &to)?;
     request.start = restore.start;
+    (request.in_place, request.keep_volumes) = (restore.in_place, restore.keep_volumes);
     let request = Workflow::Restore(Box::new(request));
     if restore.dry_run.dry_run {
         return workflow::print_plan(session, format, &workflow::plan(session, &to, &request).await?);
+    }
+    if restore.in_place {
+        roll_back(session, backup, PendingWorkflow::plan(session, &to, request).await?, restore).await?;
+        return show(session, format, Kind::Instance, &session.get(&to).await?);
     }
     workflow::execute(session, &to, &request).await?;
     let name = full_name(&to);
@@ -231,6 +251,36 @@ async fn restore_instance(
         session.screen.note(&format!("{name} is restored and running."));
     }
     show(session, format, Kind::Instance, &session.get(&to).await?)
+}
+
+/// Asks for confirmation of a restore in place, carries it out, and waits for it.
+async fn roll_back(
+    session: &Session<'_>,
+    backup: &Urn,
+    pending: PendingWorkflow,
+    restore: &Restore,
+) -> Result<()> {
+    let (instance, WaitOptions { no_wait, timeout }) = (pending.urn(), restore.wait_options);
+    pending.note_caveats(session);
+    for old in pending.plan.resources(ChangeAction::Delete) {
+        session
+            .screen
+            .note(&format!("{} will be deleted, with all changes since the backup.", full_name(old)));
+    }
+    let restart =
+        if restarts(&pending.plan) { "The guest will be shut down and started again. " } else { "" };
+    let question = format!("{restart}Roll {} back to backup {:?}?", full_name(instance), backup.name());
+    confirm(session.screen, restore.consent.yes, &question).await?;
+    let plan = pending.execute(session, restore.consent, timeout).await?;
+    if !no_wait {
+        wait_for_change(session, instance, "restore", &plan, timeout).await?;
+    }
+    session.screen.note(&format!(
+        "{} is {}restored.",
+        full_name(instance),
+        if no_wait { "being " } else { "" }
+    ));
+    Ok(())
 }
 
 /// Creates a volume from a backup, optionally with another size or storage SKU. Accepts a matching volume.

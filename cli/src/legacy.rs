@@ -51,6 +51,10 @@ pub(crate) async fn run(
         Workflow::Delete(delete) => runner.delete(urn, delete).await,
         Workflow::Resize(resize) => runner.resize(urn, resize).await,
         Workflow::Rebuild(rebuild) => runner.rebuild(urn, rebuild).await,
+        Workflow::Restore(restore) if restore.in_place => {
+            Err(Failure::new(Exit::Refused, "--in-place needs cluster version 5")
+                .next("Restore the backup as a new instance until the operator has upgraded all controllers"))
+        }
         Workflow::Launch(_) | Workflow::Restore(_) | Workflow::CreateNetwork(_) if *mode == Mode::DryRun => {
             Err(unsupported("--dry-run"))
         }

@@ -143,6 +143,13 @@ pub struct Restore {
     /// Starts the instance.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub start: bool,
+    /// Rolls the existing instance back: its volumes are replaced by those of the backup, and its other settings stay. A running guest
+    /// is shut down and started again. Requires cluster version 5.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub in_place: bool,
+    /// With `inPlace`: keeps the replaced volumes instead of deleting them.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub keep_volumes: bool,
 }
 
 /// Request body of `resize`.

@@ -116,7 +116,7 @@ impl State {
         let attached =
             disks.filter(|uid| !instance.awaited_volumes().contains(uid)).filter_map(|uid| self.by_uid(uid));
         attached
-            .chain(subject.pending_boot_volume().and_then(|urn| self.get(urn)))
+            .chain(subject.pending_volumes().filter_map(|urn| self.get(urn)))
             .map(|volume| &**volume)
             .collect()
     }

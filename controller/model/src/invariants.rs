@@ -299,7 +299,8 @@ impl State {
             .strong_targets(object)
             .iter()
             .filter(|target| {
-                target.kind() == Kind::BlockStorage && object.pending_boot_volume() != Some(target)
+                target.kind() == Kind::BlockStorage
+                    && object.pending_volumes().all(|pending| pending != *target)
             })
             .filter_map(|volume| self.objects.get(volume).map(|volume| volume.uid))
             .collect();

@@ -94,8 +94,9 @@ pub use object::{
     VolumeBackups, VolumeDetail,
 };
 pub use object::{
-    BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange, PendingSize,
-    SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, TargetDetail,
+    BackupGeneration, InstanceSettings, InternetAccess, Owner, PendingBootVolume, PendingChange,
+    PendingDataVolume, PendingSize, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
+    TargetDetail,
 };
 pub use object::{BlocklistEntry, Fence, FenceObstacle};
 pub use occupancy::Allocation;

@@ -33,7 +33,7 @@ pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
-    PendingChange, PendingSize,
+    PendingChange, PendingDataVolume, PendingSize,
 };
 pub use layout::{Layout, ReadError};
 pub use migration::{
@@ -198,9 +198,12 @@ impl Object {
         }
     }
 
-    /// Returns the volume that replaces this instance's boot volume once the guest has stopped.
-    pub(crate) fn pending_boot_volume(&self) -> Option<&Urn> {
-        Some(&self.pending_change()?.boot_volume.as_ref()?.volume)
+    /// Returns the volumes that this instance gets once its guest has stopped, the boot volume first.
+    pub(crate) fn pending_volumes(&self) -> impl Iterator<Item = &Urn> {
+        self.pending_change()
+            .into_iter()
+            .flat_map(|change| &change.boot_volume)
+            .flat_map(PendingBootVolume::volumes)
     }
 
     pub(crate) fn is_being_resized(&self) -> bool {

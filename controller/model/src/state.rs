@@ -414,7 +414,7 @@ impl State {
             .filter_map(|link| self.target(object, link).ok())
             .chain(object.detaching_disks().iter().map(|disk| disk.volume.clone()))
             .chain(object.snapshot_volumes().iter().map(|member| member.volume.clone()))
-            .chain(object.pending_boot_volume().cloned())
+            .chain(object.pending_volumes().cloned())
             .collect()
     }
 

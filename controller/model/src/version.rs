@@ -160,6 +160,9 @@ impl ClusterVersion {
     /// The first in which a backup saves the extensions and disk buses of its instance.
     pub const WITH_SAVED_EXTENSIONS: ClusterVersion = ClusterVersion(5);
 
+    /// The first with [`BatchStep::RollBack`].
+    pub const WITH_RESTORES_IN_PLACE: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -214,8 +217,11 @@ impl Command {
             Self::Put(put) => put.spec.since(),
             Self::Create(put) => put.spec.since().max(ClusterVersion::WITH_CREATE),
             Self::Batch(batch) => {
-                let puts = batch.steps.iter().filter_map(BatchStep::put);
-                puts.map(|put| put.spec.since()).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+                let since = |step: &BatchStep| match step {
+                    BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
+                    other => other.put().map(|put| put.spec.since()),
+                };
+                batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }
             Self::Migration(command) => command.since(),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,

@@ -310,6 +310,9 @@ impl Call {
             Call::Unlock { .. } => ClusterVersion::WITH_ENCRYPTION,
             Call::Restore { .. } => ClusterVersion::WITH_SNAPSHOTS,
             Call::SignIn { .. } | Call::CarryOut { .. } => ClusterVersion::WITH_SESSIONS,
+            Call::Workflow { workflow: Workflow::Restore(restore), .. } if restore.in_place => {
+                ClusterVersion::WITH_RESTORES_IN_PLACE
+            }
             Call::Workflow { .. } => ClusterVersion::WITH_WORKFLOWS,
             Call::Batch { writes, .. } => {
                 writes.iter().map(Call::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)

@@ -94,6 +94,34 @@ async fn migrated_instance_is_restored_exported_and_rebuilt() {
     assert!(sums.contains(&checksum_of_records(records)) && sums.matches(" -").count() == 2, "{sums}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn running_guest_is_restored_in_place_on_another_host() {
+    let mut scenario = Scenario::open(Fixture::open().await, "le500", Some("safe")).await;
+    let _backup_dir = create_backup_target(&scenario.fixture.operator, "main").await;
+    scenario.start_writing();
+    scenario.assert_undisturbed().await;
+    let records = scenario.records;
+    back_up(&scenario.fixture, "before").await;
+    scenario.migrate(json!({})).await;
+    rempart(&scenario.fixture, "volume grow data 2 --timeout 120");
+
+    rempart(&scenario.fixture, &format!("backup restore before {NAME} --in-place --yes --timeout 120"));
+    scenario.records = records;
+    scenario.reconnect().await;
+    let further = scenario.connection().run(&checksum_command(records + 1));
+    assert!(!further.contains(&checksum_of_records(records + 1)), "the guest has later records");
+    assert!(
+        scenario.connection().run("echo $(cat /sys/block/vd*/size)").contains("4194304"),
+        "the volume has shrunk"
+    );
+    until("the old volumes to be gone", WAIT_TIMEOUT, || {
+        !rempart(&scenario.fixture, "list volumes").contains("deleting")
+    })
+    .await;
+    back_up(&scenario.fixture, "after").await;
+    scenario.migrate(json!({})).await;
+}
+
 /// Backs the instance up, and returns the MB that this added to the repository.
 async fn back_up(fixture: &Fixture, name: &str) -> u64 {
     rempart(fixture, &format!("backup create {name} --instance {NAME} --timeout 120"));

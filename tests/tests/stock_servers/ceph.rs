@@ -1,4 +1,5 @@
-//! Moves a guest whose volumes are in Ceph, resets its server, and checks the failover and the server's return. Ceph runs natively.
+//! Moves a guest whose volumes are in Ceph, resets its server, and checks the failover, a restore in place and the server's
+//! return. Ceph runs natively.
 
 use rempart_tests::Ceph;
 
@@ -59,13 +60,13 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run(&is_blocklisted);
     guest.assert_records(records).await;
     servers.log_progress("the guest has restarted on the other server");
+    guest.restore_in_place(records).await;
 
     servers.run("ip link set server-2 master servers");
     servers.wait_for(&host_status(2, ".reachable and .failover == null")).await;
     servers.run(&format!("! {is_blocklisted}"));
     servers.on(2, "! pgrep qemu-system");
     servers.log_progress("the failed server has lifted its fence");
-    guest.restore_snapshot().await;
 }
 
 /// Returns a script that tests the status of a host with a `jq` expression.

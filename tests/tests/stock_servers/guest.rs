@@ -70,6 +70,20 @@ impl Guest<'_> {
         servers.log_progress("the snapshot was restored");
     }
 
+    /// Backs the idle guest up on `server-1`, overwrites a record on each volume, and asserts that a restore in place brings it back.
+    pub(super) async fn restore_in_place(self, records: usize) {
+        let servers = self.servers;
+        servers.on(1, "mkdir /srv/backups");
+        servers.run(
+            "echo '{kind: backup-target, metadata: {name: main}, spec: {place: /srv/backups, sameDisk: true}}' | rempart apply -f -
+             rempart backup create monday --instance web --timeout 900",
+        );
+        servers.run(&in_guest(&format!("n=0; {}", write_command().replace("%512d", "%-512d"))));
+        servers.run("rempart backup restore monday web --in-place --yes --timeout 900");
+        self.assert_records(records).await;
+        servers.log_progress("the backup was restored in place");
+    }
+
     /// Asserts that the guest is intact and confined on `host`, and that migrations have left nothing behind. Returns the
     /// number of its records.
     pub(super) async fn assert_only_on(&self, host: usize) -> usize {

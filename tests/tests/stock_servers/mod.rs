@@ -50,7 +50,11 @@ fn assert_no_denials(servers: &StockServers) {
     for server in SERVERS {
         let journal = servers.on(server, "journalctl --no-pager --quiet _TRANSPORT=kernel _TRANSPORT=audit");
         assert!(journal.contains("apparmor=\"STATUS\""), "the journal has no message of AppArmor");
-        let denials: Vec<_> = journal.lines().filter(|line| line.contains("apparmor=\"DENIED\"")).collect();
+        // Debian's profile denies OpenSSL's configuration to QEMU's Ceph client, which works with the defaults.
+        let is_unexpected = |line: &&str| {
+            line.contains("apparmor=\"DENIED\"") && !line.contains("name=\"/etc/ssl/openssl.cnf\"")
+        };
+        let denials: Vec<_> = journal.lines().filter(is_unexpected).collect();
         assert!(denials.is_empty(), "server-{server}: {denials:#?}");
     }
 }

@@ -12,6 +12,7 @@ mod ownership;
 mod protocol;
 mod released;
 mod replacement;
+mod restored;
 mod settings;
 
 /// `WRITE_DOCS=1 cargo test --workspace --test e2e terraform::the_reference` regenerates the page.

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{BatchCommand, BatchOrigin, BatchStep, Command, InstanceCommand};
-use crate::object::Owner;
+use crate::object::{Owner, PendingBootVolume};
 use crate::planted;
 use crate::refusal::{Refusal, RefusalClass};
 use crate::state::State;
@@ -54,8 +54,12 @@ impl Tx {
                 self.instance_action(&start).map(drop)
             }
             BatchStep::Resize { urn, sku_ref } => self.resize(self.live_instance(urn)?, sku_ref),
-            BatchStep::ReplaceBootVolume { urn, volume, delete_old } => {
-                self.replace_boot_volume(self.live_instance(urn)?, volume, *delete_old)
+            BatchStep::ReplaceBootVolume { urn, volume, delete_old } => self.replace_volumes(
+                self.live_instance(urn)?,
+                PendingBootVolume::new(volume.clone(), *delete_old),
+            ),
+            BatchStep::RollBack { urn, boot_volume } => {
+                self.restore_in_place(self.live_instance(urn)?, boot_volume)
             }
         }
     }

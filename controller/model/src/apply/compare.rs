@@ -373,9 +373,9 @@ impl Tx {
             // A rebuild cannot complete with a new boot volume on another host. That volume stays as an unattached one.
             let is_stranded = self.state.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO
                 && before
-                    .pending_boot_volume()
-                    .and_then(|urn| self.state.get(urn))
-                    .is_some_and(|volume| is_remote(&&**volume));
+                    .pending_volumes()
+                    .filter_map(|urn| self.state.get(urn))
+                    .any(|volume| is_remote(&&**volume));
             instance.pending.iter_mut().filter(|_| is_stranded).for_each(|change| change.boot_volume = None);
             if is_stranded || instance.awaited_volumes() != remote || instance.leaving.len() != detaching {
                 instance.change_awaited(|awaited| awaited.volumes = remote);

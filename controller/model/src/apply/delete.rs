@@ -104,7 +104,7 @@ impl Tx {
         object.status.enter(Phase::Deleting, self.now);
         self.write_and_notify_host(object);
         self.supersede_migration(&delete.urn, "the resource was deleted");
-        if let Some(urn) = old.pending_boot_volume().cloned() {
+        for urn in old.pending_volumes().cloned() {
             // The rebuild is abandoned, and no guest has used its new volume.
             let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
         }

@@ -1,4 +1,4 @@
-//! Changes that need a stopped guest: resize, and the replacement of the boot volume.
+//! Changes that need a stopped guest: resize, and the replacement of volumes by a rebuild or a restore in place.
 //!
 //! ```text
 //!   request ── checks, reserves capacity ──> pending, power off ── host: off ──> changed ──> power on, if it was on
@@ -6,11 +6,11 @@
 //!
 //! Invariants: the request checks and reserves everything that the change needs, so the guest is never stopped for a change that then
 //! fails; until it has stopped, the instance counts with the larger of its two sizes; a start or stop in the meantime only decides
-//! whether it runs afterwards; the old boot volume is deleted only after the host has created the new one.
+//! whether it runs afterwards; old volumes are deleted only after the host has created all new ones.
 
 use std::sync::Arc;
 
-use rempart_api::compute::PowerState;
+use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::migration::MigrationCause;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
@@ -19,9 +19,12 @@ use super::Tx;
 use crate::command::DeleteCommand;
 use crate::explain::is_on;
 use crate::kinds::Spec;
-use crate::object::{Detail, Object, PendingBootVolume, PendingChange, PendingSize};
+use crate::object::{
+    Detail, InstanceDetail, Object, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
+};
 use crate::placement::{self, SpaceRequest};
 use crate::refusal::{FieldError, Refusal};
+use crate::version::ClusterVersion;
 
 impl Tx {
     /// Returns the size of the SKU that an instance is to get.
@@ -85,15 +88,32 @@ impl Tx {
         self.change_offline(object, |change| change.size = Some(size))
     }
 
-    pub(super) fn replace_boot_volume(
+    pub(super) fn restore_in_place(
         &mut self,
         object: Object,
-        volume: &Urn,
-        delete_old: bool,
+        new: &PendingBootVolume,
     ) -> Result<(), Refusal> {
+        if matches!(&object.detail, Detail::Instance(detail) if !detail.leaving.is_empty() || !detail.awaited_volumes().is_empty())
+        {
+            return Err(Refusal::conflict(format!(
+                "a volume of {} is being attached or detached; try again when it is active",
+                object.urn
+            )));
+        }
+        self.replace_volumes(object, new.clone())
+    }
+
+    pub(super) fn replace_volumes(&mut self, object: Object, new: PendingBootVolume) -> Result<(), Refusal> {
         object.check_not_protected()?;
         object.check_not_rebuilding()?;
         object.check_not_migrating()?;
+        self.reserve_volume(&object, &new.volume, true)?;
+        new.data_volumes.iter().try_for_each(|data| self.reserve_volume(&object, &data.volume, false))?;
+        self.change_offline(object, |change| change.boot_volume = Some(new))
+    }
+
+    /// Binds a new volume to the host of the instance `object`.
+    fn reserve_volume(&mut self, object: &Object, volume: &Urn, is_boot: bool) -> Result<(), Refusal> {
         let mut new = (*self.expect(volume)?).clone();
         let is_unused =
             !new.is_deleting() && new.placement().is_none() && self.state.referrers(volume).next().is_none();
@@ -102,17 +122,53 @@ impl Tx {
         };
         if let Some(host) = object.placement().map(|placement| placement.host.clone()) {
             if !self.has_space(&SpaceRequest::of(new.pool(), spec.size_gb), &host)? {
-                return Err(Refusal::conflict(format!(
-                    "not enough free space for a new boot volume of {} GB on the host of {}; delete other volumes or snapshots, \
-                     or try again later",
-                    spec.size_gb, object.urn
-                )));
+                let (size_gb, instance) = (spec.size_gb, &object.urn);
+                return Err(Refusal::conflict(match is_boot {
+                    true => format!(
+                        "not enough free space for a new boot volume of {size_gb} GB on the host of {instance}; delete other volumes or \
+                         snapshots, or try again later"
+                    ),
+                    false => format!(
+                        "not enough free space for the restored volumes beside the present ones on the host of {instance}; restore the \
+                         backup as a new instance instead"
+                    ),
+                }));
             }
             self.assign_volume(&mut new, &host);
             self.write(new);
         }
-        let boot_volume = PendingBootVolume { volume: volume.clone(), delete_old };
-        self.change_offline(object, |change| change.boot_volume = Some(boot_volume))
+        Ok(())
+    }
+
+    /// Relates a PUT that changes the volumes of an instance to its unfinished rebuild or restore.
+    pub(super) fn admit_changed_volumes(
+        &self,
+        object: &mut Object,
+        new: &InstanceSpec,
+        old: &InstanceSpec,
+    ) -> Result<(), Refusal> {
+        let attached: Vec<Urn> = self.state.targets(object, Kind::BlockStorage).collect();
+        // The plan of a restore has matched the serials of all disks.
+        let is_restore = object.pending_volumes().filter_map(|urn| self.state.get(urn)).any(
+            |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.restored_from().is_some()),
+        );
+        if new.boot_volume != old.boot_volume
+            || is_restore && new.data_volumes != old.data_volumes
+            || object.pending_volumes().any(|pending| attached.contains(pending))
+        {
+            object.check_not_rebuilding()?;
+        }
+        // Detaching a volume that cannot be restored makes the instance ready, which must not delete the data that it was to replace.
+        let stored = self
+            .state
+            .get(&object.urn)
+            .filter(|_| self.state.core.version >= ClusterVersion::WITH_RESTORES_IN_PLACE);
+        if let (Some(stored), Detail::Instance(instance)) = (stored, &mut object.detail)
+            && self.state.targets(stored, Kind::BlockStorage).any(|volume| !attached.contains(&volume))
+        {
+            instance.replaced.clear();
+        }
+        Ok(())
     }
 
     /// Records a change, and makes it at once if the guest is off. Otherwise the guest is stopped first.
@@ -136,6 +192,8 @@ impl Tx {
         let old_boot =
             self.state.linked(&object, Kind::BlockStorage).next().map(|old| (old.uid, is_pristine(old)));
         let mut delete_now = None;
+        let attached: Vec<Uuid> =
+            self.state.linked(&object, Kind::BlockStorage).skip(1).map(|volume| volume.uid).collect();
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -151,6 +209,11 @@ impl Tx {
             if let Some((uid, is_pristine)) = old_boot.filter(|_| new.delete_old) {
                 if is_pristine { delete_now = Some(uid) } else { instance.replaced.push(uid) }
             }
+            for data in &new.data_volumes {
+                let position = attached.iter().position(|uid| Some(*uid) == data.replaces);
+                self.switch_data_volume(Arc::make_mut(spec), instance, data, position);
+            }
+            instance.reinitialized = new.guest.map_or(instance.reinitialized, |guest| guest.reinitialized);
             if let Some(host) = instance.work.placement().map(|placement| placement.host.clone()) {
                 self.bind_devices(&mut object, &host)?;
             }
@@ -163,7 +226,31 @@ impl Tx {
         Ok(())
     }
 
-    /// Deletes former boot volumes. One that was protected, attached or snapshotted in the meantime stays.
+    /// Attaches `new` in place of the data volume at `position`, or else after the others.
+    fn switch_data_volume(
+        &self,
+        spec: &mut InstanceSpec,
+        instance: &mut InstanceDetail,
+        new: &PendingDataVolume,
+        position: Option<usize>,
+    ) {
+        let (disks, device_ref) =
+            (spec.data_volumes.get_or_insert_default(), Reference::new(new.volume.resource()));
+        let Some(disk) = position.and_then(|position| disks.get_mut(position)) else {
+            return disks.push(VolumeReference { device_ref, bus: None });
+        };
+        disk.device_ref = device_ref;
+        instance.replaced.extend(new.replaces.filter(|_| new.delete_old));
+        // The new volume takes over the slot, so the guest finds it under the same device name.
+        let mut slots = instance.hardware.iter_mut().flat_map(|hardware| &mut hardware.disks);
+        if let Some((slot, volume)) =
+            slots.find(|disk| Some(disk.volume) == new.replaces).zip(self.state.get(&new.volume))
+        {
+            slot.volume = volume.uid;
+        }
+    }
+
+    /// Deletes replaced volumes. One that was protected, attached or snapshotted in the meantime stays.
     pub(super) fn delete_replaced(&mut self, volumes: impl IntoIterator<Item = Uuid>) {
         for uid in volumes {
             let Some(urn) = self.state.by_uid(uid).map(|volume| volume.urn.clone()) else { continue };
@@ -181,7 +268,7 @@ fn is_pristine(volume: &Object) -> bool {
 impl Object {
     /// Refuses a request that conflicts with the pending replacement of this instance's boot volume.
     pub(crate) fn check_not_rebuilding(&self) -> Result<(), Refusal> {
-        match self.pending_boot_volume() {
+        match self.pending_volumes().next() {
             None => Ok(()),
             Some(_) => {
                 Err(Refusal::conflict(format!("{} is being rebuilt; try again when it is active", self.urn)))

@@ -36,12 +36,7 @@ impl Tx {
         old: &InstanceSpec,
     ) -> Result<Arc<Object>, Refusal> {
         self.check_boot_volume_stays(&object)?;
-        if let Some(pending) = object.pending_boot_volume() {
-            let mut volumes = self.state.targets(&object, Kind::BlockStorage);
-            if new.boot_volume != old.boot_volume || volumes.any(|volume| volume == *pending) {
-                object.check_not_rebuilding()?;
-            }
-        }
+        self.admit_changed_volumes(&mut object, new, old)?;
         // The target has prepared for the current devices.
         let devices = |spec: &InstanceSpec| {
             (

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{DeleteCommand, PutCommand};
+use crate::object::PendingBootVolume;
 
 /// See [`super::Command::Batch`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -80,6 +81,13 @@ pub enum BatchStep {
         /// Whether to delete the old boot volume once it is replaced.
         delete_old: bool,
     },
+    /// Gives an instance the volumes that are restored from its backup, and restarts a running guest for it.
+    RollBack {
+        /// The instance.
+        urn: Urn,
+        /// The new boot volume, and what changes with it.
+        boot_volume: Box<PendingBootVolume>,
+    },
 }
 
 impl BatchStep {
@@ -90,6 +98,7 @@ impl BatchStep {
             BatchStep::Delete(DeleteCommand { urn, .. })
             | BatchStep::Start(urn)
             | BatchStep::Resize { urn, .. }
+            | BatchStep::RollBack { urn, .. }
             | BatchStep::ReplaceBootVolume { urn, .. } => urn,
         }
     }
@@ -102,6 +111,7 @@ impl BatchStep {
             BatchStep::Start(_) => "start",
             BatchStep::Resize { .. } => "resize",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
+            BatchStep::RollBack { .. } => "restore",
         }
     }
 

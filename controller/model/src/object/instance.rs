@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::{
     AwaitedChanges, Hardware, HardwareDisk, HostAssignment, IncomingPlacement, ObservedState, Placement,
+    SnapshotGuest,
 };
 
 /// Internal state of an instance.
@@ -48,7 +49,7 @@ pub struct InstanceDetail {
     pub imported: Option<Box<ImportedIdentity>>,
     /// A resize or rebuild that waits for the guest to stop.
     pub pending: Option<Box<PendingChange>>,
-    /// Uids of former boot volumes, which are deleted once the host has the instance ready with its new one.
+    /// Uids of replaced volumes, which are deleted once the host has the instance ready with their successors.
     pub replaced: ThinVec<Uuid>,
     /// Changes that wait for a migration; never empty.
     pub awaited: Option<Box<AwaitedChanges>>,
@@ -89,6 +90,7 @@ impl InstanceDetail {
         self.replaced.clear();
         if let Some(new) = self.pending.as_mut().and_then(|change| change.boot_volume.as_mut()) {
             new.delete_old = false;
+            new.data_volumes.iter_mut().for_each(|data| data.delete_old = false);
         }
     }
 
@@ -147,6 +149,37 @@ pub struct PendingSize {
 pub struct PendingBootVolume {
     /// URN of the volume, which is on the instance's host.
     pub volume: Urn,
+    /// Whether to delete the volume that it replaces.
+    pub delete_old: bool,
+    /// For a restore in place: the data volumes that the instance gets at the same time.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub data_volumes: Vec<PendingDataVolume>,
+    /// For a restore in place: the instance-id that the system on the volume knows.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub guest: Option<SnapshotGuest>,
+}
+
+impl PendingBootVolume {
+    /// Returns the replacement of the boot volume alone.
+    pub fn new(volume: Urn, delete_old: bool) -> PendingBootVolume {
+        PendingBootVolume { volume, delete_old, data_volumes: Vec::new(), guest: None }
+    }
+
+    /// Returns all new volumes, the boot volume first.
+    pub fn volumes(&self) -> impl Iterator<Item = &Urn> {
+        std::iter::once(&self.volume).chain(self.data_volumes.iter().map(|data| &data.volume))
+    }
+}
+
+/// A data volume that an instance is to get with its new boot volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PendingDataVolume {
+    /// URN of the volume, which is on the instance's host.
+    pub volume: Urn,
+    /// Uid of the attached volume that it replaces; `None` if it is added.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub replaces: Option<Uuid>,
     /// Whether to delete the volume that it replaces.
     pub delete_old: bool,
 }

@@ -17,12 +17,12 @@ impl State {
     pub(super) fn index(&mut self, old: Option<&Object>, new: Option<&Arc<Object>>) {
         let Some(urn) = new.map(|new| &new.urn).or(old.map(|old| &old.urn)) else { return };
         self.index_entries(urn, &IndexEntries::of(old), &IndexEntries::of(new.map(|new| &**new)));
-        // An unchanged spec means unchanged references, except for: disks that await hot-unplug, a pending boot volume, a backup's
+        // An unchanged spec means unchanged references, except for: disks that await hot-unplug, pending volumes, a backup's
         // volume (referenced until the backup is stored), and a NIC's subnet (stored outside the spec).
         let is_same = |(old, new): (&Object, &Arc<Object>)| {
             old.spec == new.spec
                 && old.detaching_disks() == new.detaching_disks()
-                && old.pending_boot_volume() == new.pending_boot_volume()
+                && old.pending_volumes().eq(new.pending_volumes())
                 && old.snapshot_volumes().len() == new.snapshot_volumes().len()
         };
         let same_links = urn.kind() != Kind::Nic && old.zip(new).is_some_and(is_same);

@@ -49,7 +49,7 @@ impl Planner<'_> {
             }
         };
         let data_volumes = 1..volumes.len();
-        // The old boot volumes of a rebuild that has not succeeded yet.
+        // The old volumes of a rebuild or restore that has not succeeded yet.
         let replaced = match instance.map(|instance| &instance.detail) {
             Some(Detail::Instance(detail)) => &detail.replaced[..],
             _ => &[],
@@ -70,13 +70,16 @@ impl Planner<'_> {
         let mut seen = BTreeSet::new();
         if let Some(instance) = instance {
             self.delete_unless_deleting(instance)?;
-            // The new boot volume of an unfinished rebuild goes with the instance.
-            let unused = instance.pending_boot_volume().filter(|volume| self.live(volume).is_none());
+            // The new volumes of an unfinished rebuild or restore go with the instance.
+            let unused: Vec<&Urn> =
+                instance.pending_volumes().filter(|volume| self.live(volume).is_none()).collect();
             unused.into_iter().for_each(|volume| self.note(ChangeAction::Delete, volume));
         }
         for (position, part) in parts.into_iter().enumerate().filter(|(_, part)| seen.insert(&part.urn)) {
             let is_volume = part.urn.kind() == Kind::BlockStorage;
-            let is_data_volume = data_volumes.contains(&position);
+            let is_data_volume = data_volumes.contains(&position)
+                || position >= data_volumes.end
+                    && matches!(&part.detail, Detail::Volume(former) if former.boot.is_none());
             let is_chosen = is_volume && (!is_data_volume || request.data_volumes == DataVolumes::All);
             let mut users = state.referrers(&part.urn).filter(|user| user.snapshot_volumes().is_empty());
             let reason = match () {

@@ -83,7 +83,7 @@ impl Planner<'_> {
     }
 
     /// Adds a step that needs the guest to be off.
-    fn change_offline(&mut self, instance: &Object, step: BatchStep) -> Result<(), Refusal> {
+    pub(super) fn change_offline(&mut self, instance: &Object, step: BatchStep) -> Result<(), Refusal> {
         let Detail::Instance(detail) = &instance.detail else { return Ok(()) };
         let restarts = is_on(instance) && instance.placement().is_some() && detail.is_meant_to_run();
         // The change could not be withdrawn, and would take effect whenever the host returned.
@@ -93,7 +93,8 @@ impl Planner<'_> {
         let is_down = host.is_some_and(
             |host| matches!(&host.detail, Detail::Host(host) if !host.reachable || host.is_revoked()),
         );
-        if is_down && (is_on(instance) || matches!(step, BatchStep::ReplaceBootVolume { .. })) {
+        let replaces_volumes = !matches!(step, BatchStep::Resize { .. });
+        if is_down && (is_on(instance) || replaces_volumes) {
             let why = format!(
                 "the host of {} is unavailable, so nothing was changed; try again when it is back",
                 instance.urn
@@ -102,7 +103,7 @@ impl Planner<'_> {
         }
         if restarts {
             // A rebuild replaces the boot volume, which comes first.
-            let replaced = usize::from(matches!(step, BatchStep::ReplaceBootVolume { .. }));
+            let replaced = usize::from(replaces_volumes);
             let volumes = self.state().volumes_moving_with(instance).into_iter().skip(replaced);
             let locked: Vec<Urn> =
                 volumes.filter(|volume| volume.is_locked()).map(|volume| volume.urn.clone()).collect();
@@ -204,8 +205,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Makes the backup schedules that list the old boot volume list the new one.
-    fn move_schedules(&mut self, old: &Urn, new: &Urn) {
+    /// Makes the backup schedules that list the old volume list the new one.
+    pub(super) fn move_schedules(&mut self, old: &Urn, new: &Urn) {
         let state = self.state().clone();
         let schedules =
             state.collection(&old.sibling(Kind::BackupSchedule, "")).filter(|one| !one.is_deleting());

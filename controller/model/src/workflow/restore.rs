@@ -4,6 +4,7 @@
 //! restores the UEFI variables with the boot volume. User data is secret, and is not in the backup.
 
 mod groups;
+mod in_place;
 mod nics;
 
 use rempart_api::portability::INSTANCE_ID;
@@ -43,6 +44,12 @@ impl Planner<'_> {
             );
             return Err(invalid("/backup", why));
         };
+        if request.in_place {
+            return self.restore_in_place(instance, &backup, detail, request);
+        }
+        if request.keep_volumes {
+            return Err(invalid("/keepVolumes", "applies only to a restore in place"));
+        }
         self.check_free(instance)?;
         let settings = detail.settings.as_deref();
 

@@ -1,5 +1,6 @@
 mod batch;
 mod delete;
+mod in_place;
 mod launch;
 mod nics;
 mod offline;

@@ -389,6 +389,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::migrations::commands())
         .chain(crate::failover::commands())
         .chain(crate::migrations::commands_of_version_5())
+        .chain([crate::workflows::restore_in_place()])
         .map(envelope)
         .collect()
 }

@@ -411,6 +411,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::failover::rows(&objects));
     objects.extend(crate::migrations::rows_of_version_5(&objects));
     objects.extend(crate::workflows::rows_with_uids(&objects));
+    objects.extend(crate::workflows::rows_of_restores(&objects));
     objects
 }
 

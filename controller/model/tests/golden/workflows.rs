@@ -54,8 +54,7 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
         let mut object = objects.iter().find(|object| object.spec.kind() == kind).unwrap().clone();
         match &mut object.detail {
             Detail::Instance(instance) => {
-                let boot_volume =
-                    Some(PendingBootVolume { volume: urn(Kind::BlockStorage), delete_old: true });
+                let boot_volume = Some(PendingBootVolume::new(urn(Kind::BlockStorage), true));
                 let size = Some(PendingSize { vcpus: 2, memory_mib: 2048 });
                 instance.pending =
                     Some(Box::new(PendingChange { migration: false, start: true, size, boot_volume }));
@@ -82,4 +81,30 @@ pub(crate) fn rows_with_uids(objects: &[Object]) -> [Object; 3] {
     }
     schedule.detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: schedule.created_at });
     [part, backup, schedule]
+}
+
+fn restored_volumes() -> PendingBootVolume {
+    let volume = urn(Kind::BlockStorage);
+    let data = json!([{"volume": volume, "replaces": uuid(5), "deleteOld": true}, {"volume": volume, "deleteOld": false}]);
+    let guest = json!({"instance": uuid(2), "reinitialized": 1});
+    serde_json::from_value(json!({"volume": volume, "deleteOld": true, "dataVolumes": data, "guest": guest}))
+        .unwrap()
+}
+
+pub(crate) fn restore_in_place() -> Command {
+    let steps =
+        vec![BatchStep::RollBack { urn: urn(Kind::Instance), boot_volume: Box::new(restored_volumes()) }];
+    Command::Batch(Box::new(BatchCommand { origin: BatchOrigin::Client, expected: Vec::new(), steps }))
+}
+
+/// Returns an instance with a pending restore, and a backup with extensions and buses.
+pub(crate) fn rows_of_restores(objects: &[Object]) -> [Object; 2] {
+    let [mut instance, mut backup] = rows(objects);
+    if let (Detail::Instance(instance), Detail::Backup(backup)) = (&mut instance.detail, &mut backup.detail) {
+        instance.pending.as_mut().unwrap().boot_volume = Some(restored_volumes());
+        let settings = std::sync::Arc::make_mut(backup.settings.as_mut().unwrap());
+        settings.metadata.extensions.insert("rempart.compute/failover".into(), "high".into());
+        settings.buses = serde_json::from_value(json!(["virtio", null])).unwrap();
+    }
+    [instance, backup]
 }

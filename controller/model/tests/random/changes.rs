@@ -75,8 +75,10 @@ impl AppliedEntry<'_> {
                 return false;
             };
             let new = pending(before).and_then(|pending| pending.boot_volume.as_ref());
-            let deletes_at_once =
-                |step: &&BatchStep| matches!(step, BatchStep::ReplaceBootVolume { delete_old: true, .. });
+            let deletes_at_once = |step: &&BatchStep| {
+                matches!(step, BatchStep::ReplaceBootVolume { delete_old: true, .. })
+                    || matches!(step, BatchStep::RollBack { boot_volume, .. } if boot_volume.delete_old)
+            };
             let deletes_old =
                 new.is_some_and(|new| new.delete_old) || self.steps(&change.urn).iter().any(deletes_at_once);
             let boots = |state, instance| boot_volume(state, instance).as_ref() == Some(volume);
@@ -88,7 +90,9 @@ impl AppliedEntry<'_> {
                 matches!(self.command, Command::Report(_)) && after.work().is_some_and(|work| work.is_done());
             let is_released =
                 is_ready && self.before.get(volume).is_some_and(|old| has_replaced(before, old));
-            is_replaced || is_released || after.is_deleting() && new.is_some_and(|new| new.volume == *volume)
+            is_replaced
+                || is_released
+                || after.is_deleting() && new.is_some_and(|new| new.volumes().any(|new| new == volume))
         })
     }
 

@@ -26,13 +26,14 @@ use crate::spec::{name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 24] = [
+pub(crate) const EXERCISED: [&str; 25] = [
     "launch from an image",
     "launch from a volume",
     "launch from a snapshot",
     "launch from a backup",
     "restore",
     "restore in another workspace",
+    "restore in place",
     "resize",
     "rebuild",
     "delete with parts",
@@ -297,8 +298,13 @@ impl PlannedWorkflow {
             let is_done = match change.action {
                 ChangeAction::Delete => live.is_none_or(|volume| {
                     let target = after.get(&self.request.urn);
-                    new_boot_volume.is_some_and(|new| new.delete_old)
-                        || target.is_some_and(|target| crate::changes::has_replaced(target, volume))
+                    new_boot_volume.is_some_and(|new| {
+                        new.delete_old
+                            || new
+                                .data_volumes
+                                .iter()
+                                .any(|data| data.delete_old && data.replaces == Some(volume.uid))
+                    }) || target.is_some_and(|target| crate::changes::has_replaced(target, volume))
                 }),
                 ChangeAction::Start | ChangeAction::Restart => {
                     live.is_some_and(|object| is_meant_to_run(object))

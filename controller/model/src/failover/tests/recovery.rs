@@ -99,7 +99,7 @@ fn restored_cluster_abandons_a_rebuild_whose_new_volume_is_on_another_host() {
     use crate::command::{CompareCommand, ResumeCommand};
     let mut world = World::for_failover(2);
     world.workflow(&vm(), "rebuild", json!({"image": "debian-12"})).unwrap();
-    let new = world.get(world.get(&vm()).pending_boot_volume().unwrap()).clone();
+    let new = world.get(world.get(&vm()).pending_volumes().next().unwrap()).clone();
     world.restore(&world.state.clone());
     let found = json!([{"uid": new.uid, "sort": "volume", "here": true, "going": false, "running": false, "moved": {"pool": new.pool()}}]);
     world.done(Command::Compare(Box::new(CompareCommand {
@@ -107,5 +107,5 @@ fn restored_cluster_abandons_a_rebuild_whose_new_volume_is_on_another_host() {
         things: serde_json::from_value(found).unwrap(),
     })));
     world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
-    assert_eq!((world.host_of(&new.urn), world.get(&vm()).pending_boot_volume()), ("h2", None));
+    assert_eq!((world.host_of(&new.urn), world.get(&vm()).pending_volumes().next()), ("h2", None));
 }

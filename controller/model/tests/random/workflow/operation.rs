@@ -37,6 +37,7 @@ fn request() -> impl Strategy<Value = WorkflowOperation> {
     let name = prop_oneof![
         8 => Just("launch"),
         3 => Just("restore"),
+        4 => Just("restore in place"),
         6 => Just("resize"),
         6 => Just("rebuild"),
         4 => Just("delete"),

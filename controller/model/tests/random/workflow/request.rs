@@ -74,6 +74,13 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
     let (urn, body) = match name {
         "launch" => return launch(state, pick, choice),
         "restore" => return Some(restore(&other(Kind::Backup)?, pick, choice)),
+        "restore in place" => {
+            let body = json!({"backup": other(Kind::Backup)?.name(), "inPlace": true, "keepVolumes": choice.bits(0, 2) == 3});
+            return Some(WorkflowRequest {
+                event: name,
+                ..WorkflowRequest::new(instance()?, "restore", body)
+            });
+        }
         "delete" => return delete(state, pick, choice),
         "resize" => (instance()?, json!({"sku": (["s1", "s0", "s1", "s2"][choice.bits(0, 2)])})),
         "rebuild" => {
