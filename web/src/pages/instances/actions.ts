@@ -8,8 +8,6 @@ import { workflowRequest } from "../../api/workflow";
 import { command, deleteCommands, scopeFlags, type Snippets } from "../../components/commands";
 import { t } from "../../locales";
 
-const OWNER_ANNOTATION = "rempart.part-of";
-
 export type PowerAction = "start" | "stop" | "restart";
 
 export function powerDisabledReason(action: PowerAction, view: Instance): string | undefined {
@@ -55,12 +53,7 @@ export const nicsOf = ({ spec, metadata: { tenant = "", workspace } }: Instance)
 export async function separateVolumes(view: Instance): Promise<string[]> {
   const refs = volumesOf(view);
   const volumes = await Promise.all(refs.map((ref) => find<Volume>(ref)));
-  const isOwned = (volume: Volume, isBoot: boolean) => {
-    if ("owner" in volume.status && volume.status.owner) return volume.status.owner === view.metadata.ref;
-    // Earlier releases recorded no owner on a boot volume, but named it after the instance. An empty annotation disowns it.
-    return isBoot && volume.metadata.name === `${view.metadata.name}-boot` && volume.annotations?.[OWNER_ANNOTATION] === undefined;
-  };
-  return refs.filter((_, at) => !volumes[at] || !isOwned(volumes[at], at === 0));
+  return refs.filter((_, at) => volumes[at]?.status.owner !== view.metadata.ref);
 }
 
 /** Builds the request that deletes an instance with its volumes and its own network resources, except for `keep`. */
