@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::chromium::{Browser, run_web_script};
 use super::forms::CLOSED;
-use super::{Fixture, workflows};
+use super::{Fixture, backups, workflows};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn web_console_shows_enforced_settings() {
@@ -34,6 +34,8 @@ async fn web_console_shows_enforced_settings() {
     workflows::instance_is_resized_rebuilt_and_deleted(&fixture).await;
     workflows::bulk_delete_keeps_data_and_disowned_volumes(&fixture).await;
     workflows::network_deletion_keeps_a_shared_gateway(&fixture).await;
+    backups::shorter_retention_lists_released_backups(&fixture).await;
+    backups::instance_is_restored_in_place(&fixture).await;
 }
 
 pub(super) async fn spec(fixture: &Fixture, urn: &Urn) -> Value {

@@ -98,7 +98,7 @@ pub(super) async fn deletion_follows_the_confirmed_plan(fixture: &Fixture) {
         browser.fill(part, "").await;
     }
     shows("volume data", "Will be deleted").await;
-    shows("network interface db", "Kept: not selected").await;
+    shows("network interface db", "Kept: at your request").await;
 
     let protected =
         json!({ "extensions": { DELETION_PROTECTION: ON }, "spec": spec(fixture, &volume("data")).await });

@@ -26,6 +26,13 @@ export const workflowRequest = <W extends keyof Bodies>(ref: string, workflow: W
   body,
 });
 
+/** Builds the request for a batch, which is planned and run like a workflow. */
+export const batchRequest = (...writes: api.BatchWrite[]): Request => ({
+  method: "POST",
+  path: "/providers/rempart.workflow/v1/batches",
+  body: { writes },
+});
+
 /** Returns the changes that a workflow would make. */
 export const planWorkflow = (request: Request, signal?: AbortSignal) =>
   call<api.Plan>({ ...request, path: `${request.path}?dryRun=true` }, signal);

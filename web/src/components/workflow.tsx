@@ -62,7 +62,7 @@ export function ResourceName({ urn }: { urn: string }) {
 export const effectOf = ({ action, reason }: Pick<PlannedChange, "action" | "reason">) =>
   reason ? t.labelled(t.planActions[action], t.keepReasons[reason]) : t.planActions[action];
 
-const ChangeList = ({ plan }: Preview) => (
+export const ChangeList = ({ plan }: Pick<Preview, "plan">) => (
   <ul class="plain" aria-label={t.plannedChanges}>
     {plan?.changes.map((change) => (
       <li key={change.action + change.ref}>

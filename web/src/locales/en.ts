@@ -160,6 +160,8 @@ export const en = {
   },
   volumeLocked: "locked",
   protectedFromDeletion: "protected",
+  failoverPriority: "Failover priority",
+  failoverPriorities: { default: "default", high: "high", normal: "normal", low: "low", off: "off" },
   plannedChanges: "Planned changes",
   planActions: {
     create: "Will be created",
@@ -171,7 +173,7 @@ export const en = {
     restart: "Will be restarted",
   },
   keepReasons: {
-    requested: "not selected",
+    requested: "at your request",
     "not-owned": "created separately",
     protected: "deletion protection is enabled",
     "in-use": "used by another resource",

@@ -165,6 +165,8 @@ export const fr: typeof en = {
   },
   volumeLocked: "verrouillé",
   protectedFromDeletion: "protection activée",
+  failoverPriority: "Priorité de basculement",
+  failoverPriorities: { default: "par défaut", high: "haute", normal: "normale", low: "basse", off: "aucun basculement" },
   plannedChanges: "Modifications prévues",
   planActions: {
     create: "À créer",
@@ -176,7 +178,7 @@ export const fr: typeof en = {
     restart: "À redémarrer",
   },
   keepReasons: {
-    requested: "ressource non sélectionnée",
+    requested: "à votre demande",
     "not-owned": "ressource créée séparément",
     protected: "protection contre la suppression activée",
     "in-use": "une autre ressource l’utilise",

@@ -18,6 +18,7 @@ import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
 import { RestoreInstance } from "./instances/restore";
+import { RestoreInPlace } from "./instances/restore-in-place";
 import { RemainingQuota } from "./quota";
 import { Schedules } from "./schedules";
 import { VolumeCost } from "./storage-class";
@@ -44,6 +45,7 @@ const columns: () => Column<Backup>[] = () => [
     cell: (view) => (
       <div class="row end">
         {view.spec.instanceRef && <RestoreInstance view={view} blocked={restoreBlocker(view)} />}
+        {view.spec.instanceRef && <RestoreInPlace view={view} blocked={restoreBlocker(view)} />}
         {view.status?.volumes?.map((volumeBackup) => (
           <Restore key={volumeBackup.name} view={view} volumeBackup={volumeBackup} />
         ))}

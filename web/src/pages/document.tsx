@@ -16,6 +16,7 @@ import { Explanation } from "../components/state";
 import { t } from "../locales";
 import { bodyOf, differences, type Difference } from "../api/change";
 import { LineError, blankYaml, fromYaml, toYaml, fullYaml, type ParsedManifest } from "../components/yaml";
+import { RetentionDialog, planRetentionChange, type RetentionChange } from "./retention";
 
 const written = (value: unknown) => (value === undefined ? "–" : JSON.stringify(value));
 
@@ -28,6 +29,7 @@ export function Document() {
   const [changed, setChanged] = useState<{ now: Resource; by: Difference[] }>();
   const [missing, setMissing] = useState<string>();
   const [marks, setMarks] = useState<LineMark[]>([]);
+  const [unconfirmed, setUnconfirmed] = useState<RetentionChange>();
   const { busy, problem, run } = useTask();
   const show = (view: Resource) => {
     setCurrent(view);
@@ -46,6 +48,10 @@ export function Document() {
     try {
       written = fromYaml(text ?? "");
       await checkFields([{ ref, body: written.body }]);
+      if (current?.metadata.kind === "backup-schedule") {
+        const change = await planRetentionChange({ ref, body: written.body }, version);
+        if (change) return setUnconfirmed(change);
+      }
       if (current) return show(await put(ref, written.body, version));
       await create(ref, written.body);
       show(await get<Resource>(apiPath(ref)));
@@ -65,6 +71,10 @@ export function Document() {
   const submit = (event: Event) => {
     event.preventDefault();
     void run(() => write(current?.metadata.resourceVersion));
+  };
+  const closeConfirmation = (saved: boolean) => {
+    setUnconfirmed(undefined);
+    if (saved) void run(async () => show(await get<Resource>(apiPath(ref))));
   };
   const snippets = text === undefined ? undefined : saveSnippets(ref, text, current);
   return (
@@ -123,6 +133,7 @@ export function Document() {
           {snippets && <Commands snippets={snippets} />}
         </form>
       )}
+      {unconfirmed && <RetentionDialog change={unconfirmed} onClose={closeConfirmation} />}
       {current && <FullResource view={current} />}
     </>
   );

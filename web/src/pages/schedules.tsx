@@ -7,7 +7,7 @@ import { NameChoices } from "../components/choices";
 import { CreateButton } from "../components/create-button";
 import { asList, asTarget, asText } from "../components/draft";
 import { Select, NameField, TextField } from "../components/field";
-import { duration, formatList, number } from "../components/format";
+import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { DeleteButton, NameWithExplanation } from "../components/resource";
 import { t } from "../locales/tenant";
@@ -33,10 +33,30 @@ function sourcesOf({ allInstances, instanceRefs = [], blockStorageRefs = [] }: B
   return named.length ? formatList(named) : t.coverage.allVolumes;
 }
 
+/** Lists all backups in their grace period. The schedule's explanation names only the first few, and a fault takes its place. */
+function ReleasedBackups({ status: { releasedBackups, gracePeriodEndsAt } }: Pick<BackupSchedule, "status">) {
+  if (!releasedBackups?.length || !gracePeriodEndsAt) return null;
+  return (
+    <details>
+      <summary>{t.releasedBackups(releasedBackups.length, dateTime(gracePeriodEndsAt))}</summary>
+      {formatList(releasedBackups)}
+    </details>
+  );
+}
+
 const columns: () => Column<BackupSchedule>[] = () => [
   { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
   { title: t.interval, cell: ({ spec }) => timingOf(spec) },
-  { title: t.retention, cell: ({ spec }) => retentionOf(spec) },
+  { title: t.nextRun, cell: ({ status: { nextRunAt: at } }) => (at ? <time dateTime={at}>{dateTime(at)}</time> : "–") },
+  {
+    title: t.retention,
+    cell: ({ spec, status }) => (
+      <>
+        {retentionOf(spec)}
+        <ReleasedBackups status={status} />
+      </>
+    ),
+  },
   { title: t.source, cell: ({ spec }) => sourcesOf(spec), wide: true },
   {
     title: "",

@@ -110,11 +110,20 @@ export const tenant = {
   noSchedules: "No automatic backups are scheduled.",
   interval: "Interval",
   retention: "Retention",
+  nextRun: "Next run",
+  shortenRetentionTitle: "Shorten the retention?",
+  releasedBackups: (count: number, date: string) => `${count} ${count === 1 ? "backup" : "backups"} will be deleted on ${date}`,
   deleteScheduleHint: "Existing backups are kept.",
   restoreInstance: "Restore instance",
   restoreInstanceTitle: (backup: string) => `Restore an instance from ${backup}`,
   restoreInstanceHint:
     "Recreates the instance with its volumes, settings and security groups, and its IP addresses if they are free.",
+  restoreInPlace: "Restore in place",
+  restoreInPlaceTitle: (backup: string) => `Restore ${backup} in place?`,
+  restoreInPlaceHint:
+    "The instance’s volumes will be replaced by those of the backup. Data written since then will be lost, unless you keep the replaced volumes. Settings and IP addresses are kept. A running guest will be restarted.",
+  keepReplacedVolumes: "Keep the replaced volumes",
+  keepReplacedVolumesHint: "They are detached and still count towards your quota.",
   startAfterRestore: "Start the instance",
   sameAsBackup: "Same as in the backup",
   coverage: {

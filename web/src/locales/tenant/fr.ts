@@ -115,11 +115,21 @@ export const tenant: typeof en = {
   noSchedules: "Aucune sauvegarde automatique n’est planifiée.",
   interval: "Intervalle",
   retention: "Rétention",
+  nextRun: "Prochaine exécution",
+  shortenRetentionTitle: "Réduire la rétention ?",
+  releasedBackups: (count, date) =>
+    `${count} ${count < 2 ? "sauvegarde sera supprimée" : "sauvegardes seront supprimées"} le ${date}`,
   deleteScheduleHint: "Les sauvegardes existantes sont conservées.",
   restoreInstance: "Restaurer l’instance",
   restoreInstanceTitle: (backup) => `Restaurer une instance à partir de ${backup}`,
   restoreInstanceHint:
     "Recrée l’instance avec ses volumes, ses paramètres et ses groupes de sécurité, ainsi que ses adresses IP si elles sont disponibles.",
+  restoreInPlace: "Restaurer sur place",
+  restoreInPlaceTitle: (backup) => `Restaurer ${backup} sur place ?`,
+  restoreInPlaceHint:
+    "Les volumes de l’instance seront remplacés par ceux de la sauvegarde. Les données écrites depuis seront perdues, sauf si vous conservez les volumes remplacés. Les paramètres et les adresses IP ne changent pas. Si l’instance est allumée, elle sera redémarrée.",
+  keepReplacedVolumes: "Conserver les volumes remplacés",
+  keepReplacedVolumesHint: "Ils sont détachés et restent décomptés de votre quota.",
   startAfterRestore: "Démarrer l’instance",
   sameAsBackup: "Identique à la sauvegarde",
   coverage: {

@@ -39,6 +39,12 @@ function Addresses({ view, known, scope }: { view: Instance; known: Known; scope
   return <code>{[...publicIps, nic?.status?.addresses[0]].filter(Boolean).join(" · ")}</code>;
 }
 
+/** Returns the failover priority that is set on an instance. The default depends on its storage, and is left to the server. */
+function failoverPriorityOf({ extensions }: Instance): string {
+  const priority = extensions?.["rempart.compute/failover"] ?? "default";
+  return t.failoverPriorities[priority as keyof typeof t.failoverPriorities] ?? priority;
+}
+
 async function prepareDeletion(view: Instance, withAllVolumes: boolean): Promise<PreparedAction> {
   const request = withAllVolumes ? deleteRequest(view, []) : deleteRequest(view, await separateVolumes(view), "none");
   const plan = await planWorkflow(request);
@@ -94,6 +100,7 @@ export function Instances({ params }: { params: Params }) {
     { title: t.ipAddresses, cell: (view, known) => <Addresses view={view} known={known} scope={scope} />, wide: true },
     { title: t.size, cell: ({ spec }) => nameOf(spec.skuRef.resource).replace(/^seca\./, ""), wide: true },
     { title: t.zone, cell: ({ spec }) => spec.zone, wide: true },
+    { title: t.failoverPriority, cell: failoverPriorityOf, wide: true },
     { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
     {
       title: t.console,
