@@ -106,10 +106,13 @@ pub fn clear_removed(kind: Kind, before: &Value, update: &mut Value) {
 
 /// Omits the settings that have not changed since `before`, so that `update` undoes no change that was made in the meantime.
 pub fn omit_unchanged(kind: Kind, before: &Value, update: &mut Value) {
-    for (section, key, value) in
-        settings(kind, before).filter(|(_, key, _)| alternatives(kind, key).is_empty())
-    {
-        if update[section].get(key) == Some(value) {
+    let wanted = update.clone();
+    for (section, key, _) in settings(kind, before) {
+        if alternatives(kind, key)
+            .iter()
+            .chain([&key])
+            .all(|key| wanted[section][*key] == before[section][*key])
+        {
             update[section].as_object_mut().and_then(|members| members.remove(key));
         }
     }
@@ -129,6 +132,16 @@ mod tests {
         let update = json!({"extensions": {"rempart.cleared": null}, "annotations": {"rempart.cleared": "y"}, "spec": {}});
         let expected = json!({"extensions": {"rempart.later": "x"}, "annotations": {"rempart.cleared": "y", "rempart.later": "x"}, "spec": {}});
         assert_eq!(merge(Kind::Instance, &existing, &update), expected);
+    }
+
+    #[test]
+    fn sources_are_omitted_only_if_none_has_changed() {
+        let before =
+            json!({"spec": {"instanceRefs": ["a"], "blockStorageRefs": ["b"], "target": "main", "keep": 2}});
+        let mut update = before.clone();
+        update["spec"]["instanceRefs"] = json!(["c"]);
+        omit_unchanged(Kind::BackupSchedule, &before, &mut update);
+        assert_eq!(update, json!({"spec": {"instanceRefs": ["c"], "blockStorageRefs": ["b"]}}));
     }
 
     #[test]

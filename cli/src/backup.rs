@@ -273,7 +273,9 @@ async fn roll_back(
     confirm(session.screen, restore.consent.yes, &question).await?;
     let plan = pending.execute(session, restore.consent, timeout).await?;
     if !no_wait {
-        wait_for_change(session, instance, "restore", &plan, timeout).await?;
+        let waited = wait_for_change(session, instance, "restore", &plan, timeout).await;
+        waited
+            .map_err(|failure| failure.next("The old volumes stay intact until the restore has succeeded"))?;
     }
     session.screen.note(&format!(
         "{} is {}restored.",

@@ -169,6 +169,11 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     let mut spec = existing.as_ref().map_or_else(|| json!(ScheduleSpec::default()), |view| view.spec.clone());
     merge(&mut spec, &fields);
     let body = json!({ "spec": spec });
+    if existing.is_none() {
+        let mut stated = json!({});
+        merge(&mut stated, &fields);
+        warn_of_default_retention(session, &schedule, &stated);
+    }
     if set.dry_run.dry_run {
         let plan = session
             .client
@@ -180,11 +185,6 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     // Scripts without a terminal predate this question, and the grace period protects their backups.
     if list_released(session, &schedule, &body).await? && std::io::stdin().is_terminal() {
         confirm(session.screen, set.consent.yes, "Change the schedule?").await?;
-    }
-    if existing.is_none() {
-        let mut stated = json!({});
-        merge(&mut stated, &fields);
-        warn_of_default_retention(session, &schedule, &stated);
     }
     let (verb, view) = match existing {
         None => ("Created", session.create(&schedule, &body).await?),

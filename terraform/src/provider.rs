@@ -280,7 +280,7 @@ impl Protocol for Provider {
         let ReadRequest { type_name, current_state, private } = request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let known = decode_object(current_state.as_ref())?.unwrap_or_default();
-        let is_untraced = private == extra_attributes::WRITE_ONLY;
+        let is_untraced = private.starts_with(extra_attributes::WRITE_ONLY);
         self.run.journal.begin_plan();
         let (found, diagnostics) = match self.lifecycle(resource) {
             Ok(lifecycle) => lifecycle.read(&known, is_untraced, &self.run).await,
@@ -313,6 +313,11 @@ impl Protocol for Provider {
         let is_replan = replacement::unmark(&mut prior_private) && prior.is_none();
         let mut planned_private =
             extra_attributes::keep_imported(resource, prior.as_ref(), &prior_private, &mut config);
+        if crate::settings::keep_imported_priority(prior.as_ref(), &prior_private, &mut config)
+            && planned_private != extra_attributes::IMPORTED
+        {
+            planned_private.extend(crate::settings::IMPORTED_PRIORITY);
+        }
         if prior.is_some() {
             planned_private.extend(replacement::PLANNED);
         }

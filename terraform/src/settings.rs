@@ -9,6 +9,7 @@ use rempart_api::{Kind, ResourceView, settings};
 use serde_json::Value as Json;
 
 use crate::diagnostics::{full_name, warning};
+use crate::extra_attributes::IMPORTED;
 use crate::kinds::Resource;
 use crate::lifecycle::{CREATED_BY, body};
 use crate::plan::{Plan, urn_of};
@@ -36,6 +37,22 @@ pub fn hide_unmanaged(known: &Object, view: &mut ResourceView) {
     if let Some(extensions) = view.extensions.as_mut().filter(|_| !is_managed && !is_import(known)) {
         extensions.remove(FAILOVER);
     }
+}
+
+/// Private state that marks an instance whose failover priority comes from its import.
+pub const IMPORTED_PRIORITY: &[u8] = b"imported-priority";
+
+/// Keeps the failover priority that an import found, while the configuration has no extensions. Returns whether it does.
+pub fn keep_imported_priority(prior: Option<&Object>, private: &[u8], config: &mut Object) -> bool {
+    let Some(Value::Object(found)) = prior.and_then(|prior| prior.get("extensions")) else { return false };
+    let is_imported = private == IMPORTED || private.ends_with(IMPORTED_PRIORITY);
+    let keeps = is_imported
+        && found.contains_key(FAILOVER)
+        && config.get("extensions").is_none_or(|configured| *configured == Value::Null);
+    if keeps {
+        config.insert("extensions".to_owned(), Value::Object(found.clone()));
+    }
+    keeps
 }
 
 /// Returns whether `known` is the state of an import, which has only the identity of its resource.

@@ -27,7 +27,8 @@ pub(super) async fn explain(
         return failure;
     };
     let resources = problem.resources();
-    let is_creation = matches!(workflow, Workflow::Launch(_) | Workflow::Restore(_));
+    let is_creation = matches!(workflow, Workflow::Launch(_) | Workflow::Restore(_))
+        && !matches!(workflow, Workflow::Restore(restore) if restore.in_place);
     let unchanged = if is_creation { "Nothing was created" } else { NOTHING_CHANGED };
     match (failure.code, resources.first()) {
         (Some(ErrorCode::NotFound), Some(subnet)) if subnet.kind() == Kind::Subnet => {
@@ -40,6 +41,9 @@ pub(super) async fn explain(
         }
         (Some(ErrorCode::AlreadyExists), Some(existing)) if existing == urn && !is_creation => {
             failure.next(format!("To see it: rempart get {} {}", word(urn.kind()), urn.name()))
+        }
+        (Some(ErrorCode::AlreadyExists), Some(existing)) if existing == urn && matches!(workflow, Workflow::Restore(_)) => {
+            failure.next(unchanged).next("To roll that instance back, add --in-place")
         }
         (Some(ErrorCode::NoPublicAddress), _) => failure.next(unchanged).next(ADDRESS_POOL_HINT),
         (Some(ErrorCode::HasSnapshots), Some(snapshot)) if urn.kind() == Kind::Instance => {

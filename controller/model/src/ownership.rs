@@ -76,13 +76,19 @@ impl State {
         entries.filter_map(|(_, part)| self.get(part))
     }
 
+    /// Returns the owner to show for `part`. That is none if a later resource has taken the name of its owner.
+    pub(crate) fn visible_owner(&self, part: &Object) -> Option<Urn> {
+        let is_attached = || self.referrers(&part.urn).next().is_some();
+        part.owner().filter(|urn| self.get(urn).is_none_or(|owner| part.is_part_of(owner, is_attached())))
+    }
+
     /// Returns the parts that a composite resource manages.
     pub(crate) fn managed_by<'a>(&'a self, owner: &'a Urn) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
         self.parts_of(owner).filter(|part| part.manager().is_some())
     }
 
-    /// Returns the subnet, route table and gateway that have the name of `network` and no owner. Before cluster version 5, these
-    /// count as its parts, because the CLI of 0.2.0 and imports recorded nothing else.
+    /// Returns the subnet, route table and gateway that have the name of `network` and no owner. The CLI of 0.2.0 and the exports of
+    /// 0.3.0 record nothing else about the parts of a network.
     pub(crate) fn unrecorded_parts(&self, network: &Urn) -> Vec<&Object> {
         let name = network.name();
         let inside = |kind| Urn::in_network(kind, network.tenant(), network.workspace(), name, name);
@@ -92,7 +98,7 @@ impl State {
         candidates
             .filter_map(|urn| self.get(&urn))
             .map(|part| &**part)
-            .filter(|part| part.owner().is_none())
+            .filter(|part| part.owner().is_none() && !part.annotations.contains_key(OWNER_ANNOTATION))
             .collect()
     }
 

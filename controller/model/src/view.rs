@@ -67,6 +67,7 @@ pub struct ViewContext {
     related: RelatedStatus,
     /// The state that a composite resource has by its parts, if that differs from the stored one.
     phase: Option<Phase>,
+    owner: Option<Urn>,
 }
 
 /// Status fields derived from other objects.
@@ -86,6 +87,7 @@ pub fn view_context(state: &State, object: &Object, show: ViewOptions<'_>) -> Vi
     ViewContext {
         explanation: progress.map(|message| ("Parts".to_owned(), message)).or(explanation),
         phase,
+        owner: state.visible_owner(object),
         related: related_status(state, object),
     }
 }
@@ -199,7 +201,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
     for (name, value) in object.spec.derived_status() {
         set(name, value);
     }
-    if let Some(owner) = object.owner() {
+    if let Some(owner) = context.owner {
         set("owner", json!(owner));
     }
     match (&object.spec, &object.detail) {

@@ -17,7 +17,7 @@ use crate::extra_attributes::add_untraced;
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Type};
 use crate::value::{Object, Value};
-use crate::{first_boot, protection, resize, settings, ssh_keys};
+use crate::{first_boot, protection, resize, restored, settings, ssh_keys};
 
 /// Provider-only attributes that affect the PUT body.
 const SENT: [&str; 2] = [protection::ATTRIBUTE, ssh_keys::COPIED];
@@ -46,6 +46,11 @@ impl Lifecycle<'_> {
             let Diagnostic { summary, detail, .. } = recreated(&urn);
             return Err(vec![error(summary, detail)]);
         }
+        // It may also be older than a rebuild or restore.
+        let present = self.to_state(prior, &urn, &stored);
+        restored::check_volumes(self.resource, self.client, &present, planned)
+            .await
+            .map_err(|fault| vec![fault])?;
         let planned = &ssh_keys::resolve(self.client, &urn, planned).await?;
         let resizes = resize::is_planned(&urn, prior, planned);
         // Power off first, because some attributes can change only while the instance is off. An instance that waits for capacity

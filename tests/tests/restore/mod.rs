@@ -206,6 +206,7 @@ async fn cluster_is_restored_under_running_guests() {
 
     let restored = tokio::task::block_in_place(|| keys.restore(&layout, 4, &[]));
     assert!(restored.status.success(), "{}{}", text(&restored.stdout), text(&restored.stderr));
+    assert!(layout.data_dir(4).join("blobs").is_dir(), "the image files are to be copied there");
     let again = tokio::task::block_in_place(|| keys.restore(&layout, 4, &[]));
     assert!(!again.status.success(), "a restore does not overwrite existing data");
     lab.cluster.layout.bootstrap_with(4);

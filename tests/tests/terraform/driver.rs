@@ -44,8 +44,12 @@ impl TerraformCli {
 
     /// Initialises a configuration of `resources` for alice, in the workspace of `stage`.
     pub(crate) fn with_resources(fixture: &Fixture, dir: &Path, resources: &str) -> TerraformCli {
-        let (server, token) =
-            (fixture.cluster.layout.url(1), fixture.cluster.layout.token("alice").expect("a token"));
+        TerraformCli::for_cluster(&fixture.cluster, dir, resources)
+    }
+
+    /// Like [`TerraformCli::with_resources`], in any cluster that has that workspace.
+    pub(crate) fn for_cluster(cluster: &rempart_tests::Cluster, dir: &Path, resources: &str) -> TerraformCli {
+        let (server, token) = (cluster.layout.url(1), cluster.layout.token("alice").expect("a token"));
         let environment = [
             ("REMPART_SERVER", server.as_str()),
             ("REMPART_TOKEN", &token),

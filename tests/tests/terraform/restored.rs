@@ -7,9 +7,6 @@ use crate::terraform::driver::{TerraformCli, has_terraform};
 use crate::traffic::fixture::Fixture;
 
 const CONFIGURATION: &str = r#"
-terraform {
-  required_providers { rempart = { source = "terraform.local/rempart/rempart" } }
-}
 data "rempart_image" "tiny" { name = "tiny" }
 resource "rempart_block_storage" "root" {
   name             = "system"
@@ -34,17 +31,8 @@ async fn plan_keeps_the_volumes_of_a_restored_instance() {
     }
     let fixture = Fixture::open_hosts(1, 1, |_, _| {}).await;
     let _backup_dir = create_backup_target(&fixture.operator, "main").await;
-    let (server, token) =
-        (fixture.cluster.layout.url(1), fixture.cluster.layout.token("alice").expect("a token"));
-    let environment = [
-        ("REMPART_SERVER", &*server),
-        ("REMPART_TOKEN", &token),
-        ("REMPART_TENANT", "acme"),
-        ("REMPART_WORKSPACE", "w"),
-    ];
     let dir = tempfile::tempdir().expect("a directory");
-    let cli = TerraformCli::with_configuration(dir.path(), CONFIGURATION, &environment);
-    cli.succeeds("init");
+    let cli = TerraformCli::for_cluster(&fixture.cluster, dir.path(), CONFIGURATION);
     cli.succeeds("apply -auto-approve");
     for line in ["backup create monday --instance app", "remove app --yes", "backup restore monday app"] {
         rempart(&fixture, &format!("{line} --timeout 120"));
@@ -58,11 +46,16 @@ async fn plan_keeps_the_volumes_of_a_restored_instance() {
     cli.succeeds("import rempart_block_storage.root system");
     cli.succeeds("import rempart_instance.app app");
     cli.assert_empty_plan();
+    cli.edit("extensions ", "# extensions ");
     cli.edit("size_gb          = 1", "size_gb = 2");
     assert!(cli.succeeds("apply -auto-approve").contains("0 added, 1 changed, 0 destroyed"));
     cli.assert_empty_plan();
 
+    cli.edit("# extensions ", "labels = { saved = \"yes\" } #");
+    cli.succeeds("plan -out saved");
+    cli.edit("labels ", "# labels ");
     rempart(&fixture, "backup restore monday app --in-place --keep-volumes --yes --timeout 120");
+    cli.fails("apply saved", "was rebuilt or restored outside Terraform");
     cli.fails("plan", "was rebuilt or restored outside Terraform");
     cli.edit("\"system\"", "\"system-2\"");
     cli.succeeds("state rm rempart_block_storage.root");

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::migration::MigrationCause;
+use rempart_api::workflow::REPLACES_ANNOTATION;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
@@ -90,7 +91,7 @@ impl Tx {
 
     pub(super) fn restore_in_place(
         &mut self,
-        object: Object,
+        mut object: Object,
         new: &PendingBootVolume,
     ) -> Result<(), Refusal> {
         if matches!(&object.detail, Detail::Instance(detail) if !detail.leaving.is_empty() || !detail.awaited_volumes().is_empty())
@@ -99,6 +100,10 @@ impl Tx {
                 "a volume of {} is being attached or detached; try again when it is active",
                 object.urn
             )));
+        }
+        // This request has not listed the volumes that an earlier, failed attempt was to delete, and they may be the only good ones.
+        if let Detail::Instance(detail) = &mut object.detail {
+            detail.replaced.clear();
         }
         self.replace_volumes(object, new.clone())
     }
@@ -140,6 +145,14 @@ impl Tx {
         Ok(())
     }
 
+    /// Returns whether a restore in place waits for the guest of `instance` to stop.
+    pub(super) fn is_being_restored(&self, instance: &Object) -> bool {
+        let mut pending = instance.pending_volumes().filter_map(|urn| self.state.get(urn));
+        pending.any(
+            |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.restored_from().is_some()),
+        )
+    }
+
     /// Relates a PUT that changes the volumes of an instance to its unfinished rebuild or restore.
     pub(super) fn admit_changed_volumes(
         &self,
@@ -149,9 +162,7 @@ impl Tx {
     ) -> Result<(), Refusal> {
         let attached: Vec<Urn> = self.state.targets(object, Kind::BlockStorage).collect();
         // The plan of a restore has matched the serials of all disks.
-        let is_restore = object.pending_volumes().filter_map(|urn| self.state.get(urn)).any(
-            |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.restored_from().is_some()),
-        );
+        let is_restore = self.is_being_restored(object);
         if new.boot_volume != old.boot_volume
             || is_restore && new.data_volumes != old.data_volumes
             || object.pending_volumes().any(|pending| attached.contains(pending))
@@ -254,7 +265,35 @@ impl Tx {
     pub(super) fn delete_replaced(&mut self, volumes: impl IntoIterator<Item = Uuid>) {
         for uid in volumes {
             let Some(urn) = self.state.by_uid(uid).map(|volume| volume.urn.clone()) else { continue };
-            let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
+            let deleted =
+                self.delete_unless_protected(&DeleteCommand { urn: urn.clone(), if_unmodified_since: None });
+            if deleted.is_ok() && self.state.core.version >= ClusterVersion::WITH_RESTORES_IN_PLACE {
+                self.unschedule(&urn);
+            }
+        }
+    }
+
+    /// Removes a replaced volume from the backup schedules that also list its successor.
+    fn unschedule(&mut self, old: &Urn) {
+        let state = self.state.clone();
+        let is_successor = |volume: &Object| {
+            volume.urn != *old
+                && volume
+                    .annotations
+                    .get(REPLACES_ANNOTATION)
+                    .is_some_and(|names| names.split(',').any(|name| name == old.name()))
+        };
+        for schedule in state.collection(&old.sibling(Kind::BackupSchedule, "")) {
+            let mut changed = (**schedule).clone();
+            if let Spec::BackupSchedule(spec) = &mut changed.spec {
+                Arc::make_mut(spec).block_storage_refs.retain(|listed| {
+                    state.resolve(listed, Kind::BlockStorage, &schedule.urn).as_ref() != Ok(old)
+                });
+            }
+            if changed.spec != schedule.spec && state.linked(schedule, Kind::BlockStorage).any(is_successor) {
+                changed.count_request(self.now);
+                self.write(changed);
+            }
         }
     }
 }

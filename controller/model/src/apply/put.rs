@@ -246,6 +246,13 @@ impl Tx {
         {
             object.check_not_migrating()?;
         }
+        // The successor of the volume already has its size.
+        if matches!(old, Some(Spec::BlockStorage(old)) if old.size_gb != new.size_gb) {
+            self.state
+                .referrers(&object.urn)
+                .filter(|user| self.is_being_restored(user))
+                .try_for_each(|user| user.check_not_rebuilding())?;
+        }
         let Detail::Volume(detail) = &mut object.detail else { return Ok(()) };
         if let Some(image) = image
             && let (Spec::Image(spec), Detail::Image(image_detail)) = (&image.spec, &image.detail)

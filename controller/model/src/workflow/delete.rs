@@ -132,7 +132,10 @@ impl Planner<'_> {
         let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
         let state = self.state().clone();
         let has_uids = state.core().version >= ClusterVersion::WITH_OWNER_UIDS;
-        let unrecorded = if has_uids { Vec::new() } else { state.unrecorded_parts(urn) };
+        // The CLI of 0.2.0 and older exports still create networks without a record, always with all three parts.
+        let unrecorded = Some(state.unrecorded_parts(urn))
+            .filter(|parts| !has_uids || parts.len() == 3)
+            .unwrap_or_default();
         for kind in [Kind::Subnet, Kind::RouteTable] {
             // These cannot outlive their network, so any owner shows that they were created with this one.
             let is_part = |part: &&Arc<Object>| part.owner().is_some() || unrecorded.contains(&part.as_ref());

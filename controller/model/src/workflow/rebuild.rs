@@ -74,12 +74,24 @@ impl Planner<'_> {
             &instance,
             BatchStep::ReplaceBootVolume { urn: urn.clone(), volume: volume.clone(), delete_old },
         )?;
-        self.move_schedules(&old.urn, &volume);
+        self.schedule_successor(&old.urn, &volume, false);
         match delete_old {
             true => self.note(ChangeAction::Delete, &old.urn),
             false => self.keep(&old.urn, KeepReason::HasSnapshots),
         }
+        self.replaced_earlier(&instance).iter().for_each(|earlier| self.note(ChangeAction::Delete, earlier));
         Ok(())
+    }
+
+    /// Returns the volumes that an unfinished rebuild or restore of `instance` has yet to delete.
+    pub(super) fn replaced_earlier(&self, instance: &Object) -> Vec<Urn> {
+        let Detail::Instance(detail) = &instance.detail else { return Vec::new() };
+        detail
+            .replaced
+            .iter()
+            .filter_map(|uid| self.state().by_uid(*uid))
+            .map(|volume| volume.urn.clone())
+            .collect()
     }
 
     /// Adds a step that needs the guest to be off.
@@ -205,8 +217,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Makes the backup schedules that list the old volume list the new one.
-    pub(super) fn move_schedules(&mut self, old: &Urn, new: &Urn) {
+    /// Makes the backup schedules that list the old volume list the new one, in its place or beside it.
+    pub(super) fn schedule_successor(&mut self, old: &Urn, new: &Urn, keeps_old: bool) {
         let state = self.state().clone();
         let schedules =
             state.collection(&old.sibling(Kind::BackupSchedule, "")).filter(|one| !one.is_deleting());
@@ -215,10 +227,13 @@ impl Planner<'_> {
         {
             let moved = self.update(&schedule.urn, |put| {
                 let Spec::BackupSchedule(spec) = &mut put.spec else { return };
-                for reference in &mut Arc::make_mut(spec).block_storage_refs {
-                    if state.resolve(reference, Kind::BlockStorage, &schedule.urn).as_ref() == Ok(old) {
-                        *reference = Reference::new(new.resource());
-                    }
+                let listed = &mut Arc::make_mut(spec).block_storage_refs;
+                let position = listed.iter().position(|one| {
+                    state.resolve(one, Kind::BlockStorage, &schedule.urn).as_ref() == Ok(old)
+                });
+                match position.filter(|_| !keeps_old) {
+                    Some(position) => listed[position] = Reference::new(new.resource()),
+                    None => listed.push(Reference::new(new.resource())),
                 }
             });
             if let Err(refusal) = moved {

@@ -83,6 +83,11 @@ impl Planner<'_> {
                 "{urn} would have too many volumes; detach those that are not in the backup"
             )));
         }
+        for earlier in self.replaced_earlier(&instance) {
+            self.warn(format!(
+                "{earlier} has the data from before an unfinished rebuild or restore, and is kept"
+            ));
+        }
         for volume in unmatched {
             self.warn(format!(
                 "{} is not in the backup, and stays attached with its present data",
@@ -116,20 +121,23 @@ impl Planner<'_> {
         let is_original = self.state().targets(backup, Kind::Instance).any(|source| source == *urn)
             && backup.was_created_for(detail.instance_uid, instance);
         let boot_copy = volumes.iter().position(|volume| has_serial_of(volume, detail.first.volume_uid));
+        // A restored instance shares its serials and instance-id with its original. So do later copies, whose data is not its own.
+        let has_instance_id = matches!((&instance.detail, &detail.settings), (Detail::Instance(present), Some(saved))
+            if present.instance_id(instance.uid) == saved.instance_id);
+        let is_ancestor =
+            backup.created_at <= instance.created_at && (boot_copy == Some(0) || has_instance_id);
         let why = match boot_copy {
             _ if detail.broken || self.state().get(&detail.target_urn()).is_none() => {
                 format!("{name} is damaged, or its target was deleted; choose another backup")
             }
-            // An instance that was restored from a backup continues its original.
-            Some(0) => return Ok(()),
-            _ if !is_original => {
+            _ if !is_original && !is_ancestor => {
                 format!("{name} was not taken from {urn}; restore it as a new instance instead")
             }
-            Some(position) => format!(
+            Some(position @ 1..) => format!(
                 "{} has the disk serial of the backup's boot volume; detach it first",
                 volumes[position].urn
             ),
-            None => return Ok(()),
+            _ => return Ok(()),
         };
         Err(Refusal::conflict(why))
     }
@@ -158,7 +166,8 @@ impl Planner<'_> {
         }
         self.create(put, old.is_part_of(instance, true).then_some(&instance.urn))?;
         self.depend_on(old);
-        self.move_schedules(&old.urn, &volume);
+        // The old volume stays listed until it is deleted, because the instance returns to it if the restore fails.
+        self.schedule_successor(&old.urn, &volume, true);
 
         let has_snapshots =
             self.state().snapshots_of(&old.urn).any(|(snapshot, _)| self.state().prevents_deletion(snapshot));

@@ -88,6 +88,9 @@ fn pending_restore_excludes_other_changes_of_the_volumes() {
     roll_back(&mut world, &db).unwrap_err();
     world.plan(&db, "rebuild", json!({})).unwrap_err();
     attach(&mut world, &db, &["a"]).unwrap_err();
+    let mut grown = world.get(&volume("a")).spec.to_json();
+    grown["sizeGB"] = json!(2);
+    assert!(world.put(&volume("a"), grown).unwrap_err().detail.contains("try again when it is active"));
     for used in [volume("b-2"), in_workspace(Kind::Backup, "monday")] {
         world.delete(&used).unwrap_err();
     }
@@ -111,4 +114,30 @@ fn only_an_intact_backup_of_the_same_unprotected_instance_is_restored() {
     assert!(roll_back(&mut world, &copy).unwrap_err().detail.contains("is damaged"));
     world.protect(&copy, "on").unwrap();
     assert_eq!(code(roll_back(&mut world, &copy)), Some(ErrorCode::Protected));
+}
+
+#[test]
+fn original_volumes_stay_and_are_backed_up_after_a_failed_restore() {
+    let (mut world, db) = backed_up();
+    let schedule = in_workspace(Kind::BackupSchedule, "nightly");
+    world.created(&schedule, json!({"blockStorageRefs": ["a"]}));
+    world.stop(&db).unwrap();
+    world.converge();
+    roll_back(&mut world, &db).unwrap();
+    world.report_instance(&db, |report| report.failure = failure("BackupDamaged"));
+    assert_eq!(names(&world, &schedule, Kind::BlockStorage), ["a", "a-2"]);
+    assert_eq!(roll_back(&mut world, &db).unwrap().warnings.len(), 3);
+    world.converge();
+    assert_eq!(["db-boot", "a", "a-2"].map(|name| world.is_gone(&volume(name))), [false, false, true]);
+    assert_eq!(names(&world, &schedule, Kind::BlockStorage), ["a", "a-3"]);
+}
+
+#[test]
+fn backup_of_a_copy_does_not_replace_the_original() {
+    let (mut world, db) = backed_up();
+    world.workflow(&instance("drill"), "restore", json!({"backup": "monday"})).unwrap();
+    world.converge();
+    back_up(&mut world, "of-drill", &instance("drill"));
+    let refusal = world.plan(&db, "restore", json!({"backup": "of-drill", "inPlace": true})).unwrap_err();
+    assert!(refusal.detail.contains("was not taken from"));
 }

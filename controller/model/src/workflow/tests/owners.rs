@@ -36,6 +36,7 @@ fn later_instance_of_the_same_name_inherits_no_volume_or_address() {
         let expected =
             ["Delete block-storage/web-boot", "Keep block-storage/data NotOwned", "Delete nic/web"];
         assert_eq!(deletion(&mut world, &web)[1..], expected, "{first} {second}");
+        assert_eq!(world.status(&volume("data"))["owner"], Value::Null);
     }
 }
 
@@ -73,6 +74,13 @@ fn only_older_networks_take_parts_by_their_name() {
         world.created(&table, routes_to("internet-gateways/net"));
         if version == 5 {
             assert!(world.plan(&net, "delete", json!({})).unwrap_err().detail.contains("still contains"));
+            let subnet = table.sibling(Kind::Subnet, "net");
+            world.created(
+                &subnet,
+                json!({"cidr": {"ipv4": "10.0.0.0/20"}, "routeTableRef": table, "zone": ""}),
+            );
+            assert_eq!(deletion(&mut world, &net).len(), 4, "released clients create this set");
+            world.deleted(&subnet);
             annotate(&mut world, &table, "networks/net");
             assert_eq!(deletion(&mut world, &net)[2], "Keep internet-gateway/net NotOwned");
         } else {
