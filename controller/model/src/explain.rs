@@ -162,7 +162,7 @@ fn explain_instance(
         Phase::Deleting => step("Removing", "The instance is being powered off and removed."),
         Phase::Updating if instance.pending.is_some() => step(
             "StoppingForChange",
-            "The guest is shutting down to be resized or rebuilt. It will be powered off if it has not shut down within 30 seconds.",
+            "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within 30 seconds.",
         ),
         Phase::Updating if instance.power.on && instance.power_state == PowerState::Off => {
             step("Starting", "The instance is starting.")

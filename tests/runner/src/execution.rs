@@ -17,6 +17,9 @@ const SKIP_MARKER: &str = "SKIPPED: ";
 /// Time after which a test is killed, in the notation of `timeout`.
 const TIME_LIMIT: &str = "25m";
 
+/// The same for soak parts with ignored tests, which build images and emulate whole servers.
+const LONG_TIME_LIMIT: &str = "50m";
+
 /// Largest number of failures that are retried. More than these are not caused by a busy machine.
 const MAX_RETRIES: usize = 5;
 
@@ -90,7 +93,8 @@ fn execute(test: &Test, suite: &Suite) -> std::io::Result<(Outcome, String)> {
     // Not a pipe: a daemon that outlives a crashed test would keep it open.
     let mut log = tempfile::tempfile()?;
     let mut command = Command::new("timeout");
-    command.args(["--foreground", "--verbose", "--signal=KILL", TIME_LIMIT]).arg(&test.program);
+    let limit = if suite.include_ignored { LONG_TIME_LIMIT } else { TIME_LIMIT };
+    command.args(["--foreground", "--verbose", "--signal=KILL", limit]).arg(&test.program);
     command.args(["--exact", &test.name, "--nocapture"]);
     command.args(suite.include_ignored.then_some("--include-ignored"));
     command.envs(suite.env.iter().filter(|(name, _)| std::env::var_os(name).is_none()));

@@ -79,7 +79,11 @@ impl Guest<'_> {
              rempart backup create monday --instance web --timeout 900",
         );
         servers.run(&in_guest(&format!("n=0; {}", write_command().replace("%512d", "%-512d"))));
-        servers.run("rempart backup restore monday web --in-place --yes --timeout 900");
+        // The restore saturates the emulated CPU, so Ceph's checks can time out and put the instance into `error` for a while.
+        servers.run("rempart backup restore monday web --in-place --yes --no-wait");
+        servers
+            .wait_for("rempart get instance web -o json | jq -e '.status.state == \"active\"' || ! sleep 5")
+            .await;
         self.assert_records(records).await;
         servers.log_progress("the backup was restored in place");
     }

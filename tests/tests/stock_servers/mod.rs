@@ -38,7 +38,7 @@ async fn guest_moves_on_nfs_with_root_squash() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-ceph"]
+#[ignore = "two emulated servers with a guest, for 30 minutes: make soak PART=stock-ceph"]
 async fn guest_fails_over_on_ceph() {
     let Some(mut servers) = StockServers::start(["host-ceph", "host-ceph"]).await else { return };
     ceph::connect(&mut servers);
