@@ -75,7 +75,10 @@ fn rebuild(alice: &CliUser) {
     }
     let new = json_of(alice, "volume web-boot-2");
     assert_eq!(new["labels"], old["labels"]);
-    assert_eq!(new["annotations"], json!({ "note": "mine", "rempart.part-of": "web" }));
+    assert_eq!(
+        new["annotations"],
+        json!({ "note": "mine", "rempart.part-of": "web", "rempart.replaces": "web-boot" })
+    );
     let volume_refs = json_of(alice, "backup-schedule nightly")["spec"]["blockStorageRefs"].to_string();
     assert!(
         volume_refs.contains("/data")
