@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Kind, Urn};
+use crate::{Kind, StringMap, Urn};
 
 mod instance;
 
@@ -46,6 +46,11 @@ pub const ORIGINAL_IMAGE_ANNOTATION: &str = "rempart.original-image";
 /// Annotation of a volume that a rebuild or a restore in place created: the names of its predecessors, the first one first, separated
 /// by commas.
 pub const REPLACES_ANNOTATION: &str = "rempart.replaces";
+
+/// Returns the names in a volume's [`REPLACES_ANNOTATION`].
+pub fn predecessors(annotations: &StringMap) -> impl Iterator<Item = &str> {
+    annotations.get(REPLACES_ANNOTATION).into_iter().flat_map(|names| names.split(','))
+}
 
 /// A workflow with its request body.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

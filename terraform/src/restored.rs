@@ -6,7 +6,7 @@ use rempart_api::backup::RESTORED_FROM;
 use rempart_api::client::Client;
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
-    NETWORK_OWNER_ANNOTATION, ORIGINAL_IMAGE_ANNOTATION, OWNER_ANNOTATION, REPLACES_ANNOTATION,
+    NETWORK_OWNER_ANNOTATION, ORIGINAL_IMAGE_ANNOTATION, OWNER_ANNOTATION, REPLACES_ANNOTATION, predecessors,
 };
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::Value as Json;
@@ -87,12 +87,8 @@ pub async fn check_volumes(
         let urn = instance.sibling(Kind::BlockStorage, name);
         let annotations =
             client.get(&urn).await.ok().and_then(|volume| volume.annotations).unwrap_or_default();
-        let mut predecessors = annotations
-            .get(REPLACES_ANNOTATION)
-            .into_iter()
-            .flat_map(|names| names.split(','))
-            .map(str::to_owned);
-        if let Some(old) = predecessors.find(|old| planned.contains(old) && !present.contains(old)) {
+        let mut former = predecessors(&annotations).map(str::to_owned);
+        if let Some(old) = former.find(|old| planned.contains(old) && !present.contains(old)) {
             let detail = format!(
                 "Its data is now on the volume {name:?}, which this plan would exchange for {old:?}. To keep that data, set name = \
                  {name:?} in the volume's resource, and run:\n\n  terraform state rm rempart_block_storage.NAME\n  terraform import \

@@ -149,7 +149,7 @@ impl ClusterVersion {
     pub const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
 
     /// The first in which a PUT can keep the settings that it omits.
-    pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(5);
+    pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(rempart_api::settings::SINCE);
 
     /// The first in which a protected instance keeps its boot volume, whatever the requests.
     pub const WITH_PROTECTED_BOOT_VOLUMES: ClusterVersion = ClusterVersion(5);

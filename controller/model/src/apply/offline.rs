@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
 use rempart_api::migration::MigrationCause;
-use rempart_api::workflow::REPLACES_ANNOTATION;
+use rempart_api::workflow::predecessors;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
@@ -277,11 +277,7 @@ impl Tx {
     fn unschedule(&mut self, old: &Urn) {
         let state = self.state.clone();
         let is_successor = |volume: &Object| {
-            volume.urn != *old
-                && volume
-                    .annotations
-                    .get(REPLACES_ANNOTATION)
-                    .is_some_and(|names| names.split(',').any(|name| name == old.name()))
+            volume.urn != *old && predecessors(&volume.annotations).any(|name| name == old.name())
         };
         for schedule in state.collection(&old.sibling(Kind::BackupSchedule, "")) {
             let mut changed = (**schedule).clone();

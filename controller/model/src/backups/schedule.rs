@@ -110,11 +110,20 @@ fn evaluate(
                 Some(_) => {}
             }
         }
-        let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
-        let expired = retention::expired(spec, &zone, history).into_iter().map(|position| series[position].0);
+        let expired = expired_backups(spec, &zone, &series).into_iter();
         let due = expired.filter(|backup| outlook::grace_end(schedule, backup).is_none_or(|end| now >= end));
         actions.extend(due.map(|backup| ScheduledAction::Delete(backup.urn.clone())));
     }
+}
+
+/// Returns the backups of a series that the retention does not keep, regardless of any grace period.
+fn expired_backups<'a>(
+    spec: &ScheduleSpec,
+    zone: &LocalZone,
+    series: &[(&'a Object, &BackupDetail)],
+) -> Vec<&'a Object> {
+    let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
+    retention::expired(spec, zone, history).into_iter().map(|position| series[position].0).collect()
 }
 
 /// Returns whether a new backup would be made differently from this unfinished one, which may never complete.

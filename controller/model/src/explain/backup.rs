@@ -6,7 +6,7 @@ use super::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::apply::list_names;
 use crate::backups::{BackupTask, Outlook, backup_task, overdue_volumes};
 use crate::kinds::Spec;
-use crate::object::{BackupDetail, Object, TargetDetail};
+use crate::object::{BackupDetail, Detail, Object, TargetDetail};
 use crate::state::State;
 
 const LEAVE_FILES: &str = " To leave the backup's files in place, delete the backup bucket.";
@@ -93,6 +93,8 @@ pub(super) fn explain_schedule(state: &State, object: &Object) -> Option<Explana
 }
 
 fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
+    // The outlook scans the workspace's backups, and most schedules were never shortened.
+    let Detail::BackupSchedule(_) = schedule.detail else { return None };
     let outlook = Outlook::of(state, schedule);
     let day: String = outlook.grace_end?.to_string().chars().take(10).collect();
     let names = list_names(outlook.released.iter().map(|backup| backup.name().to_owned()));

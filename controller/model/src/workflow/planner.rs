@@ -182,6 +182,16 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Returns the command that writes the spec and metadata of `object` to `urn`. Its secrets stay sealed.
+    pub(super) fn put_like(&self, object: &Object, urn: &Urn) -> PutCommand {
+        PutCommand {
+            labels: (*object.labels).clone(),
+            annotations: (*object.annotations).clone(),
+            extensions: (*object.extensions).clone(),
+            ..self.put_spec(urn, object.spec.clone())
+        }
+    }
+
     /// Like [`Planner::put_spec`], from the spec as a client would write it.
     pub(super) fn put(&self, urn: &Urn, spec: &Value) -> Result<PutCommand, Refusal> {
         let spec = Spec::parse(urn.kind(), spec).map_err(|error| {
@@ -259,12 +269,7 @@ impl<'a> Planner<'a> {
     pub(crate) fn update(&mut self, urn: &Urn, edit: impl FnOnce(&mut PutCommand)) -> Result<(), Refusal> {
         self.authorise(urn, VerbSet::PUT, "change")?;
         let old = self.existing(urn)?;
-        let mut put = PutCommand {
-            labels: (*old.labels).clone(),
-            annotations: (*old.annotations).clone(),
-            extensions: (*old.extensions).clone(),
-            ..self.put_spec(urn, old.spec.clone())
-        };
+        let mut put = self.put_like(&old, urn);
         edit(&mut put);
         self.check_request(&put)
             .and_then(|()| self.change(BatchStep::Put(Box::new(put)), VerbSet::PUT, "change"))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
-    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize,
+    ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, predecessors,
 };
 use rempart_api::{Kind, Reference, Urn, login};
 
@@ -68,8 +68,7 @@ impl Planner<'_> {
             request,
             request.image.as_ref().map(|_| login_name_of(&image)),
         )?;
-        let delete_old =
-            self.state().snapshots_of(&old.urn).all(|(copy, _)| !self.state().prevents_deletion(copy));
+        let delete_old = !self.has_snapshots(&old.urn);
         self.change_offline(
             &instance,
             BatchStep::ReplaceBootVolume { urn: urn.clone(), volume: volume.clone(), delete_old },
@@ -81,6 +80,11 @@ impl Planner<'_> {
         }
         self.replaced_earlier(&instance).iter().for_each(|earlier| self.note(ChangeAction::Delete, earlier));
         Ok(())
+    }
+
+    /// Returns whether a snapshot or an unfinished backup prevents the deletion of `volume`.
+    pub(super) fn has_snapshots(&self, volume: &Urn) -> bool {
+        self.state().snapshots_of(volume).any(|(copy, _)| self.state().prevents_deletion(copy))
     }
 
     /// Returns the volumes that an unfinished rebuild or restore of `instance` has yet to delete.
@@ -134,14 +138,9 @@ impl Planner<'_> {
 
     /// Returns the command that creates `urn` with the spec and settings of the volume `old`, which it is going to replace.
     pub(super) fn successor_of(&self, old: &Object, urn: &Urn) -> PutCommand {
-        let mut put = PutCommand {
-            labels: (*old.labels).clone(),
-            annotations: (*old.annotations).clone(),
-            extensions: (*old.extensions).clone(),
-            ..self.put_spec(urn, old.spec.clone())
-        };
+        let mut put = self.put_like(old, urn);
         put.extensions.retain(|key, _| !is_creation_only(key));
-        let earlier = old.annotations.get(REPLACES_ANNOTATION).into_iter().flat_map(|names| names.split(','));
+        let earlier = predecessors(&old.annotations);
         let mut names: Vec<&str> =
             earlier.filter(|name| rempart_api::check_name(name).is_ok()).take(MAX_PREDECESSORS - 1).collect();
         if !names.contains(&old.urn.name()) {

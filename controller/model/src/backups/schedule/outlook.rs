@@ -7,7 +7,7 @@ use rempart_api::{Timestamp, Urn};
 use super::cadence::Cadence;
 use super::sources::{SeriesIndex, instances, volumes};
 use super::zone::LocalZone;
-use super::{DAY_MS, retention};
+use super::{DAY_MS, expired_backups};
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
 use crate::state::State;
@@ -45,9 +45,7 @@ impl<'a> Outlook<'a> {
             let due = cadence.due_at(source.created_at, series.first().map(|(newest, _)| newest.created_at));
             let due = due.max(source.created_at).max(schedule.created_at);
             outlook.next_run = Some(outlook.next_run.map_or(due, |earlier| earlier.min(due)));
-            let history = series.iter().map(|(backup, detail)| (backup.created_at, detail.is_verified()));
-            for position in retention::expired(spec, &zone, history) {
-                let backup = series[position].0;
+            for backup in expired_backups(spec, &zone, &series) {
                 outlook.released.insert(&backup.urn);
                 outlook.grace_end =
                     outlook.grace_end.or(grace_end(schedule, backup).filter(|end| *end > state.core().clock));

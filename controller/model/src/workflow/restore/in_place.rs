@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use rempart_api::workflow::{
-    ChangeAction, KeepReason, NetworkOptions, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Restore,
+    ChangeAction, KeepReason, NetworkOptions, ORIGINAL_IMAGE_ANNOTATION, Restore, predecessors,
 };
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
@@ -152,7 +152,7 @@ impl Planner<'_> {
     ) -> Result<PendingDataVolume, Refusal> {
         let mut put = self.successor_of(old, &old.urn);
         // Counting from the first predecessor keeps repeated restores from lengthening the name.
-        let first_name = put.annotations[REPLACES_ANNOTATION].split(',').next().unwrap_or_default();
+        let first_name = predecessors(&put.annotations).next().unwrap_or_default();
         let volume = self.free_name(&copy.urn.with_name(first_name));
         put.urn = volume.clone();
         put.extensions.extend(
@@ -169,12 +169,10 @@ impl Planner<'_> {
         // The old volume stays listed until it is deleted, because the instance returns to it if the restore fails.
         self.schedule_successor(&old.urn, &volume, true);
 
-        let has_snapshots =
-            self.state().snapshots_of(&old.urn).any(|(snapshot, _)| self.state().prevents_deletion(snapshot));
         let reasons = [
             (keep_old, KeepReason::Requested),
             (old.is_protected(), KeepReason::Protected),
-            (has_snapshots, KeepReason::HasSnapshots),
+            (self.has_snapshots(&old.urn), KeepReason::HasSnapshots),
         ];
         let reason = reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason));
         match reason {
