@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use rempart_api::workflow::OWNER_ANNOTATION;
 use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, settings};
 use serde_json::{Map, Value, json};
 
@@ -131,8 +132,15 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
     }
     // The other owners are in an annotation already.
     let owner = view.status.as_ref().and_then(|status| status["owner"].as_str()?.parse::<Urn>().ok());
-    if let Some(network) = owner.filter(|owner| owner.kind() == Kind::Network) {
-        document["annotations"][rempart_api::workflow::OWNER_ANNOTATION] = json!(network.resource());
+    match owner {
+        Some(network) if network.kind() == Kind::Network => {
+            document["annotations"][OWNER_ANNOTATION] = json!(network.resource())
+        }
+        // The part of an earlier instance still names it, and an import would give it to the present one of that name.
+        None if document["annotations"][OWNER_ANNOTATION].is_string() => {
+            document["annotations"][OWNER_ANNOTATION] = json!("")
+        }
+        _ => {}
     }
     if urn.kind() == Kind::BlockStorage
         && let Value::Object(spec) = &mut document["spec"]
@@ -224,6 +232,18 @@ mod tests {
         fs::write(&file, yaml(&old).expect("YAML")).expect("written");
         assert_eq!(add_earlier(&file, &mut all).expect("some"), old[..2]);
         assert_eq!(all, [&old[0], &new[0], &new[1], &old[1]].map(Value::clone));
+    }
+
+    #[test]
+    fn volume_of_an_earlier_namesake_is_exported_without_an_owner() {
+        let urn = Urn::in_workspace(Kind::BlockStorage, "acme", "w", "data");
+        for (owner, expected) in [(Some(urn.sibling(Kind::Instance, "web")), "web"), (None, "")] {
+            let view = json!({
+                "metadata": rempart_api::Metadata::default(), "annotations": { OWNER_ANNOTATION: "web" }, "spec": {}, "status": { "owner": owner },
+            });
+            let exported = document(&urn, &serde_json::from_value(view).expect("a view"));
+            assert_eq!(exported["annotations"][OWNER_ANNOTATION], expected);
+        }
     }
 
     #[test]

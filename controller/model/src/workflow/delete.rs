@@ -11,7 +11,7 @@ use rempart_api::{ErrorCode, Kind, Provider, Scope, Urn};
 use uuid::Uuid;
 
 use super::Planner;
-use super::lookup::workspace_of;
+use super::lookup::{has_serial_of, workspace_of};
 use super::networks::inside;
 use crate::apply::{MAX_LISTED, list_names};
 use crate::object::{Detail, Object};
@@ -48,7 +48,7 @@ impl Planner<'_> {
                 own(Kind::BlockStorage, "-boot").filter(had_the_instance).into_iter().collect()
             }
         };
-        let data_volumes = 1..volumes.len();
+        let data_volumes: Vec<Uuid> = volumes.iter().skip(1).map(|volume| volume.uid).collect();
         // The old volumes of a rebuild or restore that has not succeeded yet.
         let replaced = match instance.map(|instance| &instance.detail) {
             Some(Detail::Instance(detail)) => &detail.replaced[..],
@@ -75,11 +75,10 @@ impl Planner<'_> {
                 instance.pending_volumes().filter(|volume| self.live(volume).is_none()).collect();
             unused.into_iter().for_each(|volume| self.note(ChangeAction::Delete, volume));
         }
-        for (position, part) in parts.into_iter().enumerate().filter(|(_, part)| seen.insert(&part.urn)) {
+        for part in parts.into_iter().filter(|part| seen.insert(&part.urn)) {
             let is_volume = part.urn.kind() == Kind::BlockStorage;
-            let is_data_volume = data_volumes.contains(&position)
-                || position >= data_volumes.end
-                    && matches!(&part.detail, Detail::Volume(former) if former.boot.is_none());
+            // A data volume that a restore is replacing has the serial of its successor.
+            let is_data_volume = is_volume && data_volumes.iter().any(|uid| has_serial_of(part, *uid));
             let is_chosen = is_volume && (!is_data_volume || request.data_volumes == DataVolumes::All);
             let mut users = state.referrers(&part.urn).filter(|user| user.snapshot_volumes().is_empty());
             let reason = match () {

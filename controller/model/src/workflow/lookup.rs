@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::Planner;
 use crate::apply::zone_of;
 use crate::kinds::Spec;
-use crate::object::{Detail, Object};
+use crate::object::{Detail, HardwareDisk, Object};
 use crate::permissions::VerbSet;
 use crate::refusal::{FieldError, Refusal, RefusalClass};
 use crate::state::{SHARED_TENANT, canonical_tenant};
@@ -49,6 +50,12 @@ pub(super) fn image_size_gb(image: &Object) -> u32 {
     let Detail::Image(detail) = &image.detail else { return 1 };
     let of_content = detail.content.as_ref().map(|content| content.virtual_size_bytes.div_ceil(1 << 30));
     of_content.map_or(detail.size_gb, |size_gb| u32::try_from(size_gb).unwrap_or(u32::MAX)).max(1)
+}
+
+/// Returns whether `volume` has the disk serial of the volume with the uid `original`, as a restored copy does.
+pub(super) fn has_serial_of(volume: &Object, original: Uuid) -> bool {
+    let serial = |volume| HardwareDisk { volume, slot: 0 }.serial();
+    serial(volume.uid) == serial(original)
 }
 
 impl Planner<'_> {

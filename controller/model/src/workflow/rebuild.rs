@@ -227,12 +227,13 @@ impl Planner<'_> {
             let moved = self.update(&schedule.urn, |put| {
                 let Spec::BackupSchedule(spec) = &mut put.spec else { return };
                 let listed = &mut Arc::make_mut(spec).block_storage_refs;
-                let position = listed.iter().position(|one| {
-                    state.resolve(one, Kind::BlockStorage, &schedule.urn).as_ref() == Ok(old)
-                });
-                match position.filter(|_| !keeps_old) {
-                    Some(position) => listed[position] = Reference::new(new.resource()),
-                    None => listed.push(Reference::new(new.resource())),
+                if keeps_old {
+                    return listed.push(Reference::new(new.resource()));
+                }
+                for reference in listed {
+                    if state.resolve(reference, Kind::BlockStorage, &schedule.urn).as_ref() == Ok(old) {
+                        *reference = Reference::new(new.resource());
+                    }
                 }
             });
             if let Err(refusal) = moved {

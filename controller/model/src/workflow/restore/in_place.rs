@@ -9,28 +9,20 @@ use rempart_api::workflow::{
     ChangeAction, KeepReason, NetworkOptions, ORIGINAL_IMAGE_ANNOTATION, Restore, predecessors,
 };
 use rempart_api::{Kind, Urn};
-use uuid::Uuid;
 
 use super::apply_metadata;
 use crate::command::{BatchStep, PutCommand};
 use crate::kinds::Spec;
-use crate::object::{
-    BackupDetail, Detail, HardwareDisk, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest,
-};
+use crate::object::{BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest};
 use crate::permissions::VerbSet;
 use crate::refusal::Refusal;
 use crate::version::ClusterVersion;
 use crate::workflow::Planner;
 use crate::workflow::launch::CopySource;
-use crate::workflow::lookup::invalid;
+use crate::workflow::lookup::{has_serial_of, invalid};
 
 /// The boot volume and 64 data volumes.
 const MAX_VOLUMES: usize = 65;
-
-fn has_serial_of(volume: &Object, original: Uuid) -> bool {
-    let serial = |volume| HardwareDisk { volume, slot: 0 }.serial();
-    serial(volume.uid) == serial(original)
-}
 
 impl Planner<'_> {
     pub(super) fn restore_in_place(

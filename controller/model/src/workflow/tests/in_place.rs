@@ -141,3 +141,17 @@ fn backup_of_a_copy_does_not_replace_the_original() {
     let refusal = world.plan(&db, "restore", json!({"backup": "of-drill", "inPlace": true})).unwrap_err();
     assert!(refusal.detail.contains("was not taken from"));
 }
+
+#[test]
+fn deletion_during_a_restore_keeps_a_data_volume_that_came_from_an_image() {
+    let mut world = World::for_workflows();
+    let mut spec = volume_spec(2);
+    spec["sourceImageRef"] = json!("images/debian-12");
+    world.created(&volume("data"), spec);
+    let db = world.launched("db", json!({"dataVolumes": [{"name": "data"}], "stopped": true}));
+    back_up(&mut world, "monday", &db);
+    roll_back(&mut world, &db).unwrap();
+    world.workflow(&db, "delete", json!({"dataVolumes": "none"})).unwrap();
+    world.converge();
+    assert_eq!(["db-boot", "data"].map(|name| world.is_gone(&volume(name))), [true, false]);
+}

@@ -191,3 +191,12 @@ fn protection_during_a_rebuild_saves_the_old_boot_volume() {
     world.converge();
     assert_eq!(world.status(&volume("db-boot"))["state"], "active");
 }
+
+#[test]
+fn rebuild_replaces_every_mention_of_the_boot_volume_in_a_schedule() {
+    let mut world = World::for_workflows();
+    let (db, schedule) = (world.launched("db", json!({})), in_workspace(Kind::BackupSchedule, "nightly"));
+    world.created(&schedule, json!({"blockStorageRefs": ["db-boot", "block-storages/db-boot"]}));
+    world.workflow(&db, "rebuild", json!({})).unwrap();
+    assert_eq!(names(&world, &schedule, Kind::BlockStorage), ["db-boot-2"; 2]);
+}
