@@ -35,7 +35,7 @@ test: as-root setup $(if $(ONLY),,lint deny-if-present) test-runner ## Run forma
 .PHONY: soak
 soak: as-root setup test-runner ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
 	$(if $(filter terraform high-availability,$(PART)),scripts/test-tools)
-	$(if $(filter stock-servers,$(PART)),scripts/released d22dd728)
+	$(if $(filter stock-servers networks,$(PART)),scripts/released d22dd728)
 	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
 	@$(RUNNER) $(if $(PART),soak.$(PART) $(ONLY))
 

@@ -101,7 +101,7 @@ pub struct HostAccess {
     pub routed_blocks: Vec<String>,
     /// The number of instances that would be restarted after its failure, if their public addresses were routed to another host.
     pub pinned_instances: u64,
-    /// Its part in the latest network check.
+    /// The host's part in the latest network check.
     pub check: CheckState,
     /// The failures that this check has found.
     pub failures: Vec<CheckFailure>,

@@ -26,7 +26,7 @@ type IsOver<'a> = &'a (dyn Fn() -> bool + Sync);
 pub struct CheckPeer {
     /// Name of the host.
     pub name: String,
-    /// Its tunnel endpoint.
+    /// The peer's tunnel endpoint.
     pub tunnel_address: IpAddr,
     /// The address at which it accepts migrations.
     pub migration_address: SocketAddr,

@@ -1,6 +1,8 @@
 //! The installation's network policy on this host, and the survey of the host's own network that the controllers get in return.
 
+use std::net::AddrParseError;
 use std::path::Path;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
@@ -26,18 +28,8 @@ impl Networks {
     pub fn set_policy(&self, message: &wire::HostPolicy) -> io::Result<()> {
         let policy = HostPolicy {
             host_uplink: message.host_uplink,
-            servers: message
-                .servers
-                .iter()
-                .map(|own| own.parse())
-                .collect::<Result<_, _>>()
-                .map_err(io::Error::other)?,
-            api: message
-                .api
-                .iter()
-                .map(|own| own.parse())
-                .collect::<Result<_, _>>()
-                .map_err(io::Error::other)?,
+            servers: parse_all(&message.servers)?,
+            api: parse_all(&message.api)?,
         };
         self.plane.set_policy(policy.clone());
         self.policy_changed.notify_one();
@@ -90,6 +82,10 @@ impl Networks {
             self.survey.send_replace(Some(survey));
         }
     }
+}
+
+fn parse_all<T: FromStr<Err = AddrParseError>, C: FromIterator<T>>(addresses: &[String]) -> io::Result<C> {
+    addresses.iter().map(|address| address.parse().map_err(io::Error::other)).collect()
 }
 
 fn message(survey: HostSurvey, check: Option<wire::CheckResult>) -> wire::HostSurvey {

@@ -182,8 +182,8 @@ pub(super) async fn wait_until_drained(
 fn next_step(fallback: DrainFallback) -> &'static str {
     match fallback {
         DrainFallback::None => {
-            "Remove the causes above and repeat the command, or add --fallback cold to move them with a restart, or --fallback \
-             shutdown to stop them until the host is uncordoned"
+            "Remove the causes above and repeat the command, or add --fallback cold to move them with a restart if another host can \
+             take them, or --fallback shutdown to stop them until the host is uncordoned"
         }
         DrainFallback::Cold => {
             "Remove the causes above and repeat the command, or use --fallback shutdown to stop them until the host is uncordoned"

@@ -407,7 +407,7 @@ pub struct HostDetail {
     /// The facts about its own network that its agent last reported.
     #[serde(skip_serializing_if = "HostUplink::is_empty", default)]
     pub uplink: HostUplink,
-    /// Its result in the last network check that it took part in.
+    /// The host's result in the last network check that it took part in.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub network_check: Option<CheckResult>,
 }

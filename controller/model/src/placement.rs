@@ -119,7 +119,7 @@ pub struct PlacementDemand {
     volume_hosts: Vec<Name>,
     /// Hosts of the other members of its anti-affinity group.
     apart_from: Vec<String>,
-    /// Its public addresses that the host must have in a routed block.
+    /// The instance's public addresses that the host must have in a routed block.
     routed: Vec<IpAddr>,
     /// Preferred network connectivity of the host.
     connectivity: Connectivity,

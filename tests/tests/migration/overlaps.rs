@@ -8,7 +8,6 @@ use serde_json::json;
 
 use super::faults::{Phase, wait_for};
 use super::scenario::{NAME, Scenario, files, host, rempart, with_pool};
-use crate::restore::{Operator, client};
 use crate::traffic::fixture::Fixture;
 
 /// Starts a migration that is too slow to end by itself, and waits until it transfers memory.
@@ -130,31 +129,14 @@ async fn an_agent_of_d22dd728_sends_and_receives_an_unconfined_guest() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_control_plane_follows_a_guest_that_has_moved() {
     let mut scenario = Scenario::open(Fixture::open_with(1, with_pool).await, "le500", None).await;
-    let (keys, layout) = (Operator::new(), &scenario.fixture.cluster.layout);
-    assert!(keys.back_up(layout, 1, "backup.age").status.success());
-    std::fs::copy(layout.cluster_dir().join("root.key"), keys.file("root.key")).expect("the root key");
+    let keys = scenario.fixture.back_up_control_plane();
     scenario.migrate(json!({})).await;
 
     // The backup knows neither that migration nor this one.
     scenario.start_writing();
     scenario.request(json!({ "bandwidthMiB": 2, "pool": "nas" })).await;
     wait_for(&scenario, Phase::Memory);
-    let cluster = &mut scenario.fixture.cluster;
-    cluster.kill(1);
-    cluster.layout.ports.push(cluster.layout.ports[0]);
-    let restored = keys.restore(&cluster.layout, 2, &[]);
-    assert!(restored.status.success(), "{}", String::from_utf8_lossy(&restored.stderr));
-    cluster.layout.bootstrap_with(2);
-    cluster.start_controller(2).expect("it starts");
-    cluster.ready(2).await.expect("it serves");
-    scenario.fixture.operator = client(cluster, 2, "operator").await;
-    scenario.fixture.alice = client(&scenario.fixture.cluster, 2, "alice").await;
-    until_some("the cluster to open", WAIT_TIMEOUT, || async {
-        let restored =
-            scenario.fixture.operator.replicas().await.map_err(|error| error.to_string())?.restored;
-        restored.as_ref().and_then(|restored| restored.opened_at).ok_or(format!("{restored:?}"))
-    })
-    .await;
+    scenario.fixture.restore_control_plane(&keys).await;
     scenario.wait_until_settled("on").await;
     assert!(scenario.stop_writing(), "the connection was lost");
     let found = scenario.fixture.operator.explain(&instance(NAME)).await.expect("it exists");

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 use rempart_tests::{
-    Agent, Internet, ROUTER, WAIT_TIMEOUT, create_sku, stdout_of, tenant_command, until, until_some, volume,
+    Agent, Internet, ROUTER, WAIT_TIMEOUT, create_sku, released_programs, stdout_of, tenant_command, until,
+    until_some, volume,
 };
 use serde_json::json;
 
@@ -212,4 +213,35 @@ async fn a_failed_host_check_stays_in_the_status_until_one_passes() {
     operate(&fixture, "host check");
     assert!(!rempart(&fixture, "operator", "status").contains("network check"));
     fixture.wait_for_network_cleanup().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "boots a guest: make soak PART=networks"]
+async fn the_policy_holds_beside_an_agent_of_d22dd728_and_after_a_restore() {
+    let Some(programs) = released_programs("d22dd728") else { return };
+    let mut fixture = Fixture::open_with(1, |agent, dir| {
+        without_provider(agent, dir);
+        if agent.host == "h1" {
+            agent.program = Some(programs.join("rempart-agent"));
+            agent.environment.retain(|(name, _)| !name.contains("ROUTED"));
+        }
+    })
+    .await;
+    let _internet = Internet::start(fixture.external.namespace(), fixture.dir.path());
+    operate(&fixture, "net policy --host-uplink on");
+    wait_for(&fixture, "operator", "net policy", "h2 host-uplink").await;
+    wait_for(&fixture, "operator", "net policy", "h1 none").await;
+    fixture.create_network("default").await;
+    let guest = fixture.run("web", json!({})).await;
+    assert_online(&guest).await;
+    wait_for(&fixture, "operator", "migrate acme/w/web", "no access to the external network").await;
+
+    // The restored policy replaces the later one that the host has stored.
+    let keys = fixture.back_up_control_plane();
+    operate(&fixture, "net policy --host-uplink off");
+    guest.command(&format!("while ping -c 1 -W 1 {ROUTER}; do sleep 1; done; echo $((6 * 7))"), "42").await;
+    fixture.restore_control_plane(&keys).await;
+    assert_online(&guest).await;
+    guest.command("ping -c 1 -W 1 203.0.113.12", "100% packet loss").await;
+    guest.command(&Internet::FETCH.replace(" 80 ", " 25 "), "refused").await;
 }

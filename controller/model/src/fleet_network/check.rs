@@ -17,7 +17,7 @@ const TIMEOUT_MS: i64 = 60_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CheckRound {
-    /// Its start, which identifies it.
+    /// The start of the check, which identifies it.
     pub started_at: Timestamp,
     /// The participants that have not reported.
     pub pending: BTreeSet<String>,
@@ -38,7 +38,7 @@ pub struct CheckResult {
 pub struct CheckPeer<'a> {
     /// Name of the host.
     pub name: &'a str,
-    /// Its tunnel endpoint.
+    /// The host's tunnel endpoint.
     pub tunnel_address: IpAddr,
     /// The address at which it accepts migrations.
     pub migration_address: SocketAddr,

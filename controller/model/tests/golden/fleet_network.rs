@@ -1,6 +1,7 @@
-//! Samples of the entries for the network policy.
+//! Samples of the entries and rows for the network policy.
 
-use rempart_model::Command;
+use rempart_model::fleet_network::NetworkCommand;
+use rempart_model::{Command, CoreState, Detail, Object};
 use serde_json::json;
 
 pub(crate) fn commands() -> impl Iterator<Item = Command> {
@@ -13,4 +14,29 @@ pub(crate) fn commands() -> impl Iterator<Item = Command> {
         json!({"checked": ["h1", {"round": "2026-01-01T00:00:00.000Z", "failures": [{"test": "mtu", "peers": ["h2"], "message": "Too small."}]}]}),
     ];
     samples.into_iter().map(|sample| Command::Network(serde_json::from_value(sample).unwrap()))
+}
+
+/// Returns a host that has made the reports of [`commands`].
+pub(crate) fn host_row(objects: &[Object]) -> Object {
+    let mut host = objects.iter().find(|object| matches!(object.detail, Detail::Host(_))).unwrap().clone();
+    for command in commands() {
+        let (Command::Network(command), Detail::Host(detail)) = (command, &mut host.detail) else {
+            unreachable!()
+        };
+        match *command {
+            NetworkCommand::Host(_, uplink) => detail.uplink = uplink,
+            NetworkCommand::Checked(_, result) => detail.network_check = Some(result),
+            _ => {}
+        }
+    }
+    host
+}
+
+pub(crate) fn core_row() -> CoreState {
+    let network = json!({
+        "policy": {"hostUplink": true, "closeServers": true},
+        "controllers": {"1": {"public": ["192.0.2.1"], "api": ["192.0.2.1:8443"]}},
+        "check": {"startedAt": "2026-01-01T00:00:00.000Z", "pending": ["h1"]},
+    });
+    CoreState { network: serde_json::from_value(network).unwrap(), ..CoreState::default() }
 }

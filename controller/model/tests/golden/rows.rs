@@ -113,6 +113,7 @@ fn golden_cores_round_trip() {
     let default_skus = Arc::new([Urn::in_tenant(Kind::StorageSku, "public", "le500")].into());
     let defaults = CoreState { version: ClusterVersion(4), default_skus, ..core.clone() };
     let label = |core: &CoreState| match core {
+        CoreState { network, .. } if network.policy.is_some() => "network".to_owned(),
         CoreState { default_skus, .. } if !default_skus.is_empty() => "default-skus".to_owned(),
         CoreState { restored: Some(restored), .. } if restored.opened_at.is_some() => "opened".to_owned(),
         CoreState { restored: Some(_), .. } => "restored".to_owned(),
@@ -126,7 +127,17 @@ fn golden_cores_round_trip() {
         .map(str::to_owned);
     crate::check(
         "core",
-        vec![CoreState::default(), core, used, changed, raised, restored, opened, defaults],
+        vec![
+            CoreState::default(),
+            core,
+            used,
+            changed,
+            raised,
+            restored,
+            opened,
+            defaults,
+            crate::fleet_network::core_row(),
+        ],
         label,
         &labels,
     );
@@ -415,6 +426,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::migrations::rows_of_version_5(&objects));
     objects.extend(crate::workflows::rows_with_uids(&objects));
     objects.extend(crate::workflows::rows_of_restores(&objects));
+    objects.push(crate::fleet_network::host_row(&objects));
     objects
 }
 

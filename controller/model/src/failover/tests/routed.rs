@@ -111,3 +111,36 @@ fn allocation_avoids_members_of_the_group_and_revoked_hosts() {
         .map(|name| world.put(&in_workspace(Kind::PublicIp, name), json!({"version": "IPv4"})).is_ok());
     assert_eq!(outcomes, [true, true, false], "only two addresses of h1 were left");
 }
+
+#[test]
+fn a_routed_address_stays_with_its_instance_through_a_rebuild_and_a_restore() {
+    let mut world = rented_servers();
+    let web = world.launched("web", json!({"zone": "a", "network": {"publicIp": true}}));
+    let settle = |world: &mut World| (0..4).for_each(|_| _ = world.report("h2"));
+    let assert_unchanged = |world: &mut World| {
+        settle(world);
+        assert_eq!((world.host_of(&web), &*address(world, &web)), ("h2", "198.51.100.16"));
+    };
+    assert_unchanged(&mut world);
+    let mut grown = world.get(&volume("web-boot")).spec.to_json();
+    grown["sizeGB"] = json!(12);
+    world.updated(&volume("web-boot"), grown);
+    world.workflow(&web, "rebuild", json!({})).unwrap();
+    assert_unchanged(&mut world);
+    let backup = in_workspace(Kind::Backup, "monday");
+    world.created(&backup, json!({"instanceRef": web}));
+    settle(&mut world);
+    world.back_up(&backup, crate::BackupEvent::Stored(1));
+    settle(&mut world);
+    world.workflow(&web, "restore", json!({"backup": "monday", "inPlace": true})).unwrap();
+    assert_unchanged(&mut world);
+
+    world.workflow(&web, "delete", json!({})).unwrap();
+    settle(&mut world);
+    assert!(world.is_gone(&in_workspace(Kind::PublicIp, "web")));
+    // Without the address, the restored instance would go to the emptier host.
+    world.run_in_ceph("ballast", "h2");
+    world.run_in_ceph("more", "h2");
+    world.workflow(&web, "restore", json!({"backup": "monday"})).unwrap();
+    assert_unchanged(&mut world);
+}
