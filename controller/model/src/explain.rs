@@ -3,6 +3,7 @@
 //! Computed from `State` on demand, so an explanation is never stale and costs no log entry.
 
 mod backup;
+mod conflict;
 mod dangling;
 pub(crate) mod deadline;
 mod host;
@@ -51,6 +52,7 @@ impl Explanation {
 pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
+        .map(|why| conflict::add_awaited_activity(state, object, why))
         .or_else(explain_dangling)
         .or_else(|| network::explain(state, object))
         .or_else(|| explain_overlap(state, object));
@@ -146,11 +148,7 @@ fn explain_instance(
         return Some(migrating);
     }
     let step = |reason, message: &str| {
-        Some(Explanation::new(
-            reason,
-            message,
-            format!("{message}; on host {}, epoch {}", placement.host, placement.epoch),
-        ))
+        Some(Explanation::new(reason, message, format!("{message} On host {}.", placement.host)))
     };
     // After a timeout failure, the interrupted work continues.
     let at_work = match object.status.state {

@@ -27,6 +27,7 @@ use crate::{ClusterVersion, Envelope, Explanation, explain};
 pub(crate) use workflows::listed;
 
 /// A `State` under test. Every entry is round-tripped through its encoding, admitted, applied, and followed by [`State::check`].
+#[derive(Clone)]
 pub(crate) struct World {
     pub(crate) state: State,
     pub(crate) clock: i64,

@@ -14,6 +14,7 @@ mod cidr_block;
 mod claims;
 mod command;
 mod composite;
+pub mod conflicts;
 mod default_skus;
 mod desired;
 mod encryption;

@@ -27,7 +27,7 @@ mod waits;
 use std::sync::Arc;
 
 use rempart_api::migration::{MigrationPhase, MigrationSupport};
-use rempart_api::{ErrorCode, Kind, Phase, Urn};
+use rempart_api::{Kind, Phase, Urn};
 use uuid::Uuid;
 
 pub use desired::{DesiredMigration, MigrationOrder};
@@ -47,7 +47,6 @@ use crate::explain::is_on;
 use crate::failover::Evacuation;
 use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize, Preflight};
 use crate::placement::has_capacity;
-use crate::refusal::Refusal;
 use crate::state::State;
 use crate::version::ClusterVersion;
 
@@ -82,15 +81,6 @@ impl Object {
     /// Returns the detail of a migration.
     pub fn migration(&self) -> Option<&MigrationDetail> {
         if let Detail::Migration(detail) = &self.detail { Some(detail) } else { None }
-    }
-
-    /// Refuses a request that would tie another object to this one's current host.
-    pub(crate) fn check_not_migrating(&self) -> Result<(), Refusal> {
-        if self.incoming().is_none() {
-            return Ok(());
-        }
-        let why = format!("{} is being moved to another host; try again in a few minutes", self.urn);
-        Err(Refusal::conflict(why).with_code(ErrorCode::Migrating, [self.urn.clone()]))
     }
 }
 

@@ -234,6 +234,11 @@ impl Object {
         matches!(&self.detail, Detail::Backup(backup) if !backup.removed)
     }
 
+    /// Returns whether this is an instance whose attached `volume` is still on another host.
+    pub(crate) fn awaits_volume(&self, volume: Uuid) -> bool {
+        matches!(&self.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume))
+    }
+
     /// Returns whether a hot-unplug of `volume` was requested and has not completed.
     pub(crate) fn is_letting_go(&self, volume: &Urn) -> bool {
         self.detaching_disks().iter().any(|disk| disk.volume == *volume)

@@ -166,6 +166,9 @@ impl ClusterVersion {
     /// The first version with `Command::Network`: the network policy, and the servers' reports for it.
     pub const WITH_NETWORK_POLICY: ClusterVersion = ClusterVersion(5);
 
+    /// The first version that refuses the overlaps in which an accepted request could be lost.
+    pub const WITH_CORRECTED_CONFLICTS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

@@ -24,7 +24,7 @@ const PINS: &[PinnedPhrase] = &[
     (" is attached to ", "controller/model/src/apply/", PROVIDER),
     (" is in use", "controller/model/src/", PROVIDER),
     (" overlaps with ", "controller/model/src/", PROVIDER),
-    (" has not released ", "controller/model/src/apply/", PROVIDER),
+    (" has not released ", "controller/model/src/", PROVIDER),
     (" is being copied to ", "controller/model/src/", PROVIDER),
     ("was revoked", "controller/src/", "released agents match it"),
     ("The host rebooted, which interrupted the guest.", "controller/model/src/apply/hosts.rs", STORED),

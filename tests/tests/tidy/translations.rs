@@ -32,6 +32,7 @@ const USER_FACING: &[&str] = &[
     "controller/model/src/apply/vni.rs",
     "controller/model/src/apply/wind_down.rs",
     "controller/model/src/cidr_block.rs",
+    "controller/model/src/conflicts/wording.rs",
     "controller/model/src/desired/network/trace",
     "controller/model/src/explain/backup.rs",
     "controller/model/src/explain/snapshot.rs",

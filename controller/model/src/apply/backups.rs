@@ -20,6 +20,7 @@ use crate::answer::{Answer, Outcome};
 use crate::backups::lineage::inherited_verification;
 use crate::backups::workspace_backups;
 use crate::command::{BackupCommand, BackupEvent, TakenSnapshot};
+use crate::conflicts::Operation;
 use crate::kinds::Spec;
 use crate::object::{
     BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, SnapshotState, SnapshotVolume,
@@ -34,7 +35,7 @@ impl Tx {
     pub(super) fn admit_new_backup(&mut self, object: &mut Object, spec: &BackupSpec) -> Result<(), Refusal> {
         let (mut members, mut disks) = (Vec::new(), Vec::new());
         for volume in self.source_volumes(&object.urn, &spec.snapshot()) {
-            let (size_gb, volume_detail) = self.check_keepable(&volume)?;
+            let (size_gb, volume_detail) = self.check_keepable(Operation::TakeSnapshot, &volume)?;
             let Spec::BlockStorage(volume_spec) = &volume.spec else { continue };
             let (urn, uid) = (&volume.urn, volume.uid);
             members.push(SnapshotVolume { volume: urn.clone(), uid, size_gb, state: SnapshotState::Asked });

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{BatchCommand, BatchOrigin, BatchStep, Command, InstanceCommand};
+use crate::conflicts::Operation;
 use crate::object::{Owner, PendingBootVolume};
 use crate::planted;
 use crate::refusal::{Refusal, RefusalClass};
@@ -55,6 +56,7 @@ impl Tx {
             }
             BatchStep::Resize { urn, sku_ref } => self.resize(self.live_instance(urn)?, sku_ref),
             BatchStep::ReplaceBootVolume { urn, volume, delete_old } => self.replace_volumes(
+                Operation::Rebuild,
                 self.live_instance(urn)?,
                 PendingBootVolume::new(volume.clone(), *delete_old),
             ),

@@ -18,6 +18,7 @@ use super::Tx;
 use super::compare::check_data_exists;
 use crate::answer::{Answer, Outcome};
 use crate::command::CaptureCommand;
+use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{Detail, ImageCapture, Object};
@@ -54,15 +55,7 @@ impl Tx {
                 source.urn
             )));
         }
-        if let Some(capture) = &volume_detail.capture {
-            let other =
-                self.state.by_uid(capture.image).map(|other| other.urn.to_string()).unwrap_or_default();
-            return Err(Refusal::conflict(format!(
-                "{} is being copied to {other}; try again when that image is active",
-                source.urn
-            ))
-            .with_code(ErrorCode::BeingCopied, []));
-        }
+        self.state.check_conflicts(Operation::CreateImage, source)?;
         if let Some(user) = self.state.referrers(&source.urn).find(|user| is_on(user)) {
             return Err(Refusal::conflict(format!(
                 "{} is used by {}, which is running; stop the instance first, so that the volume is not written to while it is \

@@ -14,6 +14,7 @@ use rempart_api::{Beside, ErrorCode, Kind, Reference, ReferenceError, StringMap,
 
 use super::Tx;
 use crate::command::PutCommand;
+use crate::conflicts::Operation;
 use crate::default_skus;
 use crate::encryption;
 use crate::kinds::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutability, Spec};
@@ -289,15 +290,17 @@ impl Tx {
                     .filter(|user| user.urn != put.urn && user.snapshot_volumes().is_empty());
                 if let Some(user) = users.next().filter(|_| link.exclusive) {
                     let conflict = |why| FieldError::new(link.pointer.clone(), why);
-                    conflicts.push(if user.is_letting_go(&target) {
-                        conflict(format!(
-                            "the guest of {} has not released {target} yet; try again when that instance is active",
-                            user.urn
-                        )).with_code(ErrorCode::NotReleased, [])
-                    } else {
-                        conflict(format!("{target} is attached to {}; detach it first", user.urn))
-                            .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
-                    });
+                    let busy = found
+                        .and_then(|found| self.state.check_conflicts(Operation::AttachVolume, found).err());
+                    conflicts.push(
+                        if let Some(Refusal { code: Some(code @ ErrorCode::NotReleased), detail, .. }) = busy
+                        {
+                            conflict(detail).with_code(code, [])
+                        } else {
+                            conflict(format!("{target} is attached to {}; detach it first", user.urn))
+                                .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
+                        },
+                    );
                 }
                 if !strong.insert(target.clone()) {
                     faults.push(FieldError::new(link.pointer, format!("{target} is listed more than once")));

@@ -6,6 +6,7 @@ use super::permissions::check_no_system_role;
 use super::{Tx, check_version};
 use crate::answer::{Answer, Outcome};
 use crate::command::DeleteCommand;
+use crate::conflicts::Operation;
 use crate::object::{Detail, Object, SnapshotState};
 use crate::planted;
 use crate::refusal::Refusal;
@@ -49,12 +50,8 @@ impl Tx {
                 list_names(self.live_children(&delete.urn))
             )));
         }
-        if let Some(user) = self.state.referrers(&delete.urn).find(|user| user.is_letting_go(&delete.urn)) {
-            return Err(Refusal::conflict(format!(
-                "{} was detached, but the guest of {} has not released it yet; try again when that instance is active",
-                delete.urn, user.urn
-            )).with_code(ErrorCode::NotReleased, []));
-        }
+        let operation = deletion_of(delete.urn.kind());
+        operation.map_or(Ok(()), |operation| self.state.check_conflicts(operation, &old))?;
         let users = self.state.referrers(&delete.urn).filter(|user| self.state.prevents_deletion(user));
         let users: Vec<Urn> = users.take(MAX_LISTED + 1).map(|user| user.urn.clone()).collect();
         if !users.is_empty() {
@@ -81,7 +78,6 @@ impl Tx {
             self.check_gateway_unused(&old)?;
         }
         self.check_no_unfinished_migration(&old)?;
-        self.check_not_copied(&old)?;
         self.check_not_restored(&old)?;
         let mut object = (*old).clone();
         object.deleted_at = Some(self.now);
@@ -103,7 +99,9 @@ impl Tx {
         }
         object.status.enter(Phase::Deleting, self.now);
         self.write_and_notify_host(object);
-        self.supersede_migration(&delete.urn, "the resource was deleted");
+        if let Some(operation) = operation {
+            self.supersede_migration(operation, &delete.urn, "the resource was deleted");
+        }
         for urn in old.pending_volumes().cloned() {
             // The rebuild is abandoned, and no guest has used its new volume.
             let _ = self.delete_unless_protected(&DeleteCommand { urn, if_unmodified_since: None });
@@ -199,5 +197,15 @@ impl Tx {
             let object = (**object).clone();
             self.write(object);
         }
+    }
+}
+
+/// Returns the row in the table of conflicts for the deletion of a resource; `None` for kinds without activities.
+fn deletion_of(kind: Kind) -> Option<Operation> {
+    match kind {
+        Kind::Instance => Some(Operation::DeleteInstance),
+        Kind::BlockStorage => Some(Operation::DeleteVolume),
+        Kind::Snapshot => Some(Operation::DeleteSnapshot),
+        _ => None,
     }
 }

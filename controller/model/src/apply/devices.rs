@@ -13,6 +13,7 @@ use thin_vec::ThinVec;
 use uuid::Uuid;
 
 use super::Tx;
+use crate::conflicts::Operation;
 use crate::kinds::Spec;
 use crate::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};
 use crate::placement::{PlacementRule, SpaceRequest};
@@ -127,8 +128,9 @@ impl Tx {
 
     fn bind_volume(&mut self, volume: &Arc<Object>, host: &str, instance: &Object) -> Result<(), Refusal> {
         let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
-        if instance.incoming().is_none() {
-            volume.check_not_migrating()?;
+        // A volume that migrates with this instance, or that its guest still holds, does not change hands.
+        if instance.incoming().is_none() && !instance.is_letting_go(&volume.urn) {
+            self.state.check_conflicts(Operation::AttachVolume, volume)?;
         }
         match detail.work.placement() {
             Some(placement) if *placement.host == *host => return Ok(()),

@@ -66,7 +66,7 @@ impl Tx {
         for uid in awaited.iter().chain([&subject.uid]) {
             if let Some(volume) =
                 self.state.by_uid(*uid).filter(|object| object.urn.kind() == Kind::BlockStorage).cloned()
-                && self.state.referrers(&volume.urn).any(|user| waits_for(user, *uid))
+                && self.state.referrers(&volume.urn).any(|user| user.awaits_volume(*uid))
             {
                 self.attach_arrived(&volume);
             }
@@ -206,10 +206,6 @@ impl Tx {
         change(self, &mut object);
         self.write(object);
     }
-}
-
-fn waits_for(user: &Arc<Object>, volume: Uuid) -> bool {
-    matches!(&user.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume))
 }
 
 /// The worst fate among an instance's volumes.

@@ -10,6 +10,7 @@ use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::InstanceCommand;
+use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
@@ -20,6 +21,7 @@ impl Tx {
         check_version(&*self.expect(&command.urn)?, command.if_unmodified_since)?;
         let object = self.live_instance(&command.urn)?;
         let Detail::Instance(instance) = &object.detail else { return Ok(Answer::Accepted) };
+        self.state.check_conflicts(self.operation_of(&command.action, &object)?, &object)?;
         // Repeating an action on a failed instance retries it.
         let failed = object.status.state == Phase::Error;
         let (on, runs) = (instance.power.on, instance.power_state == PowerState::On);
@@ -29,20 +31,33 @@ impl Tx {
             InstanceAction::Start => self.start_unless_drained(object, false)?,
             InstanceAction::Stop => self.set_power(object, false, false)?,
             InstanceAction::Restart => self.start_unless_drained(object, runs)?,
-            // Unlike the workflow, this action never stops a guest.
-            InstanceAction::Resize(resize) if is_on(&object) => {
-                self.size_of_sku(&object.urn, &resize.sku_ref)?;
-                let why = format!(
-                    "{} is running and can be resized only while it is stopped; stop it first",
-                    object.urn
-                );
-                return Err(Refusal::conflict_at("/skuRef", why));
-            }
             InstanceAction::Resize(resize) => self.resize(object, &resize.sku_ref)?,
             InstanceAction::Reinitialize => self.reinitialize(object)?,
             InstanceAction::UpgradeHardware => self.upgrade_hardware(object)?,
         }
         Ok(Answer::Accepted)
+    }
+
+    /// Validates an action, and returns its row in the table of conflicts.
+    fn operation_of(&self, action: &InstanceAction, object: &Object) -> Result<Operation, Refusal> {
+        Ok(match action {
+            InstanceAction::Start | InstanceAction::Restart => Operation::Start,
+            InstanceAction::Stop => Operation::Stop,
+            InstanceAction::Reinitialize => Operation::Reinitialize,
+            InstanceAction::UpgradeHardware => Operation::UpgradeHardware,
+            InstanceAction::Resize(resize) => {
+                self.size_of_sku(&object.urn, &resize.sku_ref)?;
+                // Unlike the workflow, this action never stops a guest.
+                if is_on(object) {
+                    let why = format!(
+                        "{} is running and can be resized only while it is stopped; stop it first",
+                        object.urn
+                    );
+                    return Err(Refusal::conflict_at("/skuRef", why));
+                }
+                Operation::Resize
+            }
+        })
     }
 
     /// Returns a copy of an instance that is not being deleted.

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
+use crate::conflicts::{Decision, Operation};
 use crate::explain::is_on;
 use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
 use crate::object::{
@@ -109,18 +110,20 @@ impl Tx {
         Ok(self.write(object))
     }
 
-    /// Returns whether the target of their migration has space for these volumes to grow, each by the given number of GB.
-    pub(super) fn has_space_on_target<'a>(
+    /// Checks that the target of their migration has space for these volumes to grow, each by the given number of GB.
+    pub(super) fn check_space_on_target<'a>(
         &self,
         growth: impl IntoIterator<Item = (&'a Object, u32)>,
-    ) -> bool {
-        let (mut target, mut space) = (None, SpaceRequest::default());
+    ) -> Result<(), Refusal> {
+        let (mut first, mut space) = (None, SpaceRequest::default());
         for (volume, more_gb) in growth {
             let Some(incoming) = volume.incoming() else { continue };
-            target = Some(&incoming.placement.host);
+            first.get_or_insert((&volume.urn, &incoming.placement.host));
             space.add(incoming.pool.as_ref(), more_gb);
         }
-        target.is_none_or(|host| space.check_on(&self.state, host).is_ok())
+        first.map_or(Ok(()), |(volume, target)| {
+            space.check_on(&self.state, target).map_err(|_| Refusal::migrating(volume))
+        })
     }
 
     fn cancel_migration(&mut self, urn: &Urn) -> Outcome {
@@ -137,12 +140,15 @@ impl Tx {
         Ok(Answer::Accepted)
     }
 
-    /// Ends the migration of an object that is started, stopped or deleted, so that the request does not wait for the transfer.
-    pub(super) fn supersede_migration(&mut self, urn: &Urn, reason: &str) {
-        if let Some(migration) =
-            self.state.get(urn).and_then(|object| object.incoming()).map(|to| to.migration)
-        {
-            self.abort_migration(migration, MigrationOutcome::Superseded, reason);
+    /// Ends the migration of `urn`, if the table of conflicts lets `operation` supersede it.
+    pub(super) fn supersede_migration(&mut self, operation: Operation, urn: &Urn, reason: &str) {
+        let Some(object) = self.state.get(urn) else { return };
+        let superseded = self
+            .state
+            .conflicts(operation, object, Decision::Supersede)
+            .find(|conflict| conflict.activity.is_migration());
+        if let Some(conflict) = superseded {
+            self.abort_migration(conflict.cause.uid, MigrationOutcome::Superseded, reason);
         }
     }
 

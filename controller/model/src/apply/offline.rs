@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::Tx;
 use crate::command::DeleteCommand;
+use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{
@@ -42,7 +43,7 @@ impl Tx {
     /// Changes an instance's SKU. If its host lacks the capacity, the instance is migrated first, with its guest still running.
     pub(super) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
         let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
-        object.check_not_migrating()?;
+        self.state.check_conflicts(Operation::Resize, &object)?;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -94,24 +95,21 @@ impl Tx {
         mut object: Object,
         new: &PendingBootVolume,
     ) -> Result<(), Refusal> {
-        if matches!(&object.detail, Detail::Instance(detail) if !detail.leaving.is_empty() || !detail.awaited_volumes().is_empty())
-        {
-            return Err(Refusal::conflict(format!(
-                "a volume of {} is being attached or detached; try again when it is active",
-                object.urn
-            )));
-        }
         // This request has not listed the volumes that an earlier, failed attempt was to delete, and they may be the only good ones.
         if let Detail::Instance(detail) = &mut object.detail {
             detail.replaced.clear();
         }
-        self.replace_volumes(object, new.clone())
+        self.replace_volumes(Operation::RestoreInPlace, object, new.clone())
     }
 
-    pub(super) fn replace_volumes(&mut self, object: Object, new: PendingBootVolume) -> Result<(), Refusal> {
+    pub(super) fn replace_volumes(
+        &mut self,
+        operation: Operation,
+        object: Object,
+        new: PendingBootVolume,
+    ) -> Result<(), Refusal> {
         object.check_not_protected()?;
-        object.check_not_rebuilding()?;
-        object.check_not_migrating()?;
+        self.state.check_conflicts(operation, &object)?;
         self.reserve_volume(&object, &new.volume, true)?;
         new.data_volumes.iter().try_for_each(|data| self.reserve_volume(&object, &data.volume, false))?;
         self.change_offline(object, |change| change.boot_volume = Some(new))
@@ -145,29 +143,24 @@ impl Tx {
         Ok(())
     }
 
-    /// Returns whether a restore in place waits for the guest of `instance` to stop.
-    pub(super) fn is_being_restored(&self, instance: &Object) -> bool {
-        let mut pending = instance.pending_volumes().filter_map(|urn| self.state.get(urn));
-        pending.any(
-            |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.restored_from().is_some()),
-        )
-    }
-
-    /// Relates a PUT that changes the volumes of an instance to its unfinished rebuild or restore.
-    pub(super) fn admit_changed_volumes(
+    /// Relates a PUT that changes the devices of an instance to its unfinished work.
+    pub(super) fn admit_changed_devices(
         &self,
         object: &mut Object,
         new: &InstanceSpec,
         old: &InstanceSpec,
     ) -> Result<(), Refusal> {
         let attached: Vec<Urn> = self.state.targets(object, Kind::BlockStorage).collect();
-        // The plan of a restore has matched the serials of all disks.
-        let is_restore = self.is_being_restored(object);
         if new.boot_volume != old.boot_volume
-            || is_restore && new.data_volumes != old.data_volumes
             || object.pending_volumes().any(|pending| attached.contains(pending))
         {
-            object.check_not_rebuilding()?;
+            self.state.check_conflicts(Operation::ChangeBootVolume, object)?;
+        }
+        if new.data_volumes != old.data_volumes {
+            self.state.check_conflicts(Operation::ChangeDataVolumes, object)?;
+        }
+        if new.primary_nic_ref != old.primary_nic_ref || new.additional_nic_refs != old.additional_nic_refs {
+            self.state.check_conflicts(Operation::ChangeNics, object)?;
         }
         // Detaching a volume that cannot be restored makes the instance ready, which must not delete the data that it was to replace.
         let stored = self
@@ -298,16 +291,4 @@ impl Tx {
 fn is_pristine(volume: &Object) -> bool {
     matches!(&volume.spec, Spec::BlockStorage(spec) if spec.source_image_ref.is_some())
         && volume.work().is_some_and(|work| work.placement().is_none())
-}
-
-impl Object {
-    /// Refuses a request that conflicts with the pending replacement of this instance's boot volume.
-    pub(crate) fn check_not_rebuilding(&self) -> Result<(), Refusal> {
-        match self.pending_volumes().next() {
-            None => Ok(()),
-            Some(_) => {
-                Err(Refusal::conflict(format!("{} is being rebuilt; try again when it is active", self.urn)))
-            }
-        }
-    }
 }

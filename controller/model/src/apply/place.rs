@@ -36,19 +36,7 @@ impl Tx {
         old: &InstanceSpec,
     ) -> Result<Arc<Object>, Refusal> {
         self.check_boot_volume_stays(&object)?;
-        self.admit_changed_volumes(&mut object, new, old)?;
-        // The target has prepared for the current devices.
-        let devices = |spec: &InstanceSpec| {
-            (
-                spec.boot_volume.clone(),
-                spec.data_volumes.clone(),
-                spec.primary_nic_ref.clone(),
-                spec.additional_nic_refs.clone(),
-            )
-        };
-        if object.incoming().is_some() && devices(new) != devices(old) {
-            object.check_not_migrating()?;
-        }
+        self.admit_changed_devices(&mut object, new, old)?;
         let joins = matches!(object.status.state, Phase::Pending | Phase::Creating);
         // Retry a failure under a new generation, so that there is a report to wait for.
         let failed = matches!(&object.detail, Detail::Instance(instance) if instance.work.observed().failure.is_some());
@@ -133,7 +121,6 @@ impl Tx {
         let Some(host) = object.placement().map(|placement| placement.host.clone()) else {
             return Err(Refusal::conflict(format!("{} has no virtual hardware yet", object.urn)));
         };
-        object.check_not_migrating()?;
         let base = self.hardware_on(&object, &host);
         let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
         if instance.power.on || instance.power_state == PowerState::On {

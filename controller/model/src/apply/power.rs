@@ -6,6 +6,7 @@ use rempart_api::compute::PowerState;
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::{PowerAction, PowerCommand};
+use crate::conflicts::Operation;
 use crate::object::{Detail, Object, Placement};
 use crate::planted;
 use crate::refusal::Refusal;
@@ -37,6 +38,7 @@ impl Tx {
             }
             _ => {}
         }
+        self.state.check_conflicts(power_operation(!stopping), &object)?;
         match command.action {
             PowerAction::Stop => self.set_power(object, false, false)?,
             action => self.start_unless_drained(object, action == PowerAction::Restart)?,
@@ -67,9 +69,11 @@ impl Tx {
             object.status.enter(resume_phase(&object.status), self.now);
         }
         let urn = self.write(object).urn.clone();
-        if !is_deferred {
-            self.supersede_migration(&urn, "the instance was started or stopped");
-        }
+        self.supersede_migration(power_operation(on), &urn, "the instance was started or stopped");
         Ok(())
     }
+}
+
+fn power_operation(on: bool) -> Operation {
+    if on { Operation::Start } else { Operation::Stop }
 }

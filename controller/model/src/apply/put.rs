@@ -11,6 +11,7 @@ use super::identity::{adopt_identity, new_uid};
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::{FillCommand, PutCommand};
+use crate::conflicts::Operation;
 use crate::kinds::{Spec, check_digest};
 use crate::object::{Detail, Layout, Object, Owner, SparseMap};
 use crate::placement::SpaceRequest;
@@ -243,16 +244,12 @@ impl Tx {
         };
         if let Some(Spec::BlockStorage(old)) = old
             && new.size_gb > old.size_gb
-            && !self.has_space_on_target([(&*object, new.size_gb - old.size_gb)])
         {
-            object.check_not_migrating()?;
-        }
-        // The successor of the volume already has its size.
-        if matches!(old, Some(Spec::BlockStorage(old)) if old.size_gb != new.size_gb) {
-            self.state
-                .referrers(&object.urn)
-                .filter(|user| self.is_being_restored(user))
-                .try_for_each(|user| user.check_not_rebuilding())?;
+            self.check_space_on_target([(&*object, new.size_gb - old.size_gb)])?;
+            let is_boot_volume = self.booting_from_volume(&object.urn).is_some();
+            let operation =
+                if is_boot_volume { Operation::GrowBootVolume } else { Operation::GrowDataVolume };
+            self.state.check_conflicts(operation, object)?;
         }
         let Detail::Volume(detail) = &mut object.detail else { return Ok(()) };
         if let Some(image) = image

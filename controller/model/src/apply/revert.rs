@@ -27,8 +27,11 @@ impl Tx {
 
     /// Returns the instance that boots from the first of these volumes.
     fn booting_from(&self, volumes: &[SnapshotVolume]) -> Option<&Arc<Object>> {
-        let first = &volumes.first()?.volume;
-        self.attached_to(first).filter(|instance| self.boot_volume(instance).as_ref() == Some(first))
+        self.booting_from_volume(&volumes.first()?.volume)
+    }
+
+    pub(super) fn booting_from_volume(&self, volume: &Urn) -> Option<&Arc<Object>> {
+        self.attached_to(volume).filter(|instance| self.boot_volume(instance).as_ref() == Some(volume))
     }
 
     /// Returns the instance-id to record in a new snapshot of these volumes.

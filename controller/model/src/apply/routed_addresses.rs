@@ -7,6 +7,7 @@ use rempart_api::{ErrorCode, Kind};
 
 use super::Tx;
 use crate::cidr_block::{CidrBlock, number_of};
+use crate::conflicts::Operation;
 use crate::kinds::{Spec, pool_blocks};
 use crate::object::Object;
 use crate::refusal::Refusal;
@@ -18,10 +19,14 @@ impl Tx {
         public_ip: &Object,
         version: IpVersion,
     ) -> Result<IpAddr, Refusal> {
-        self.free_address_on(&self.state.hosts_for_address(public_ip), version, public_ip.urn.tenant()).ok_or_else(|| {
-let why = format!("no free public {version} address is routed to a host; release one, or ask the operator to check the address pools and routed blocks");
-Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, [])
-})
+        let hosts = self.state.hosts_for_address(public_ip);
+        self.free_address_on(&hosts, version, public_ip.urn.tenant()).ok_or_else(|| {
+            let why = format!(
+                "no free public {version} address is routed to a host; release one, or ask the operator to check the \
+                 address pools and routed blocks"
+            );
+            Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress, [])
+        })
     }
 
     /// Returns an address of an address pool that works on one of `hosts`, which are tried in order.
@@ -71,11 +76,7 @@ Refusal::conflict_at("/spec/version", why).with_code(ErrorCode::NoPublicAddress,
             .filter(|address| is_new(address) && (has_blocks || state.is_routed(*address)))
         {
             let name = instance.urn.name();
-            if instance.incoming().is_some() {
-                return Err(Refusal::conflict(format!(
-                    "instance {name} is being migrated, and {address} works on only one host; try again afterwards"
-                )));
-            }
+            state.check_conflicts(Operation::AddRoutedAddress, instance)?;
             if !state.is_routed_to(&placement.host, address) {
                 return Err(Refusal::conflict(
                     match self.free_address_on(&[&placement.host], number_of(address).0, object.urn.tenant())

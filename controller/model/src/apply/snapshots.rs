@@ -21,13 +21,13 @@ use super::stored_failures::lost_snapshot_failure;
 use super::{Tx, check_version};
 use crate::answer::{Answer, Outcome};
 use crate::command::{RevertCommand, SnapshotsReport};
+use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::object::{
     CopiedFrom, Detail, Object, SnapshotDetail, SnapshotState, SnapshotVolume, VolumeDetail,
 };
 use crate::placement::SpaceRequest;
 use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
 
 /// Maximum number of snapshots per volume.
 const MAX_SNAPSHOTS: usize = 32;
@@ -43,7 +43,7 @@ impl Tx {
         let mut members = Vec::with_capacity(volumes.len());
         let (mut host, mut space) = (None, SpaceRequest::default());
         for volume in &volumes {
-            let (size_gb, detail) = self.check_keepable(volume)?;
+            let (size_gb, detail) = self.check_keepable(Operation::TakeSnapshot, volume)?;
             host = detail.work.placement().map(|placement| placement.host.clone());
             if self.state.snapshots_of(&volume.urn).count() >= MAX_SNAPSHOTS {
                 let why = format!(
@@ -70,9 +70,7 @@ impl Tx {
             )));
         }
         let growth = volumes.iter().zip(&members).map(|(volume, member)| (&**volume, member.size_gb));
-        if !self.has_space_on_target(growth) {
-            volumes.iter().try_for_each(|volume| volume.check_not_migrating())?;
-        }
+        self.check_space_on_target(growth)?;
         for volume in &members {
             self.change_volume(volume.uid, |detail| detail.snapshots_gb += volume.size_gb);
         }
@@ -98,7 +96,11 @@ impl Tx {
 
     /// Checks that a volume can be snapshotted or reverted: it has data and no conflicting operation. Returns its size in GB and its
     /// detail.
-    pub(super) fn check_keepable<'a>(&self, volume: &'a Object) -> Result<(u32, &'a VolumeDetail), Refusal> {
+    pub(super) fn check_keepable<'a>(
+        &self,
+        operation: Operation,
+        volume: &'a Object,
+    ) -> Result<(u32, &'a VolumeDetail), Refusal> {
         let urn = &volume.urn;
         let (crate::Spec::BlockStorage(spec), Detail::Volume(detail)) = (&volume.spec, &volume.detail) else {
             return Err(Refusal::conflict(format!("{urn} is not a volume")));
@@ -115,32 +117,7 @@ impl Tx {
                 "{urn} has not received its encryption key; unlock it first"
             )));
         }
-        if let Some(user) = self.state.referrers(urn).find(|user| user.is_letting_go(urn)) {
-            return Err(Refusal::conflict(format!(
-                "the guest of {} has not released {urn} yet; try again when that instance is active",
-                user.urn
-            ))
-            .with_code(ErrorCode::NotReleased, []));
-        }
-        let is_awaited = |user: &Object| matches!(&user.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume.uid));
-        if self.state.referrers(urn).any(|user| is_awaited(user)) {
-            let why = format!("{urn} is being moved to another host; try again in a few minutes");
-            return Err(Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()]));
-        }
-        // The move merges the image into the volume, which is impossible once a snapshot depends on it.
-        let enters_pool = detail.pool.is_none() && volume.incoming().is_some_and(|to| to.pool.is_some());
-        if enters_pool && detail.content.is_some() {
-            volume.check_not_migrating()?;
-        }
-        // A copy would keep the boot volume that a rebuild is about to delete.
-        self.state.referrers(urn).try_for_each(|user| user.check_not_rebuilding())?;
-        let mut snapshots = self.state.snapshots_of(urn);
-        if let Some((snapshot, _)) = snapshots.find(|(_, member)| member.state == SnapshotState::Restoring) {
-            return Err(Refusal::conflict(format!(
-                "{urn} is being restored from {}; try again when that snapshot is active",
-                snapshot.urn
-            )));
-        }
+        self.state.check_conflicts(operation, volume)?;
         Ok((spec.size_gb, &**detail))
     }
 
@@ -172,21 +149,9 @@ impl Tx {
         }
         for member in &detail.volumes {
             let volume = self.expect(&member.volume)?;
-            let (_, volume_detail) = self.check_keepable(&volume)?;
+            self.check_keepable(Operation::RestoreSnapshot, &volume)?;
             if let Some(user) = self.state.referrers(&member.volume).find(|user| is_on(user)) {
-                return Err(Refusal::conflict(format!(
-                    "volume {} is used by instance {}, which is running; stop it first (rempart stop), because a guest cannot \
-                     detect that its disk was restored",
-                    member.volume.name(),
-                    user.urn.name()
-                )));
-            }
-            if volume_detail.capture.is_some() {
-                return Err(Refusal::conflict(format!(
-                    "volume {} is being copied to an image; try again when that image is active",
-                    member.volume.name()
-                ))
-                .with_code(ErrorCode::BeingCopied, []));
+                return Err(Refusal::restore_under_guest(&member.volume, &user.urn));
             }
         }
         self.check_attachments(&object, detail)?;
@@ -331,7 +296,9 @@ impl Tx {
             );
             return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
         }
-        self.state.by_uid(member.uid).map_or(Ok(()), |source| source.check_not_migrating())?;
+        self.state
+            .by_uid(member.uid)
+            .map_or(Ok(()), |source| self.state.check_conflicts(Operation::CopySnapshot, source))?;
         let source = self.state.by_uid(member.uid).map(|source| (&source.detail, source.placement()));
         let Some((Detail::Volume(source), Some(placement))) = source else { return Ok(()) };
         if !self.has_space(&SpaceRequest::of(object.pool(), new.size_gb), &placement.host)? {
@@ -348,32 +315,5 @@ impl Tx {
             detail.copied_from = Some(CopiedFrom { volume: member.uid, snapshot: found.uid });
         }
         Ok(())
-    }
-
-    /// Refuses to delete a snapshot while a volume is being cloned from it.
-    pub(super) fn check_not_copied(&self, snapshot: &Object) -> Result<(), Refusal> {
-        if snapshot.snapshot_volumes().is_empty() {
-            return Ok(());
-        }
-        match self.state.pending_clone_of(snapshot) {
-            Some(volume) => Err(Refusal::conflict(format!(
-                "{} is being copied to {}; wait for the copy to finish, or delete that volume first",
-                snapshot.urn, volume.urn
-            ))
-            .with_code(ErrorCode::BeingCopied, [])),
-            None => Ok(()),
-        }
-    }
-}
-
-impl State {
-    /// A volume that is being made from a snapshot.
-    pub(crate) fn pending_clone_of(&self, snapshot: &Object) -> Option<&Arc<Object>> {
-        self.collection(&snapshot.urn.sibling(Kind::BlockStorage, "")).find(|volume| {
-            let Detail::Volume(detail) = &volume.detail else { return false };
-            (!volume.is_deleting() || detail.capture.is_some())
-                && detail.may_need_source()
-                && detail.copied_from.is_some_and(|from| from.snapshot == snapshot.uid)
-        })
     }
 }

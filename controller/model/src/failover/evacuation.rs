@@ -5,6 +5,7 @@ use rempart_api::{Kind, Timestamp, Urn};
 
 use crate::backups::workspace_backups;
 use crate::command::FailoverStep;
+use crate::conflicts::{Decision, Operation};
 use crate::migration::{MigrationPlan, subjects};
 use crate::object::{Detail, Object, RestoredFrom};
 use crate::state::State;
@@ -75,8 +76,8 @@ impl<'a> Evacuation<'a> {
 
     fn plan(&self) -> Result<Option<MigrationPlan<'a>>, String> {
         let (state, subject) = (self.state, self.subject);
-        if let Some(migration) = subject.incoming().and_then(|incoming| state.by_uid(incoming.migration)) {
-            return Err(format!("migration {} has not finished", migration.urn.name()));
+        if let Some(awaited) = state.conflicts(Operation::FailOver, subject, Decision::Wait).next() {
+            return Err(format!("migration {} has not finished", awaited.cause.urn.name()));
         }
         // A volume in a storage pool needs a host to delete it.
         let is_released = subject.is_deleting()

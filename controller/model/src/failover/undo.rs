@@ -11,6 +11,7 @@ use rempart_api::Kind;
 use rempart_api::compute::PowerState;
 use rempart_api::fleet::{LastObject, LastVolume, LeftoverPart};
 
+use crate::conflicts::Operation;
 use crate::migration::MigrationPlan;
 use crate::object::{Detail, InstanceDetail, Object};
 use crate::state::State;
@@ -61,9 +62,7 @@ impl<'a> RecoveryUndo<'a> {
             let is_changing = !subject.is_on_host(source)
                 || subject.is_deleting()
                 || state.is_in_unfinished_migration(subject.uid)
-                || instance.pending.is_some()
-                || !instance.awaited_volumes().is_empty()
-                || !instance.leaving.is_empty();
+                || state.check_conflicts(Operation::UndoRecovery, subject).is_err();
             if is_changing {
                 return Err(format!(
                     "instance {} is being changed; try again afterwards",
@@ -101,7 +100,9 @@ fn is_stopped(instance: &InstanceDetail) -> bool {
 fn check_volume(state: &State, volume: &Object, has_file: bool, is_fenced: bool) -> Result<(), &'static str> {
     let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
     let mut snapshots = state.snapshots_of(&volume.urn).map(|(snapshot, _)| snapshot);
-    if detail.capture.is_some() || state.is_in_unfinished_migration(volume.uid) {
+    if state.check_conflicts(Operation::UndoRecovery, volume).is_err()
+        || state.is_in_unfinished_migration(volume.uid)
+    {
         Err("is being copied; try again afterwards")
     } else if detail.pool.is_some() {
         let is_busy = !detail.work.is_done() || snapshots.any(|snapshot| state.keeps_host_busy(snapshot));

@@ -11,12 +11,12 @@ use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use uuid::Uuid;
 
 use crate::apply::list_names;
+use crate::conflicts::{Activity, Conflict, Decision, Operation};
 use crate::explain::is_on;
 use crate::object::{Detail, HostDetail, Object};
 use crate::placement::{self, Connectivity, PlacementRule, SpaceRequest};
 use crate::refusal::{FieldError, Refusal};
 use crate::state::State;
-use crate::version::ClusterVersion;
 
 const STALE_COPY: &str =
     "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";
@@ -109,21 +109,15 @@ impl<'a> MigrationPlan<'a> {
         if is_on(subject) {
             check_unlocked(state, subject)?;
         }
-        std::iter::once(subject).chain(volumes.iter().copied()).try_for_each(check_member)?;
         let live = is_on(subject) && !spec.cold;
-        if let Some(volume) = state.held_volume(subject)
-            && live
-            && state.core.version >= ClusterVersion::WITH_SAFE_DRAINS
-            && crate::overdue(state, subject).is_some()
-        {
-            return Err(format!(
-                "its guest does not release the detached volume {volume}, so it can only move cold"
-            ));
+        for member in std::iter::once(subject).chain(volumes.iter().copied()) {
+            check_member(state, member, live)?;
         }
-        let is_captured =
-            |volume: &&Object| matches!(&volume.detail, Detail::Volume(own) if own.capture.is_some());
-        if let Some(volume) = volumes.iter().copied().find(is_captured).filter(|_| is_on(subject)) {
-            return Err(format!("an image of {} waits for the guest to stop", volume.urn));
+        // Only those activities of its volumes remain that rule out the migration of a running instance.
+        if let Some(conflict) =
+            state.conflicts(operation_for(subject, live), subject, Decision::Refuse).next()
+        {
+            return Err(describe_conflict(state, conflict));
         }
         let pool_of = |volume: &'a Object| {
             let requested =
@@ -324,22 +318,44 @@ pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), Stri
     }
 }
 
-fn check_member(member: &Object) -> Result<(), String> {
+fn operation_for(member: &Object, live: bool) -> Operation {
+    match member.urn.kind() {
+        Kind::Instance if live => Operation::MigrateLive,
+        Kind::Instance => Operation::MigrateCold,
+        _ => Operation::MigrateVolume,
+    }
+}
+
+fn describe_conflict(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -> String {
+    let (noun, name) = (busy.urn.kind().noun(), busy.urn.name());
+    match activity {
+        _ if activity.is_migration() => format!("{noun} {name} is already being migrated"),
+        Activity::Attaching => format!("{noun} {name} waits for a volume from another host"),
+        Activity::ImageAwaitingStop => format!("an image of {} waits for the guest to stop", busy.urn),
+        Activity::DetachingOverdue => {
+            let volume = state.held_volume(busy).unwrap_or_default();
+            format!("its guest does not release the detached volume {volume}, so it can only move cold")
+        }
+        _ => format!("{noun} {name} is being resized or rebuilt"),
+    }
+}
+
+fn check_member(state: &State, member: &Object, live: bool) -> Result<(), String> {
     let Some(work) = member.work() else { return Ok(()) };
-    let condition = match (&member.detail, work.observed().obstacle()) {
+    let conflicts = state.conflicts(operation_for(member, live), member, Decision::Refuse);
+    // Of several activities, the recorded refusals of migrations name the last.
+    let conflict = conflicts.filter(|conflict| conflict.busy.uid == member.uid).last();
+    let condition = match (conflict, work.observed().obstacle()) {
         _ if member.is_deleting() => "is being deleted".to_owned(),
-        _ if work.incoming().is_some() => "is already being migrated".to_owned(),
+        (Some(conflict), _) if conflict.activity.is_migration() => {
+            return Err(describe_conflict(state, conflict));
+        }
         (_, Some(failure)) if failure.awaits_key() => "is locked; have its tenant supply the key".to_owned(),
         (_, Some(failure)) => format!("has a problem on its host ({})", failure.reason),
         _ if member.status.state == Phase::Error => "is in state error".to_owned(),
         _ if !work.is_provisioned() => "is being created".to_owned(),
-        (Detail::Instance(instance), _) if instance.pending.is_some() => {
-            "is being resized or rebuilt".to_owned()
-        }
-        (Detail::Instance(instance), _) if !instance.awaited_volumes().is_empty() => {
-            "waits for a volume from another host".to_owned()
-        }
-        _ => return Ok(()),
+        (Some(conflict), None) => return Err(describe_conflict(state, conflict)),
+        (None, None) => return Ok(()),
     };
     Err(format!("{} {} {condition}", member.urn.kind().noun(), member.urn.name()))
 }

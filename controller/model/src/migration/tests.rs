@@ -58,7 +58,7 @@ impl World {
     }
 
     /// Creates the unattached volume `name` on `host`.
-    fn volume_on(&mut self, host: &str, name: &str) -> Urn {
+    pub(crate) fn volume_on(&mut self, host: &str, name: &str) -> Urn {
         let user = self.run_on(host, name, json!({}));
         self.deleted(&user);
         self.report(host);
@@ -109,7 +109,7 @@ impl World {
     }
 
     /// Lets the deadline of an object's current step pass.
-    fn expire(&mut self, urn: &Urn) {
+    pub(crate) fn expire(&mut self, urn: &Urn) {
         let object = self.get(urn);
         let current = crate::current_step(&self.state, object).unwrap();
         let objects = vec![crate::ExpiredObject {

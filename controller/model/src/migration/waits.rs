@@ -8,6 +8,7 @@ use rempart_api::migration::MigrationPhase;
 use uuid::Uuid;
 
 use crate::apply::is_settled;
+use crate::conflicts::{Activity, Decision, Operation};
 use crate::object::{Detail, MigrationDetail, Object, OffCause, Preflight};
 use crate::state::State;
 use crate::transition::{Step, current_step, overdue};
@@ -120,14 +121,9 @@ impl State {
 
     /// Returns the object whose work on `member` must end on the current host.
     fn work_on<'a>(&'a self, member: &'a Object, detail: &MigrationDetail) -> Option<&'a Object> {
-        match &member.detail {
-            Detail::Instance(instance) if !is_settled(instance) => return Some(member),
-            Detail::Volume(volume) if !volume.work.is_done() => return Some(member),
-            Detail::Volume(volume) if volume.capture.is_some() => {
-                let image = volume.capture.as_ref().and_then(|capture| self.by_uid(capture.image));
-                return Some(image.map_or(member, |image| image));
-            }
-            _ => {}
+        if let Detail::Instance(instance) = &member.detail {
+            // This includes a detachment. The instance's volumes are members of their own.
+            return (!is_settled(instance)).then_some(member);
         }
         // A backup's snapshot moves with its volume, so the target can store it. That wastes the source's work, so the migration waits,
         // but not for a failing backup, nor while its guest is off. Agents of 0.3.0 would keep storing it beside the target.
@@ -139,19 +135,10 @@ impl State {
                 && (detail.progress.phase == MigrationPhase::Stopping
                     || TransferBlocker::Work(backup).is_stalled(self))
         };
-        // A snapshot that is not taken yet can be taken on either host.
-        let reader = self.referrers(&member.urn).find_map(|user| match &user.detail {
-            Detail::Snapshot(snapshot) if snapshot.restore.is_none() => self.pending_clone_of(user),
-            Detail::Backup(_) if can_follow(user) => None,
-            _ => user.is_copy_in_flight().then_some(user),
-        });
-        reader.map(|reader| &**reader)
-    }
-
-    /// Returns the name of a detached volume, if the instance waits only for its guest to release it.
-    pub(super) fn held_volume<'a>(&self, instance: &'a Object) -> Option<&'a str> {
-        let disk = instance.detaching_disks().first()?;
-        (current_step(self, instance)?.step == Step::DetachingVolume).then(|| disk.volume.name())
+        let mut awaited = self.conflicts(Operation::MigrateVolume, member, Decision::Wait);
+        awaited
+            .find(|work| work.activity != Activity::BackingUp || !can_follow(work.cause))
+            .map(|work| work.cause)
     }
 
     /// Returns the reason why a waiting migration fails, if it has missed a shortened deadline.

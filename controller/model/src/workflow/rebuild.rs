@@ -12,6 +12,7 @@ use super::Planner;
 use super::launch::login_name_of;
 use super::lookup::{image_size_gb, invalid};
 use crate::command::{BatchStep, PutCommand};
+use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
@@ -45,7 +46,7 @@ impl Planner<'_> {
     pub(super) fn rebuild(&mut self, urn: &Urn, request: &Rebuild) -> Result<(), Refusal> {
         let instance = self.existing(urn)?;
         instance.check_not_protected()?;
-        instance.check_not_rebuilding()?;
+        self.state().check_conflicts(Operation::Rebuild, &instance)?;
         let old = self.state().targets(&instance, Kind::BlockStorage).next();
         let old = self.existing(&old.ok_or_else(|| Refusal::not_found(urn))?)?;
         old.check_not_protected()?;

@@ -4,6 +4,8 @@
 
 mod adoption;
 mod changes;
+#[cfg(feature = "planted")]
+mod conflicts;
 mod failover;
 mod host;
 mod hosts;

@@ -12,6 +12,7 @@ use rempart_api::{Kind, Urn};
 
 use super::apply_metadata;
 use crate::command::{BatchStep, PutCommand};
+use crate::conflicts::Operation;
 use crate::kinds::Spec;
 use crate::object::{BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest};
 use crate::permissions::VerbSet;
@@ -40,7 +41,7 @@ impl Planner<'_> {
         }
         let (instance, state) = (self.existing(urn)?, self.state().clone());
         instance.check_not_protected()?;
-        instance.check_not_rebuilding()?;
+        self.state().check_conflicts(Operation::RestoreInPlace, &instance)?;
         let mut unmatched: Vec<&Object> = state.linked(&instance, Kind::BlockStorage).collect();
         self.check_restorable(&instance, &unmatched, backup, detail)?;
         // The id of the plan then covers the backup, which its changes would not otherwise name.
