@@ -31,7 +31,7 @@ impl State {
             return self.get(own);
         }
         let shared = self.recorded_default(kind, SHARED_TENANT)?;
-        if tenant == SHARED_TENANT { self.get(shared) } else { self.get_visible(&shared.with_tenant(tenant)) }
+        if tenant == SHARED_TENANT { self.get(shared) } else { self.find_sku(&shared.with_tenant(tenant)) }
     }
 
     fn recorded_default(&self, kind: Kind, tenant: &str) -> Option<&Urn> {

@@ -21,8 +21,11 @@ use crate::object::{
     CopiedFrom, DesiredPower, Detail, Hardware, HardwareNic, ImageCapture, ImageDetail, Mac, Object,
     SnapshotState, SnapshotVolume,
 };
+use crate::object::{InstanceDetail, VolumeDetail};
 use crate::planted;
 use crate::state::State;
+use rempart_api::compute::InstanceSpec;
+use rempart_api::storage::BlockStorageSpec;
 
 /// An object as its host should have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,67 +184,93 @@ impl State {
         match (&object.spec, &object.detail) {
             (Spec::BlockStorage(_), Detail::Volume(volume)) if volume.gone && !object.is_deleting() => None,
             (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
-                Some(DesiredObject::Volume(DesiredVolume {
-                    uid: object.uid,
-                    generation: volume.work.generation(),
-                    epoch,
-                    present: !object.is_deleting() || self.is_needed(object),
-                    size_bytes: u64::from(spec.size_gb) << 30,
-                    content: volume.content.clone(),
-                    encrypted_content: volume.encrypted_upload.as_ref().map(|upload| upload.plaintext.format),
-                    capture: volume.capture.as_ref().map(|capture| capture.image),
-                    snapshots: self
-                        .snapshots_of(&object.urn)
-                        .map(|(snapshot, _)| desired_snapshot(snapshot))
-                        .collect(),
-                    restore: self
-                        .snapshots_of(&object.urn)
-                        .find_map(|(snapshot, member)| restore(snapshot, member)),
-                    copied_from: volume.copied_from,
-                    from_backup: volume.restored_from().is_some(),
-                    encrypted: volume.encrypted,
-                    customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
-                    limits: self.volume_limits(object),
-                    // A pooled volume that its host lacked after a restore may be in use on another host.
-                    pool: object.pool().filter(|_| !volume.gone).cloned(),
-                    request_id: volume.work.request_id(),
-                    origin: ResourceOrigin {
-                        urn: object.urn.clone(),
-                        sku: spec.sku_ref.clone(),
-                        image: spec.source_image_ref.as_deref().cloned(),
-                        boot: volume.boot,
-                    },
-                }))
+                Some(DesiredObject::Volume(self.desired_volume(object, spec, volume, epoch)))
             }
             (Spec::Instance(spec), Detail::Instance(instance)) => {
-                let mut hardware = instance.hardware.clone()?;
-                hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
-                Some(DesiredObject::Instance(Box::new(DesiredInstance {
-                    uid: object.uid,
-                    generation: instance.work.generation(),
+                let desired = self.desired_instance(
+                    object,
+                    spec,
+                    instance,
                     epoch,
-                    present: !object.is_deleting() || planted("never-told-to-go"),
-                    nics: self.desired_nics(object, &hardware),
-                    hardware,
-                    instance_id: instance.instance_id(object.uid),
-                    uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),
-                    hostname: object.urn.name().to_owned(),
-                    ssh_keys: spec.ssh_keys.iter().flatten().cloned().collect(),
-                    user_data: spec.user_data.as_deref().unwrap_or_default().to_owned(),
-                    power: instance.power.clone(),
-                    request_id: instance.work.request_id(),
-                    origin: ResourceOrigin {
-                        urn: object.urn.clone(),
-                        sku: spec.sku_ref.clone(),
-                        image: None,
-                        boot: None,
-                    },
-                    fails_over: self.needs_permission_to_start(object),
-                    keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
-                })))
+                    self.needs_permission_to_start(object),
+                )?;
+                Some(DesiredObject::Instance(Box::new(desired)))
             }
             _ => None,
         }
+    }
+
+    fn desired_volume(
+        &self,
+        object: &Object,
+        spec: &BlockStorageSpec,
+        volume: &VolumeDetail,
+        epoch: u64,
+    ) -> DesiredVolume {
+        DesiredVolume {
+            uid: object.uid,
+            generation: volume.work.generation(),
+            epoch,
+            present: !object.is_deleting() || self.is_needed(object),
+            size_bytes: u64::from(spec.size_gb) << 30,
+            content: volume.content.clone(),
+            encrypted_content: volume.encrypted_upload.as_ref().map(|upload| upload.plaintext.format),
+            capture: volume.capture.as_ref().map(|capture| capture.image),
+            snapshots: self
+                .snapshots_of(&object.urn)
+                .map(|(snapshot, _)| desired_snapshot(snapshot))
+                .collect(),
+            restore: self.snapshots_of(&object.urn).find_map(|(snapshot, member)| restore(snapshot, member)),
+            copied_from: volume.copied_from,
+            from_backup: volume.restored_from().is_some(),
+            encrypted: volume.encrypted,
+            customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
+            limits: self.volume_limits(object),
+            // A pooled volume that its host lacked after a restore may be in use on another host.
+            pool: object.pool().filter(|_| !volume.gone).cloned(),
+            request_id: volume.work.request_id(),
+            origin: ResourceOrigin {
+                urn: object.urn.clone(),
+                sku: spec.sku_ref.clone(),
+                image: spec.source_image_ref.as_deref().cloned(),
+                boot: volume.boot,
+            },
+        }
+    }
+
+    fn desired_instance(
+        &self,
+        object: &Object,
+        spec: &InstanceSpec,
+        instance: &InstanceDetail,
+        epoch: u64,
+        fails_over: bool,
+    ) -> Option<DesiredInstance> {
+        let mut hardware = instance.hardware.clone()?;
+        hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
+        Some(DesiredInstance {
+            uid: object.uid,
+            generation: instance.work.generation(),
+            epoch,
+            present: !object.is_deleting() || planted("never-told-to-go"),
+            nics: self.desired_nics(object, &hardware),
+            hardware,
+            instance_id: instance.instance_id(object.uid),
+            uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),
+            hostname: object.urn.name().to_owned(),
+            ssh_keys: spec.ssh_keys.iter().flatten().cloned().collect(),
+            user_data: spec.user_data.as_deref().unwrap_or_default().to_owned(),
+            power: instance.power.clone(),
+            request_id: instance.work.request_id(),
+            origin: ResourceOrigin {
+                urn: object.urn.clone(),
+                sku: spec.sku_ref.clone(),
+                image: None,
+                boot: None,
+            },
+            fails_over,
+            keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
+        })
     }
 
     /// Returns the instance's NICs; empty if its host carries no networks.

@@ -21,6 +21,7 @@ use uuid::Uuid;
 pub(crate) use self::overlap::explain_overlap;
 use crate::apply::resume_phase;
 use crate::kinds::Spec;
+use crate::object::VolumeDetail;
 use crate::object::{Detail, Failure, ImageDetail, InstanceDetail, Object, OffCause};
 use crate::placement::VerdictCache;
 use crate::restored::VOLUME_LOST;
@@ -63,9 +64,13 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
 }
 
 fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
+    let explain_move = || migration::explain_member(state, object);
     match &object.detail {
-        Detail::Instance(instance) => explain_instance(state, object, instance, verdicts),
-        Detail::Volume(volume) => explain_volume(state, object, volume),
+        Detail::Instance(_) if object.placement().is_none() => {
+            (!object.is_deleting()).then(|| waiting::explain(state, object, verdicts))
+        }
+        Detail::Instance(instance) => explain_instance(state, object, instance, explain_move),
+        Detail::Volume(volume) => explain_volume(state, object, volume, explain_move),
         Detail::Host(host) => host::explain(state, object, host),
         Detail::Migration(detail) => migration::explain(state, detail),
         Detail::Snapshot(detail) => snapshot::explain(state, object, detail),
@@ -124,11 +129,9 @@ fn explain_instance(
     state: &State,
     object: &Object,
     instance: &InstanceDetail,
-    verdicts: &VerdictCache,
+    explain_move: impl FnOnce() -> Option<Explanation>,
 ) -> Option<Explanation> {
-    let Some(placement) = instance.work.placement() else {
-        return (!object.is_deleting()).then(|| waiting::explain(state, object, verdicts));
-    };
+    let placement = instance.work.placement()?;
     if let Some(problem) = explain_host_problem(state, &placement.host) {
         return Some(problem);
     }
@@ -144,7 +147,7 @@ fn explain_instance(
         let suffix = if PAUSED.contains(&failure.reason.as_str()) { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
     }
-    if let Some(migrating) = migration::explain_member(state, object) {
+    if let Some(migrating) = explain_move() {
         return Some(migrating);
     }
     let step = |reason, message: &str| {
@@ -218,14 +221,15 @@ fn waiting_for_guest_message(volumes: &str) -> String {
 fn explain_volume(
     state: &State,
     object: &Object,
-    volume: &crate::object::VolumeDetail,
+    volume: &VolumeDetail,
+    explain_move: impl FnOnce() -> Option<Explanation>,
 ) -> Option<Explanation> {
     let placement = volume.work.placement()?;
     if let Some(failure) = volume.work.observed().obstacle() {
         let suffix = if volume.gone { "" } else { RETRY_SUFFIX };
         return Some(explain_failure(&placement.host, failure, suffix));
     }
-    if let Some(migrating) = migration::explain_member(state, object) {
+    if let Some(migrating) = explain_move() {
         return Some(migrating);
     }
     if !object.is_deleting() {

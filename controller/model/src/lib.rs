@@ -23,7 +23,7 @@ mod explain;
 mod failover;
 #[cfg(test)]
 mod fixture;
-pub mod fleet_network;
+mod fleet_network;
 mod guest_hardware;
 mod invariants;
 mod kinds;
@@ -75,6 +75,10 @@ pub use desired::{
 pub use envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use explain::{Explanation, explain};
 pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
+pub use fleet_network::{
+    CheckPeer, CheckResult, CheckRound, FleetNetworkState, HostUplink, NetworkCommand, ServerAddresses,
+    is_public,
+};
 pub use kinds::{
     Link, LinkStrength, Mutability, SEALED_PREFIX, Spec, SpecError, SpecErrorKind, check_references,
     check_ssh_keys, read_shape,
@@ -104,6 +108,7 @@ pub use object::{BlocklistEntry, Fence, FenceObstacle};
 pub use occupancy::Allocation;
 pub use orphans::orphans;
 pub use permissions::{VerbSet, Visibility, system_roles};
+pub use placement::PlacementRule;
 #[cfg(feature = "planted")]
 pub use planted::plant;
 pub use planted::planted;

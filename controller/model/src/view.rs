@@ -15,10 +15,12 @@ use crate::backups::Outlook;
 use crate::composite;
 use crate::explain::{explain, host_state};
 use crate::kinds::Spec;
+use crate::object::{BackupDetail, SnapshotDetail, VolumeDetail};
 use crate::object::{Detail, HardwareDisk, Object};
 use crate::occupancy::HostOffer;
 use crate::placement::VerdictCache;
 use crate::state::State;
+use rempart_api::storage::BlockStorageSpec;
 
 /// Per-request options for rendering resources.
 #[derive(Debug, Clone, Copy)]
@@ -216,59 +218,14 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
                 progress.into_iter().for_each(|(name, value)| set(&name, value));
             }
         }
-        (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
-            set("sizeGB", json!(volume.realised_size_gb.unwrap_or(spec.size_gb)));
-            set("serial", json!(HardwareDisk { volume: object.uid, slot: 0 }.serial()));
-            if let Some(at) = volume.backed_up_at() {
-                set("backedUpAt", json!(at));
-            }
-            if volume.customer_key.is_some() {
-                set("customerKey", json!(true));
-            }
-            if volume.locked {
-                set("locked", json!(true));
-            }
-            if volume.encrypted {
-                set("encrypted", json!(true));
-            }
-        }
+        (Spec::BlockStorage(spec), Detail::Volume(volume)) => add_volume_status(object, spec, volume, set),
         (_, Detail::Image(image)) => {
             let bytes =
                 image.content.as_ref().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
             set("sizeMB", json!(bytes.div_ceil(1 << 20).max(1)));
         }
-        (_, Detail::Snapshot(snapshot)) => {
-            if let Some(at) = snapshot.taken_at {
-                set("takenAt", json!(at));
-            }
-            let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
-            set("volumes", json!(volumes.collect::<Vec<_>>()));
-            set("sizeGB", json!(snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>()));
-        }
-        (_, Detail::Backup(backup)) => {
-            if let Some(at) = backup.taken_at {
-                set("takenAt", json!(at));
-            }
-            if let Some(at) = backup.verified_at.filter(|_| !backup.broken) {
-                set("verifiedAt", json!(at));
-            }
-            if let Some(bytes) = backup.stored_bytes {
-                set("storedMB", json!(bytes.div_ceil(1 << 20)));
-            }
-            set("sizeGB", json!(backup.size_gb()));
-            set("skuRef", json!(backup.first.sku));
-            set("target", json!(backup.target));
-            set("volumeUid", json!(backup.first.volume_uid));
-            let volumes = backup.disks().map(|disk| BackedUpVolume {
-                name: disk.volume.name().to_owned(),
-                size_gb: disk.size_gb,
-                sku_ref: disk.sku.clone(),
-            });
-            set("volumes", json!(volumes.collect::<Vec<_>>()));
-            if let Some(instance) = &backup.instance {
-                set("instance", json!(instance));
-            }
-        }
+        (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
+        (_, Detail::Backup(backup)) => add_backup_status(backup, set),
         _ => network::add_own(object, set),
     }
     StatusView { shared: Some(shared), members }
@@ -357,6 +314,62 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         failover: crate::failover::failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })
+}
+
+fn add_volume_status(
+    object: &Object,
+    spec: &BlockStorageSpec,
+    volume: &VolumeDetail,
+    mut set: impl FnMut(&str, Value),
+) {
+    set("sizeGB", json!(volume.realised_size_gb.unwrap_or(spec.size_gb)));
+    set("serial", json!(HardwareDisk { volume: object.uid, slot: 0 }.serial()));
+    if let Some(at) = volume.backed_up_at() {
+        set("backedUpAt", json!(at));
+    }
+    if volume.customer_key.is_some() {
+        set("customerKey", json!(true));
+    }
+    if volume.locked {
+        set("locked", json!(true));
+    }
+    if volume.encrypted {
+        set("encrypted", json!(true));
+    }
+}
+
+fn add_snapshot_status(snapshot: &SnapshotDetail, mut set: impl FnMut(&str, Value)) {
+    if let Some(at) = snapshot.taken_at {
+        set("takenAt", json!(at));
+    }
+    let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
+    set("volumes", json!(volumes.collect::<Vec<_>>()));
+    set("sizeGB", json!(snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>()));
+}
+
+fn add_backup_status(backup: &BackupDetail, mut set: impl FnMut(&str, Value)) {
+    if let Some(at) = backup.taken_at {
+        set("takenAt", json!(at));
+    }
+    if let Some(at) = backup.verified_at.filter(|_| !backup.broken) {
+        set("verifiedAt", json!(at));
+    }
+    if let Some(bytes) = backup.stored_bytes {
+        set("storedMB", json!(bytes.div_ceil(1 << 20)));
+    }
+    set("sizeGB", json!(backup.size_gb()));
+    set("skuRef", json!(backup.first.sku));
+    set("target", json!(backup.target));
+    set("volumeUid", json!(backup.first.volume_uid));
+    let volumes = backup.disks().map(|disk| BackedUpVolume {
+        name: disk.volume.name().to_owned(),
+        size_gb: disk.size_gb,
+        sku_ref: disk.sku.clone(),
+    });
+    set("volumes", json!(volumes.collect::<Vec<_>>()));
+    if let Some(instance) = &backup.instance {
+        set("instance", json!(instance));
+    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use rempart_api::Timestamp;
 use rempart_api::fleet_network::CheckFailure;
-use rempart_model::fleet_network::{CheckResult, HostUplink, NetworkCommand, is_public};
-use rempart_model::{ClusterVersion, Command, HostAddressesCommand};
+use rempart_model::{
+    CheckResult, ClusterVersion, Command, HostAddressesCommand, HostUplink, NetworkCommand, is_public,
+};
 use rempart_proto::agent::v1::{self as proto, Hello, HostSurvey, PublicAddresses};
 use tonic::Status;
 

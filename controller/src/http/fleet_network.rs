@@ -7,7 +7,7 @@ use axum::extract::State as Shared;
 use axum::http::Request as HttpRequest;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
-use rempart_model::fleet_network::NetworkCommand;
+use rempart_model::NetworkCommand;
 
 use super::cluster::{change, method_not_allowed};
 use super::middleware::with_context;

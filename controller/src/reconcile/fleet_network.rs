@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use rempart_api::fleet_network::NetworkPolicy;
-use rempart_model::fleet_network::{NetworkCommand, ServerAddresses};
-use rempart_model::{ClusterVersion, Command};
+use rempart_model::{ClusterVersion, Command, NetworkCommand, ServerAddresses};
 use tokio::time::sleep;
 
 use crate::raft::Node;

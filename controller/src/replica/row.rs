@@ -1,7 +1,8 @@
 //! Builds the Postgres rows for objects and for the audit trail.
 
-use rempart_model::fleet_network::NetworkCommand;
-use rempart_model::{BatchOrigin, Command, Envelope, FailoverStep, Object, Outcome, ReplicaIntent};
+use rempart_model::{
+    BatchOrigin, Command, Envelope, FailoverStep, NetworkCommand, Object, Outcome, ReplicaIntent,
+};
 
 use super::to_text;
 use crate::store::{AuditRow, ResourceRow};

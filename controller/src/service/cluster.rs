@@ -11,9 +11,9 @@ use rempart_api::cluster::{
     ExposureReport, MachineReport, Replica, ReplicaList, ReplicaReport, ReplicaRole, ReplicaSpec,
     ReplicaStatus, StateDigest,
 };
-use rempart_model::fleet_network::NetworkCommand;
 use rempart_model::{
-    Command, Envelope, Refusal, RefusalClass, ReplicaCommand, ReplicaIntent, ResumeCommand, State,
+    Command, Envelope, NetworkCommand, Refusal, RefusalClass, ReplicaCommand, ReplicaIntent, ResumeCommand,
+    State,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

@@ -6,8 +6,7 @@ use std::{fs, io};
 
 use axum::http::Uri;
 use rempart_api::fleet_network::FleetNetwork;
-use rempart_model::ClusterVersion;
-use rempart_model::fleet_network::{ServerAddresses, is_public};
+use rempart_model::{ClusterVersion, ServerAddresses, is_public};
 use tokio::time::timeout;
 
 use super::cluster::REPORT_TIMEOUT;

@@ -2,6 +2,8 @@
 
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
+use super::Deletion;
+use super::instance::Mobility as _;
 use super::permissions::check_no_system_role;
 use super::{Tx, check_version};
 use crate::answer::{Answer, Outcome};
@@ -28,6 +30,12 @@ impl State {
     pub(crate) fn prevents_deletion(&self, user: &Object) -> bool {
         let is_stored = matches!(&user.detail, Detail::Backup(backup) if backup.is_stored());
         !(user.is_deleting() || is_stored && self.core.version >= ClusterVersion::WITH_DELETION_AFTER_BACKUP)
+    }
+}
+
+impl Deletion for Tx {
+    fn delete_resource(&mut self, urn: Urn) -> Outcome {
+        self.delete(&DeleteCommand { urn, if_unmodified_since: None })
     }
 }
 

@@ -13,6 +13,7 @@ use thin_vec::ThinVec;
 use uuid::Uuid;
 
 use super::Tx;
+use super::instance::Mobility as _;
 use crate::conflicts::Operation;
 use crate::kinds::Spec;
 use crate::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};

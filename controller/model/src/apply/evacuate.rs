@@ -8,12 +8,12 @@ use rempart_api::migration::MigrationPhase;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::Deletion as _;
 use super::Tx;
 use super::fence::stale_step;
 use super::stored_failures::unrecovered_volume_failure;
 use crate::answer::{Answer, Outcome};
 use crate::backups::workspace_backups;
-use crate::command::DeleteCommand;
 use crate::failover::{Evacuation, RecoveryUndo, has_local_data};
 use crate::object::{Detail, Object, ObservedState};
 use crate::refusal::Refusal;
@@ -167,13 +167,13 @@ impl Tx {
         let snapshots = self.state.snapshots_of(&before.urn).map(|(snapshot, _)| snapshot.urn.clone());
         for urn in snapshots.filter(|urn| urn.kind() == Kind::Snapshot).collect::<Vec<_>>() {
             // One that cannot be deleted yet is reported as lost by the new host.
-            let _ = self.delete(&DeleteCommand { urn, if_unmodified_since: None });
+            let _ = self.delete_resource(urn);
         }
         // An unfinished backup would never complete, and would hold its schedule up.
         let unfinished = workspace_backups(&self.state, &before.urn)
             .filter(|(_, backup)| !backup.is_stored() && backup.contains_volume(before.uid));
         for urn in unfinished.map(|(backup, _)| backup.urn.clone()).collect::<Vec<_>>() {
-            let _ = self.delete(&DeleteCommand { urn, if_unmodified_since: None });
+            let _ = self.delete_resource(urn);
         }
         self.forget_snapshots_of(&before.urn);
         let left = self.state.snapshots_of(&before.urn).filter(|(snapshot, _)| !snapshot.is_deleting());

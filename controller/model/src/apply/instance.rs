@@ -15,6 +15,7 @@ use crate::explain::is_on;
 use crate::kinds::Spec;
 use crate::object::{Detail, Object};
 use crate::refusal::Refusal;
+use rempart_api::migration::MigrationCause;
 
 impl Tx {
     pub(super) fn instance_action(&mut self, command: &InstanceCommand) -> Outcome {
@@ -104,4 +105,17 @@ impl Tx {
         }
         self.write(object)
     }
+}
+
+/// The questions and notices that instances have for migrations and drains. The fleet implements it, because moving an instance
+/// needs this feature in turn.
+pub(crate) trait Mobility {
+    /// Returns whether `object` could be migrated now: to `host`, or else to any.
+    fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool;
+
+    /// Returns whether `object` is on a drained host, and not about to leave it.
+    fn stays_on_drained_host(&self, object: &Object) -> bool;
+
+    /// Ends the migration of `urn`, if the table of conflicts lets `operation` supersede it.
+    fn supersede_migration(&mut self, operation: Operation, urn: &Urn, reason: &str);
 }

@@ -2,12 +2,14 @@
 //! the events that tenants see in the history.
 
 use rempart_api::compute::PowerState;
-use rempart_api::migration::{DrainFallback, MigrationCause, MigrationSpec};
-use rempart_api::{Kind, Phase};
+use rempart_api::migration::{DrainFallback, MigrationCause, MigrationOutcome, MigrationSpec};
+use rempart_api::{Kind, Phase, Urn};
 use uuid::Uuid;
 
 use super::Tx;
+use super::instance::Mobility;
 use super::migrations::history_event;
+use crate::conflicts::{Decision, Operation};
 use crate::explain::is_on;
 use crate::migration::{MigrationPlan, is_left_by_drain};
 use crate::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
@@ -96,13 +98,6 @@ impl Tx {
         }
     }
 
-    /// Returns whether `object` could be migrated now: to `host`, or else to any.
-    pub(super) fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool {
-        let spec = MigrationSpec { host: host.map(str::to_owned), ..MigrationSpec::default() };
-        self.state.core.version >= ClusterVersion::WITH_MIGRATIONS
-            && MigrationPlan::of(&self.state, object, &spec, cause).and_then(|plan| plan.choose()).is_ok()
-    }
-
     /// Begins a drain, or gives the resources that it has given up on another chance.
     pub(super) fn request_drain(&self, host: &mut HostDetail, fallback: DrainFallback) {
         let (stopped, reasons) =
@@ -125,7 +120,7 @@ impl Tx {
 
     /// Carries out a tenant's start or restart. A drained host starts no further guest, because it may be rebooted at any moment.
     pub(super) fn start_unless_drained(&mut self, object: Object, restart: bool) -> Result<(), Refusal> {
-        if !is_on(&object) && is_left_by_drain(&self.state, &object) {
+        if !is_on(&object) && self.stays_on_drained_host(&object) {
             return Err(Refusal::conflict(format!(
                 "{} cannot start while its host is under maintenance; try again later",
                 object.urn
@@ -147,7 +142,7 @@ impl Tx {
     pub(super) fn shut_down_for_drain(&mut self, uid: Uuid, reason: Option<&String>) -> Result<(), Refusal> {
         let stale = || Refusal::conflict("the instance or the drain of its host has changed");
         let mut object = (**self.state.by_uid(uid).ok_or_else(stale)?).clone();
-        let urn = rempart_api::Urn::global(Kind::Host, &object.placement().ok_or_else(stale)?.host);
+        let urn = Urn::global(Kind::Host, &object.placement().ok_or_else(stale)?.host);
         let mut host = (*self.expect(&urn)?).clone();
         let (Detail::Instance(instance), Detail::Host(detail)) = (&object.detail, &mut host.detail) else {
             return Err(stale());
@@ -161,5 +156,28 @@ impl Tx {
         let message = "The operator shut the guest down for maintenance of its host. It will be started again afterwards.";
         self.record_event(&mut object, ("StoppedForMaintenance", message));
         self.set_power(object, false, false)
+    }
+}
+
+impl Mobility for Tx {
+    fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool {
+        let spec = MigrationSpec { host: host.map(str::to_owned), ..MigrationSpec::default() };
+        self.state.core.version >= ClusterVersion::WITH_MIGRATIONS
+            && MigrationPlan::of(&self.state, object, &spec, cause).and_then(|plan| plan.choose()).is_ok()
+    }
+
+    fn stays_on_drained_host(&self, object: &Object) -> bool {
+        is_left_by_drain(&self.state, object)
+    }
+
+    fn supersede_migration(&mut self, operation: Operation, urn: &Urn, reason: &str) {
+        let Some(object) = self.state.get(urn) else { return };
+        let superseded = self
+            .state
+            .conflicts(operation, object, Decision::Supersede)
+            .find(|conflict| conflict.activity.is_migration());
+        if let Some(conflict) = superseded {
+            self.abort_migration(conflict.cause.uid, MigrationOutcome::Superseded, reason);
+        }
     }
 }

@@ -12,7 +12,6 @@ use uuid::Uuid;
 use super::Tx;
 use crate::answer::{Answer, Outcome};
 use crate::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
-use crate::conflicts::{Decision, Operation};
 use crate::explain::is_on;
 use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
 use crate::object::{
@@ -140,20 +139,8 @@ impl Tx {
         Ok(Answer::Accepted)
     }
 
-    /// Ends the migration of `urn`, if the table of conflicts lets `operation` supersede it.
-    pub(super) fn supersede_migration(&mut self, operation: Operation, urn: &Urn, reason: &str) {
-        let Some(object) = self.state.get(urn) else { return };
-        let superseded = self
-            .state
-            .conflicts(operation, object, Decision::Supersede)
-            .find(|conflict| conflict.activity.is_migration());
-        if let Some(conflict) = superseded {
-            self.abort_migration(conflict.cause.uid, MigrationOutcome::Superseded, reason);
-        }
-    }
-
     /// Ends an undecided migration. During the transfer, this only asks the source to abort.
-    fn abort_migration(&mut self, uid: Uuid, outcome: MigrationOutcome, reason: &str) {
+    pub(super) fn abort_migration(&mut self, uid: Uuid, outcome: MigrationOutcome, reason: &str) {
         let Some(detail) = self.migration_detail(uid).filter(|detail| detail.progress.outcome.is_none())
         else {
             return;

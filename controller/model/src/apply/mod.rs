@@ -214,6 +214,12 @@ pub(crate) struct Tx {
     dry_run: bool,
 }
 
+/// Lets a feature delete a resource. The dispatch of `apply` implements it, because a deletion can involve every feature.
+pub(crate) trait Deletion {
+    /// Deletes a resource as a DELETE request would, but regardless of its deletion protection.
+    fn delete_resource(&mut self, urn: Urn) -> Outcome;
+}
+
 /// An object that a command wrote, before and after; `None` if it did not or does not exist.
 #[derive(Debug, Clone)]
 struct ObjectVersions {

@@ -16,8 +16,9 @@ use rempart_api::workflow::predecessors;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
+use super::Deletion as _;
 use super::Tx;
-use crate::command::DeleteCommand;
+use super::instance::Mobility as _;
 use crate::conflicts::Operation;
 use crate::explain::is_on;
 use crate::kinds::Spec;
@@ -257,10 +258,12 @@ impl Tx {
     /// Deletes replaced volumes. One that was protected, attached or snapshotted in the meantime stays.
     pub(super) fn delete_replaced(&mut self, volumes: impl IntoIterator<Item = Uuid>) {
         for uid in volumes {
-            let Some(urn) = self.state.by_uid(uid).map(|volume| volume.urn.clone()) else { continue };
-            let deleted =
-                self.delete_unless_protected(&DeleteCommand { urn: urn.clone(), if_unmodified_since: None });
-            if deleted.is_ok() && self.state.core.version >= ClusterVersion::WITH_RESTORES_IN_PLACE {
+            let volume =
+                self.state.by_uid(uid).filter(|volume| volume.is_deleting() || !volume.is_protected());
+            let Some(urn) = volume.map(|volume| volume.urn.clone()) else { continue };
+            if self.delete_resource(urn.clone()).is_ok()
+                && self.state.core.version >= ClusterVersion::WITH_RESTORES_IN_PLACE
+            {
                 self.unschedule(&urn);
             }
         }

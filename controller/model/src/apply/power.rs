@@ -3,6 +3,7 @@
 use rempart_api::Phase;
 use rempart_api::compute::PowerState;
 
+use super::instance::Mobility as _;
 use super::{Tx, check_version, resume_phase};
 use crate::answer::{Answer, Outcome};
 use crate::command::{PowerAction, PowerCommand};

@@ -43,7 +43,12 @@ impl Tx {
         for observed in &report.objects {
             match observed {
                 ObjectReport::Volume(volume) => self.volume_report(&report.host, volume),
-                ObjectReport::Instance(instance) => self.instance_report(&report.host, instance),
+                ObjectReport::Instance(instance) => {
+                    match self.bound(instance.uid, &report.host, instance.epoch) {
+                        Some(before) => self.instance_report(&before, instance),
+                        None => self.eviction_report(&report.host, instance),
+                    }
+                }
             }
         }
         Ok(Answer::Done)
@@ -128,12 +133,9 @@ impl Tx {
         }
     }
 
-    fn instance_report(&mut self, host: &str, report: &InstanceReport) {
-        let Some(before) = self.bound(report.uid, host, report.epoch) else {
-            return self.eviction_report(host, report);
-        };
+    fn instance_report(&mut self, before: &Object, report: &InstanceReport) {
         let deleting = before.is_deleting();
-        let mut object = (*before).clone();
+        let mut object = before.clone();
         let Detail::Instance(instance) = &mut object.detail else { return };
         if (report.generation != instance.work.generation() && !planted("generation-ignored"))
             || report.power_generation > instance.power.generation

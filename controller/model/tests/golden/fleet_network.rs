@@ -1,7 +1,6 @@
 //! Samples of the entries and rows for the network policy.
 
-use rempart_model::fleet_network::NetworkCommand;
-use rempart_model::{Command, CoreState, Detail, Object};
+use rempart_model::{Command, CoreState, Detail, NetworkCommand, Object};
 use serde_json::json;
 
 pub(crate) fn commands() -> impl Iterator<Item = Command> {

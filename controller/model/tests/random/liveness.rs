@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Phase};
-use rempart_model::placement::{self, PlacementRule};
-use rempart_model::{Detail, HostAction, Object, Spec, State};
+use rempart_model::{Detail, HostAction, Object, PlacementRule, Spec, State, placement};
 
 use crate::changes::{is_lost, pending};
 use crate::world::World;
