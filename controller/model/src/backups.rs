@@ -8,9 +8,8 @@ pub(crate) mod targets;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use crate::object::{BackupDetail, Detail, Object};
-use crate::state::State;
-
+use crate::core::object::{BackupDetail, Detail, Object};
+use crate::core::state::State;
 pub(crate) use lineage::choose_base;
 pub(crate) use schedule::{GRACE_DAYS, Outlook, overdue_volumes};
 pub use schedule::{ScheduledAction, check_time_zone, scheduled, volumes_without_backup};

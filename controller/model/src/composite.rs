@@ -15,31 +15,16 @@ use std::collections::BTreeSet;
 use rempart_api::{Phase, Urn};
 use uuid::Uuid;
 
-use crate::command::{BatchCommand, BatchOrigin};
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::refusal::Refusal;
-use crate::state::State;
+use crate::core::command::{BatchCommand, BatchOrigin};
+use crate::core::object::Object;
+use crate::core::ownership::{Part, desired_parts};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 use crate::workflow::{PlanContext, Planner, Secrets, first_difference};
 
 /// Maximum number of parts that one batch deletes.
 const MAX_DELETIONS: usize = 256;
-
-/// A resource that a composite resource consists of. An instance among the parts is kept running.
-#[derive(Debug, Clone)]
-pub(crate) struct Part {
-    pub(crate) urn: Urn,
-    pub(crate) spec: Spec,
-}
-
-/// Returns the desired parts of `owner` in creation order; `None` if it is not composite.
-pub(crate) fn desired_parts(state: &State, owner: &Object) -> Option<Vec<Part>> {
-    #[cfg(test)]
-    if let Some(parts) = tests::parts(owner) {
-        return Some(parts);
-    }
-    owner.spec.parts(state, owner)
-}
 
 impl State {
     /// Returns all composite resources.
@@ -132,4 +117,4 @@ impl Secrets for Unsealed {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -5,27 +5,24 @@ mod network;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use rempart_api::compute::InstanceSpec;
 use rempart_api::fleet::VolumePool;
-use rempart_api::storage::{BlobFormat, BlobSpec, BootMode, VolumeLimits};
+use rempart_api::storage::{BlobFormat, BlobSpec, BlockStorageSpec, BootMode, VolumeLimits};
 use rempart_api::{Reference, Urn};
 use uuid::Uuid;
 
+use crate::core::object::{
+    CopiedFrom, DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object, SnapshotState,
+    SnapshotVolume, VolumeDetail,
+};
+use crate::core::planted::planted;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 pub(crate) use network::GuestRoutes;
 pub use network::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic, trace,
     trace_to_public_address,
 };
-
-use crate::kinds::Spec;
-use crate::object::{
-    CopiedFrom, DesiredPower, Detail, Hardware, HardwareNic, ImageCapture, ImageDetail, Mac, Object,
-    SnapshotState, SnapshotVolume,
-};
-use crate::object::{InstanceDetail, VolumeDetail};
-use crate::planted;
-use crate::state::State;
-use rempart_api::compute::InstanceSpec;
-use rempart_api::storage::BlockStorageSpec;
 
 /// An object as its host should have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -288,14 +285,6 @@ impl State {
             Some(DesiredNic { uid: object.uid, mac: detail.mac, slot: nic.slot, network, mtu, versions })
         };
         hardware.nics.iter().filter_map(nic).collect()
-    }
-
-    /// Returns the volume that is being copied to the image with this uid.
-    pub(crate) fn copied_to(&self, uid: Uuid, image: &ImageDetail) -> Option<(&Object, &ImageCapture)> {
-        let volume = self.by_uid(image.source?)?;
-        let Detail::Volume(detail) = &volume.detail else { return None };
-        let capture = detail.capture.as_ref().filter(|capture| capture.image == uid)?;
-        Some((volume, capture))
     }
 
     /// Returns whether a deleted volume must stay: it still has a user, which is being deleted too, or a pending capture.

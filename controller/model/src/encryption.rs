@@ -6,12 +6,12 @@
 use rempart_api::Kind;
 use rempart_api::storage::ENCRYPTION;
 
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::refusal::FieldError;
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::command::PutCommand;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::FieldError;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 const LUKS: &str = "luks";
 const CUSTOMER_KEY: &str = "customer-key";

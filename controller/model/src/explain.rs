@@ -14,39 +14,20 @@ mod overlap;
 mod snapshot;
 mod waiting;
 
+use rempart_api::Phase;
 use rempart_api::compute::PowerState;
-use rempart_api::{Phase, Timestamp};
 use uuid::Uuid;
 
-pub(crate) use self::overlap::explain_overlap;
-use crate::apply::resume_phase;
-use crate::kinds::Spec;
-use crate::object::VolumeDetail;
-use crate::object::{Detail, Failure, ImageDetail, InstanceDetail, Object, OffCause};
+use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, ImageDetail, InstanceDetail, Object, OffCause, VolumeDetail};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::stored_failures::VOLUME_LOST;
+use crate::core::transition::overdue;
+use crate::core::tx::resume_phase;
 use crate::placement::VerdictCache;
-use crate::restored::VOLUME_LOST;
-use crate::state::State;
-use crate::transition::overdue;
-
-use host::explain_host_problem;
-pub(crate) use host::host_state;
-
-/// An explanation, with a message for each audience.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Explanation {
-    /// Stable identifier, as in SECA's `reason`.
-    pub reason: String,
-    /// For the tenant: nothing about hosts.
-    pub tenant: String,
-    /// For operators: the tenant's information plus the details.
-    pub operator: String,
-}
-
-impl Explanation {
-    fn new(reason: &str, tenant: impl Into<String>, operator: impl Into<String>) -> Explanation {
-        Explanation { reason: reason.to_owned(), tenant: tenant.into(), operator: operator.into() }
-    }
-}
+pub(crate) use overlap::explain_overlap;
 
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
 /// objects.
@@ -119,10 +100,6 @@ fn explain_assignment(state: &State, object: &Object) -> Option<Explanation> {
         ),
     };
     Some(Explanation::new("RoleMissing", message.clone(), message))
-}
-
-fn since(at: Option<Timestamp>) -> String {
-    at.map(|at| format!(" since {at}")).unwrap_or_default()
 }
 
 fn explain_instance(
@@ -283,31 +260,6 @@ fn explain_image(state: &State, uid: Uuid, image: &ImageDetail) -> Option<Explan
 
 /// The agent's failure reasons for a guest that is paused by its storage.
 const PAUSED: [&str; 2] = ["PausedForDiskSpace", "PausedByStorage"];
-
-/// Next-step suffix for a host failure.
-const RETRY_SUFFIX: &str = " The operation is retried automatically.";
-
-/// Explains a failure that a host reported.
-fn explain_failure(host: &str, failure: &Failure, suffix: &str) -> Explanation {
-    // Some host messages already mention the retry.
-    let mentions_retry = ["retrying.", "again."].iter().any(|end| failure.message.ends_with(end));
-    let suffix = if mentions_retry || failure.awaits_key() { "" } else { suffix };
-    Explanation::new(
-        &failure.reason,
-        format!("{}.{suffix}", failure.message.trim_end_matches('.')),
-        format!("on host {host}: {} {}", failure.message, failure.detail),
-    )
-}
-
-/// Returns whether the object is an instance that is running or should be.
-pub(crate) fn is_on(object: &Object) -> bool {
-    match &object.detail {
-        Detail::Instance(instance) => {
-            instance.power.on || instance.power_state == PowerState::On || instance.pending.is_some()
-        }
-        _ => false,
-    }
-}
 
 #[cfg(test)]
 mod tests;

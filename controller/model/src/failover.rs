@@ -26,18 +26,17 @@ use rempart_api::fleet::HostPool;
 use rempart_api::{Kind, Timestamp};
 use uuid::Uuid;
 
+use crate::backups::workspace_backups;
+use crate::core::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
+use crate::core::planted::planted;
+use crate::core::state::State;
+use crate::core::tx::ObjectChange;
+use crate::core::version::ClusterVersion;
 pub use capacity::failover_capacity;
 pub use evacuation::evacuation_order;
 pub(crate) use evacuation::{Evacuation, has_local_data};
 pub(crate) use status::failover_status;
 pub(crate) use undo::RecoveryUndo;
-
-use crate::ObjectChange;
-use crate::backups::workspace_backups;
-use crate::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
-use crate::planted;
-use crate::state::State;
-use crate::version::ClusterVersion;
 
 /// Hosts that become unreachable within this time count as one outage.
 const OUTAGE_WINDOW_MS: i64 = 5 * 60_000;
@@ -87,14 +86,6 @@ impl HostDetail {
 }
 
 impl State {
-    /// Returns every host with its name.
-    pub fn hosts(&self) -> impl Iterator<Item = (&str, &HostDetail)> {
-        self.of_kind(Kind::Host).filter_map(|host| match &host.detail {
-            Detail::Host(detail) => Some((host.urn.name(), &**detail)),
-            _ => None,
-        })
-    }
-
     /// Returns the ids of a host's storage pools. A host omits the id of one that it cannot reach, but its volumes still have it.
     pub fn pools_of_host(&self, host: &str) -> BTreeSet<Uuid> {
         let reported = self.host_detail(host).into_iter().flat_map(|detail| &detail.report.pools);
@@ -107,18 +98,6 @@ impl State {
     /// Returns a host's fence.
     pub fn fence_of(&self, host: &str) -> Option<&Fence> {
         self.host_detail(host)?.fence.as_deref()
-    }
-
-    /// Returns the volumes that move with an instance; for a volume, itself.
-    pub(crate) fn volumes_moving_with<'a>(&'a self, subject: &'a Object) -> Vec<&'a Object> {
-        let Detail::Instance(instance) = &subject.detail else { return vec![subject] };
-        let disks = instance.hardware.iter().flat_map(|hardware| &hardware.disks).map(|disk| disk.volume);
-        let attached =
-            disks.filter(|uid| !instance.awaited_volumes().contains(uid)).filter_map(|uid| self.by_uid(uid));
-        attached
-            .chain(subject.pending_volumes().filter_map(|urn| self.get(urn)))
-            .map(|volume| &**volume)
-            .collect()
     }
 
     /// Returns the priority with which a resource leaves its fenced host; `Off` if only a recovery moves it.

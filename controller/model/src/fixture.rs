@@ -1,7 +1,7 @@
 //! A small cloud to test with.
 
 mod migrations;
-mod specs;
+pub(crate) mod specs;
 mod workflows;
 
 use rempart_api::action::InstanceAction;
@@ -10,20 +10,20 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-pub(crate) use self::migrations::{migrating_host, migration};
-pub(crate) use self::specs::*;
-use crate::answer::{Answer, Outcome};
-use crate::command::{
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{
     BackupCommand, BackupEvent, Command, DeleteCommand, EnrolCommand, FoundCommand, HostAction, HostCommand,
     HostName, HostSeen, InstanceCommand, InstanceReport, ObjectReport, PlaceCommand, PowerAction,
     PowerCommand, PutCommand, ReportCommand, RevertCommand, TokenUse, UpgradeCommand,
 };
-use crate::kinds::Spec;
-use crate::object::{Detail, InstanceDetail, Object};
-use crate::placement;
-use crate::restored::RestoreState;
-use crate::state::State;
-use crate::{ClusterVersion, Envelope, Explanation, explain};
+use crate::core::object::{Detail, InstanceDetail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::state::restore::RestoreState;
+use crate::explain::explain;
+use crate::{ClusterVersion, Envelope, Explanation, placement};
+pub(crate) use migrations::{migrating_host, migration};
+pub(crate) use specs::*;
 pub(crate) use workflows::listed;
 
 /// A `State` under test. Every entry is round-tripped through its encoding, admitted, applied, and followed by [`State::check`].
@@ -390,7 +390,7 @@ impl World {
             operator: false,
             verdicts: None,
         };
-        serde_json::to_value(crate::view(&self.state, self.get(urn), show).status.unwrap()).unwrap()
+        serde_json::to_value(crate::view::view(&self.state, self.get(urn), show).status.unwrap()).unwrap()
     }
 
     pub(crate) fn explanation(&self, urn: &Urn) -> Option<Explanation> {

@@ -9,10 +9,10 @@
 use rempart_api::Kind;
 use rempart_api::fleet::{Acceleration, GuestHardware, HostReport};
 
-use crate::kinds::Spec;
-use crate::object::{CpuFeatures, CpuModel, Detail, MachineType};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::object::{CpuFeatures, CpuModel, Detail, MachineType};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 /// A guest's virtual hardware, apart from its size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,11 @@ impl HostCapabilities<'_> {
 
 impl State {
     /// Names a part of a guest's hardware that `host` cannot provide. An emulated CPU is the same everywhere.
-    pub(crate) fn missing_hardware(&self, host: &str, guest: &crate::object::Hardware) -> Option<String> {
+    pub(crate) fn missing_hardware(
+        &self,
+        host: &str,
+        guest: &crate::core::object::Hardware,
+    ) -> Option<String> {
         let virtualization = &self.host_detail(host)?.report.virtualization;
         let offer = HostCapabilities { hardware: virtualization.guest_hardware.as_deref(), newest_cpu: None };
         if !offer.supports_machine_type(guest.machine) {

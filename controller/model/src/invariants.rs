@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::{Kind, Phase, Urn};
 
-use crate::apply::{is_converged, zone_of};
-use crate::kinds::Spec;
-use crate::object::{Detail, InstanceDetail, Object};
+use crate::core::object::instance::is_converged;
+use crate::core::object::{Detail, InstanceDetail, Object};
+use crate::core::spec::{Spec, zone_of};
+use crate::core::state::{State, WINDOW};
+use crate::core::transition::{Step, current_step, overdue};
 use crate::placement;
-use crate::state::{State, WINDOW};
-use crate::transition::{Step, current_step, overdue};
 
 impl State {
     /// Panics when an invariant is broken. Tests call it after every entry.

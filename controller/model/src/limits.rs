@@ -6,12 +6,12 @@ use std::sync::Arc;
 use rempart_api::Kind;
 use rempart_api::storage::{BANDWIDTH, LIMITS, VolumeLimits};
 
-use crate::apply::ObjectChange;
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::command::PutCommand;
+use crate::core::object::Object;
+use crate::core::refusal::FieldError;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::tx::ObjectChange;
 
 /// Highest configurable bandwidth, in MiB per second.
 const MAX_BANDWIDTH: u32 = 100_000;

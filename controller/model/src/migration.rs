@@ -27,9 +27,16 @@ mod waits;
 use std::sync::Arc;
 
 use rempart_api::migration::{MigrationPhase, MigrationSupport};
-use rempart_api::{Kind, Phase, Urn};
+use rempart_api::{Kind, Phase};
 use uuid::Uuid;
 
+use crate::core::capacity::requirements::has_capacity;
+use crate::core::command::InventoryKind;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, HostDetail, MigrationDetail, Object, PendingSize, Preflight};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
+use crate::failover::Evacuation;
 pub use desired::{DesiredMigration, MigrationOrder};
 pub(crate) use drain::{is_left_by_drain, subjects};
 pub(crate) use drain_status::drain_events;
@@ -41,14 +48,6 @@ pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
 pub use preview::{preview_drain, preview_migration};
 pub(crate) use waits::{GuestOutage, shortened_limit_seconds};
-
-use crate::command::InventoryKind;
-use crate::explain::is_on;
-use crate::failover::Evacuation;
-use crate::object::{Detail, HostDetail, IncomingPlacement, MigrationDetail, Object, PendingSize, Preflight};
-use crate::placement::has_capacity;
-use crate::state::State;
-use crate::version::ClusterVersion;
 
 /// The next change of a migration that needs no report from a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,76 +66,7 @@ pub(crate) enum MigrationStep {
     Abandon,
 }
 
-impl Object {
-    /// Returns whether this instance or volume is placed on `host`.
-    pub fn is_on_host(&self, host: &str) -> bool {
-        self.placement().is_some_and(|placement| *placement.host == *host)
-    }
-
-    /// Returns the placement that the object's migration would give it; `None` unless one is undecided.
-    pub fn incoming(&self) -> Option<&IncomingPlacement> {
-        self.work()?.incoming()
-    }
-
-    /// Returns the detail of a migration.
-    pub fn migration(&self) -> Option<&MigrationDetail> {
-        if let Detail::Migration(detail) = &self.detail { Some(detail) } else { None }
-    }
-}
-
-impl MigrationDetail {
-    /// Returns the host that is left without the resource; `None` until that is decided.
-    pub(crate) fn loser(&self) -> Option<&str> {
-        let has_moved = self.progress.outcome? == rempart_api::migration::MigrationOutcome::Succeeded;
-        Some(if has_moved { &self.progress.source } else { &self.progress.target })
-    }
-
-    fn is_at_work(&self) -> bool {
-        // A preflight check takes a slot, so that its result is fresh when the guest is shut down.
-        matches!(self.progress.phase, MigrationPhase::Stopping | MigrationPhase::Transferring)
-            || self.progress.phase == MigrationPhase::Queued && self.preflight.is_some()
-    }
-}
-
 impl State {
-    /// Returns the unfinished migrations from and to a host.
-    pub fn migrations_of<'a>(
-        &'a self,
-        host: &'a str,
-    ) -> impl Iterator<Item = (&'a Arc<Object>, &'a MigrationDetail)> + 'a {
-        let first = (host.into(), Urn::global(Kind::Migration, ""));
-        let urns = self.migrations.range(first..).take_while(move |(of, _)| **of == *host);
-        urns.filter_map(|(_, urn)| self.get(urn)).filter_map(|object| Some((object, object.migration()?)))
-    }
-
-    /// Returns the objects that are being migrated to a host.
-    pub fn incoming_to<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
-        let undecided = self
-            .migrations_of(host)
-            .map(|(_, detail)| detail)
-            .filter(move |detail| detail.progress.target == host && detail.progress.outcome.is_none());
-        undecided.flat_map(|detail| self.members_of(detail))
-    }
-
-    /// Returns the members of a migration that still exist.
-    pub(crate) fn members_of<'a>(
-        &'a self,
-        detail: &'a MigrationDetail,
-    ) -> impl Iterator<Item = &'a Arc<Object>> {
-        detail.members.iter().filter_map(|member| self.by_uid(member.uid))
-    }
-
-    /// Returns whether an object is a member of an unfinished migration. If so, both hosts may still have a copy of it.
-    pub fn is_in_unfinished_migration(&self, uid: Uuid) -> bool {
-        self.unfinished_migrations().any(|(_, detail)| detail.members.iter().any(|member| member.uid == uid))
-    }
-
-    /// Returns whether an instance or volume is being sent to another host. Its own host does nothing else for it meanwhile.
-    pub fn is_transferring(&self, member: &Object) -> bool {
-        let migration = member.incoming().and_then(|incoming| self.by_uid(incoming.migration)?.migration());
-        migration.is_some_and(|detail| detail.progress.phase == MigrationPhase::Transferring)
-    }
-
     /// Returns whether `object` has moved away from `host` for good, so that a copy there is an orphan like any other.
     pub(crate) fn has_left(&self, object: &Object, host: &str) -> bool {
         self.core.version >= ClusterVersion::WITH_MIGRATIONS
@@ -145,27 +75,6 @@ impl State {
             && (self.core.version >= ClusterVersion::WITH_RECOVERY_UNDO
                 || !matches!(&object.detail, Detail::Volume(volume) if volume.gone))
             && !self.is_in_unfinished_migration(object.uid)
-    }
-
-    /// Updates the index of unfinished migrations when `new` replaces `old`.
-    pub(crate) fn index_migration(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        let keys = |object: Option<&Object>| {
-            let progress = &object?.migration()?.progress;
-            let urn = &object?.urn;
-            (progress.phase != MigrationPhase::Finished)
-                .then(|| [&progress.source, &progress.target].map(|host| (host.as_str().into(), urn.clone())))
-        };
-        for key in keys(old).into_iter().flatten() {
-            self.migrations.remove(&key);
-        }
-        self.migrations.extend(keys(new).into_iter().flatten());
-    }
-
-    pub(crate) fn host_detail(&self, host: &str) -> Option<&HostDetail> {
-        match &self.get(&Urn::global(Kind::Host, host))?.detail {
-            Detail::Host(detail) => Some(detail),
-            _ => None,
-        }
     }
 
     fn migration_support(&self, host: &str) -> Option<MigrationSupport> {
@@ -270,12 +179,6 @@ impl State {
         (fits && object.incoming().is_none() && !object.is_deleting()).then_some(size)
     }
 
-    /// Returns each unfinished migration twice, because the index lists it under both hosts.
-    fn unfinished_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
-        let objects = self.migrations.iter().filter_map(|(_, urn)| self.get(urn));
-        objects.filter_map(|object| Some((object, object.migration()?)))
-    }
-
     /// Returns all migrations, including the finished ones.
     fn all_migrations(&self) -> impl Iterator<Item = (&Arc<Object>, &MigrationDetail)> {
         self.of_kind(Kind::Migration).filter_map(|object| Some((object, object.migration()?)))
@@ -286,7 +189,7 @@ impl State {
         self.unfinished_migrations().any(|(migration, detail)| {
             detail.subject() == subject
                 && migration.status.state == Phase::Creating
-                && crate::overdue(self, migration).is_none()
+                && crate::core::transition::overdue(self, migration).is_none()
                 && detail.loser().and_then(|host| self.host_detail(host)).is_some_and(|host| host.reachable)
         })
     }

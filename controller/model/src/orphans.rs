@@ -9,10 +9,11 @@ use rempart_api::fleet::{
 use rempart_api::{Kind, Timestamp};
 use uuid::Uuid;
 
-use crate::command::OrphanAction;
-use crate::object::{Detail, HostDetail, Object};
-use crate::restored::{InventoryComparison, VOLUME_LOST};
-use crate::state::State;
+use crate::core::command::OrphanAction;
+use crate::core::object::{Detail, HostDetail, Object};
+use crate::core::state::State;
+use crate::core::state::restore::InventoryComparison;
+use crate::core::stored_failures::VOLUME_LOST;
 
 /// Maximum number of orphans listed.
 const MAX_LISTED: usize = 1000;
@@ -35,7 +36,7 @@ pub fn orphans(state: &State) -> Orphans {
 impl State {
     /// Returns whether all files of an orphan are in quarantine, where they are in no resource's way.
     pub(crate) fn is_set_aside(&self, left: &Leftover) -> bool {
-        self.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO
+        self.core.version >= crate::core::version::ClusterVersion::WITH_RECOVERY_UNDO
             && left.parts == [LeftoverPart::Quarantined]
     }
 }

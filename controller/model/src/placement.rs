@@ -17,92 +17,15 @@ use std::rc::Rc;
 use rempart_api::storage::BootMode;
 use rempart_api::{Kind, Urn};
 
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::occupancy::{Allocation, AntiAffinityGroup, HostOffer};
-use crate::planted;
-use crate::state::{Name, State};
-
+use crate::core::capacity::requirements::{Connectivity, InstanceSize, PlacementRule, size};
+use crate::core::capacity::{Allocation, AntiAffinityGroup, HostOffer};
+use crate::core::object::{Detail, Object};
+use crate::core::planted::planted;
+use crate::core::spec::Spec;
+use crate::core::state::{Name, State};
 pub use architecture::check_architecture;
 use architecture::is_foreign;
-pub(crate) use connectivity::Connectivity;
 pub(crate) use space::SpaceRequest;
-
-/// A reason why a host cannot take an instance.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PlacementRule {
-    /// No such host, or not a host.
-    Unknown,
-    /// The instance's SKU was deleted, so its size is unknown.
-    InstanceSize,
-    /// The host is in another zone.
-    Zone,
-    /// The host has not connected yet.
-    Joining,
-    /// The host's identity was revoked.
-    Revoked,
-    /// The host's agent is unreachable.
-    Unreachable,
-    /// The host's hypervisor service does not respond.
-    Hypervisor,
-    /// The host is cordoned.
-    Cordoned,
-    /// The boot volume is for another CPU architecture.
-    Architecture,
-    /// No UEFI firmware for guests.
-    Firmware,
-    /// A volume of the instance has its data on another host.
-    VolumeReach,
-    /// The host has another instance of the same anti-affinity group.
-    AntiAffinity,
-    /// The host has less physical memory than the instance, regardless of overcommit.
-    PhysicalSize,
-    /// Not enough virtual CPUs left.
-    Vcpus,
-    /// Not enough memory left.
-    Memory,
-    /// Not enough space left for the instance's volumes.
-    Disk,
-    /// The host's disk is nearly full, regardless of the allocation, so it takes no new volumes.
-    DiskNearlyFull,
-    /// The host has no access to the storage pool of one of the instance's volumes.
-    Pool,
-    /// A storage pool of the instance's volumes is fully allocated, or nearly full.
-    PoolSpace,
-    /// A volume of the instance is being migrated, so its host is not known yet.
-    VolumeMigrating,
-    /// A public address of the instance is routed to another host.
-    PublicAddress,
-}
-
-impl PlacementRule {
-    /// Returns the tenant-facing description of the rejected hosts. Tenants never see host names.
-    pub fn tenant_description(self) -> &'static str {
-        match self {
-            PlacementRule::Unknown => "unknown",
-            PlacementRule::InstanceSize => "unable to resolve the instance's SKU",
-            PlacementRule::Zone => "in another zone",
-            PlacementRule::Joining => "still joining",
-            PlacementRule::Revoked => "out of service",
-            PlacementRule::Unreachable => "unreachable",
-            PlacementRule::Hypervisor => "with an unavailable hypervisor",
-            PlacementRule::Cordoned => "cordoned",
-            PlacementRule::Architecture => "with a different CPU architecture",
-            PlacementRule::Firmware => "without UEFI firmware",
-            PlacementRule::VolumeReach => "without access to the instance's volumes",
-            PlacementRule::AntiAffinity => "with another instance of the same anti-affinity group",
-            PlacementRule::PhysicalSize => "smaller than the instance",
-            PlacementRule::Vcpus => "with insufficient vCPUs",
-            PlacementRule::Memory => "with insufficient memory",
-            PlacementRule::Pool => "without the storage that the instance's volumes require",
-            PlacementRule::VolumeMigrating => "waiting for a volume that is being moved",
-            PlacementRule::PublicAddress => "without the routed block of the instance's public IP",
-            PlacementRule::PoolSpace => "with insufficient space in the storage pool",
-            PlacementRule::Disk => "with insufficient disk space",
-            PlacementRule::DiskNearlyFull => "with a nearly full disk",
-        }
-    }
-}
 
 /// Everything about an instance that decides where it fits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,39 +46,6 @@ pub struct PlacementDemand {
     routed: Vec<IpAddr>,
     /// Preferred network connectivity of the host.
     connectivity: Connectivity,
-}
-
-/// An instance's size and firmware.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct InstanceSize {
-    /// Virtual CPUs.
-    pub(crate) vcpus: u32,
-    /// Memory in MiB.
-    pub(crate) memory_mib: u64,
-    /// Boot firmware.
-    pub(crate) firmware: BootMode,
-}
-
-/// Returns the size of `instance`; `None` if its SKU was deleted before it was placed.
-pub(crate) fn size(state: &State, instance: &Object) -> Option<InstanceSize> {
-    let Spec::Instance(spec) = &instance.spec else { return None };
-    if let Detail::Instance(detail) = &instance.detail
-        && let Some(hardware) = &detail.hardware
-    {
-        return Some(InstanceSize {
-            vcpus: hardware.vcpus,
-            memory_mib: hardware.memory_mib,
-            firmware: hardware.firmware,
-        });
-    }
-    let sku = state.resolve(&spec.sku_ref, Kind::InstanceSku, &instance.urn).ok()?;
-    let Spec::InstanceSku(sku) = &state.get(&sku)?.spec else { return None };
-    let volume = state.resolve(&spec.boot_volume.device_ref, Kind::BlockStorage, &instance.urn).ok()?;
-    let firmware = match &state.get(&volume)?.detail {
-        Detail::Volume(volume) => volume.boot.unwrap_or_default(),
-        _ => BootMode::default(),
-    };
-    Some(InstanceSize { vcpus: sku.vcpu, memory_mib: u64::from(sku.ram) * 1024, firmware })
 }
 
 /// Returns the requirements that `instance` has of a host.
@@ -393,15 +283,6 @@ fn check(
     refuse(PlacementRule::Vcpus, allocated.vcpus + u64::from(demand.vcpus) > offer.vcpus)?;
     refuse(PlacementRule::Memory, allocated.memory_mib + demand.memory_mib > offer.memory_mib)?;
     demand.space.check(state, offer, allocated)
-}
-
-/// Returns whether `host` can give this many additional vCPUs and MiB of memory to one of its instances.
-pub(crate) fn has_capacity(state: &State, host: &str, (vcpus, memory_mib): (u32, u64)) -> bool {
-    let Some(offer) = HostOffer::named(state, host) else { return false };
-    let allocated = state.allocated(host);
-    // A request for no increase always fits, however full the host is.
-    (vcpus == 0 || allocated.vcpus + u64::from(vcpus) <= offer.vcpus)
-        && (memory_mib == 0 || allocated.memory_mib + memory_mib <= offer.memory_mib)
 }
 
 /// A cache of verdicts by demand, valid for one `State`.

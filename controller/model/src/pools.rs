@@ -10,19 +10,13 @@ use rempart_api::fleet::{HostPool, PoolStatus, VolumePool};
 use rempart_api::storage::POOL;
 use uuid::Uuid;
 
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::refusal::FieldError;
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::command::PutCommand;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::FieldError;
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 impl Object {
-    /// Returns the storage pool of a pooled volume.
-    pub fn pool(&self) -> Option<&VolumePool> {
-        if let Detail::Volume(detail) = &self.detail { detail.pool.as_deref() } else { None }
-    }
-
     /// Returns whether this is a pooled volume that is bound to a host other than `host`.
     pub fn has_passed_from(&self, host: &str) -> bool {
         matches!(&self.detail, Detail::Volume(detail) if detail.pool.is_some() && !detail.gone)
@@ -74,33 +68,6 @@ impl State {
             }
             Detail::Instance(_) => user.placement().is_some(),
             _ => true,
-        }
-    }
-
-    /// Returns the MiB allocated in a storage pool.
-    pub(crate) fn pooled_mib(&self, pool: Option<Uuid>) -> u64 {
-        pool.and_then(|pool| self.pooled.get(&pool)).copied().unwrap_or_default()
-    }
-
-    /// Updates the storage pool allocation when `new` replaces `old`.
-    pub(crate) fn count_pooled(&mut self, old: Option<&Object>, new: Option<&Object>) {
-        let shares = |object: Option<&Object>| match object.map(|object| (&object.spec, &object.detail)) {
-            Some((Spec::BlockStorage(spec), Detail::Volume(volume))) => {
-                let own = volume.pool.as_ref().and_then(|pool| pool.id);
-                let incoming = volume.work.incoming().and_then(|incoming| incoming.pool.as_ref()?.id);
-                [own, incoming.filter(|_| incoming != own)]
-                    .map(|pool| Some((pool?, volume.reserved_mib(spec))))
-            }
-            _ => [None, None],
-        };
-        for (pool, mib) in shares(old).into_iter().flatten() {
-            match self.pooled_mib(Some(pool)) - mib {
-                0 => self.pooled.remove(&pool),
-                left => self.pooled.insert(pool, left),
-            };
-        }
-        for (pool, mib) in shares(new).into_iter().flatten() {
-            *self.pooled.entry(pool).or_default() += mib;
         }
     }
 

@@ -12,86 +12,15 @@ use std::sync::Arc;
 
 use rempart_api::migration::{MigrationOutcome, MigrationPhase};
 use rempart_api::{Kind, Phase, Timestamp};
-use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use crate::backups::targets::invalidate;
-use crate::object::{Detail, HostDetail, Object};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::object::{Detail, HostDetail, Object};
+use crate::core::state::State;
+use crate::core::state::restore::{EPOCHS_PER_INCARNATION, LocationConflict, RestoreState, base};
+use crate::core::version::ClusterVersion;
 
-/// Number of epochs reserved for each cluster incarnation. Every placement takes a log entry, so exhausting them would take a
-/// million placements of one object per second for twelve days. Leaves space for 2^24 incarnations.
-const EPOCHS_PER_INCARNATION: u64 = 1 << 40;
-/// Failure reason of a lost volume, which is not recreated.
-pub(crate) const VOLUME_LOST: &str = "VolumeLost";
 /// Maximum number of conflicts, and of unknown objects, that are recorded individually.
 pub(crate) const MAX_LISTED: usize = 100;
-
-/// The origin and progress of a restore.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RestoreState {
-    /// Id of the backup.
-    pub backup_id: Uuid,
-    /// Time at which the backup was taken.
-    pub taken_at: Timestamp,
-    /// Index of the last log entry in the backup.
-    pub taken_index: u64,
-    /// Time of the restore. Earlier tokens are invalid, because revocations and redemptions since the backup are unknown.
-    pub restored_at: Timestamp,
-    /// Id of the first controller of this incarnation. Lower ids belong to the old cluster and are no longer valid.
-    pub first_replica_id: u64,
-    /// Time at which writes were enabled again; `None` while the cluster is read-only.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub opened_at: Option<Timestamp>,
-    /// The hosts that State has been compared with, while it is read-only.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
-    pub hosts: BTreeMap<String, InventoryComparison>,
-}
-
-/// The result of comparing `State` with a host's inventory.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct InventoryComparison {
-    /// Time of the last comparison.
-    pub at: Timestamp,
-    /// Number of objects that should be on this host but are missing. They are not recreated.
-    #[serde(skip_serializing_if = "is_zero", default)]
-    pub gone: u64,
-    /// The first hundred conflicts with `State`. They block resuming writes.
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub conflicts: Vec<LocationConflict>,
-    /// The first hundred objects on the host that have no resource.
-    #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub strangers: Vec<UnknownObject>,
-}
-
-/// An object whose location contradicts `State`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct LocationConflict {
-    /// Uid of the object.
-    pub uid: Uuid,
-    /// Explanation for operators.
-    pub why: String,
-}
-
-/// An object on a host that has no resource.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct UnknownObject {
-    /// Uid of the object.
-    pub uid: Uuid,
-    /// The guest is running.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub running: bool,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)] // as serde asks
-fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
 
 /// The conditions that keep a restored cluster read-only.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -132,11 +61,6 @@ impl State {
         state
     }
 
-    /// Returns the restore record while the cluster is still read-only.
-    pub fn read_only(&self) -> Option<&RestoreState> {
-        self.core.restored.as_deref().filter(|restored| restored.opened_at.is_none())
-    }
-
     /// Returns the conditions that keep the cluster read-only, ignoring the hosts in `without`; `None` if it is writable.
     pub fn resume_blockers(&self, skipped_hosts: &[String]) -> Option<ResumeBlockers> {
         let restored = self.read_only()?;
@@ -160,18 +84,6 @@ impl State {
         }
         Some(awaited)
     }
-
-    /// Returns the epoch of an object's first placement, which is above any that the old cluster can have issued.
-    pub(crate) fn first_epoch(&self) -> u64 {
-        match &self.core.restored {
-            Some(_) => base(self.core.incarnation) + 1,
-            None => 1,
-        }
-    }
-}
-
-fn base(incarnation: u64) -> u64 {
-    incarnation.saturating_mul(EPOCHS_PER_INCARNATION)
 }
 
 fn raise_epochs(object: &mut Object, incarnation: u64) {

@@ -6,13 +6,14 @@ use rempart_api::fleet::HostState;
 use rempart_api::standing::{Standing, StandingStep};
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 
-use crate::explain::{explain, host_state};
-use crate::object::{Detail, Object};
+use crate::core::object::{Detail, Object, VolumeDetail};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::state::queries::host_state;
+use crate::core::transition::current_step::{is_unmade, volumes_of};
+use crate::core::transition::{CurrentStep, Overdue, Step, StepOwner, TimeoutPolicy, current_step, overdue};
+use crate::explain::explain;
 use crate::placement::VerdictCache;
-use crate::state::State;
-use crate::transition::{
-    CurrentStep, Overdue, StepOwner, TimeoutPolicy, current_step, limit_seconds, overdue,
-};
 
 /// The reader of a progress report, and the deadline scale.
 #[derive(Debug, Clone, Copy)]
@@ -116,4 +117,36 @@ fn unavailable_host(state: &State, object: &Object) -> Option<(Arc<Object>, Curr
         }
         HostState::Joining | HostState::Cordoned | HostState::Ready => None,
     }
+}
+
+/// Returns the time limit of `step` for `object`, in seconds.
+pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
+    if let Some(limit_s) = crate::migration::shortened_limit_seconds(state, object, step) {
+        return limit_s;
+    }
+    let info = step.info();
+    let bytes: u64 = match (step, &object.detail) {
+        (Step::MaterialisingVolume, Detail::Volume(volume)) => content_bytes(volume),
+        (Step::PreparingVolumes, _) => volumes_of(state, object)
+            .filter(|(_, volume)| is_unmade(volume))
+            .map(|(_, volume)| content_bytes(volume))
+            .sum(),
+        (Step::MakingBackup | Step::VerifyingBackup, Detail::Backup(backup)) => backup.size_gb() << 30,
+        (Step::CopyingVolume, Detail::Image(image)) => u64::from(image.size_gb) << 30,
+        (Step::Transferring, Detail::Migration(migration)) => {
+            let size_mib = |member: &Object| match (&member.spec, &member.detail) {
+                (Spec::BlockStorage(spec), Detail::Volume(volume)) => volume.reserved_mib(spec),
+                (_, Detail::Instance(instance)) => instance.largest_size().unwrap_or_default().1,
+                _ => 0,
+            };
+            state.members_of(migration).map(|member| size_mib(member) << 20).sum()
+        }
+        _ => 0,
+    };
+    info.limit_s + bytes.div_ceil(1 << 30) * info.per_gib_s
+}
+
+fn content_bytes(volume: &VolumeDetail) -> u64 {
+    let restored = volume.restored_from().map_or(0, |from| u64::from(from.size_gb) << 30);
+    volume.content.as_ref().map_or(restored, |content| content.size_bytes)
 }

@@ -7,20 +7,20 @@ use std::borrow::Cow;
 
 use rempart_api::backup::{BackedUpVolume, BackupBucketSpec};
 use rempart_api::fleet::{HostResources, HostStatus};
+use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::backups::Outlook;
 use crate::composite;
-use crate::explain::{explain, host_state};
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, SnapshotDetail, VolumeDetail};
-use crate::object::{Detail, HardwareDisk, Object};
-use crate::occupancy::HostOffer;
+use crate::core::capacity::HostOffer;
+use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object, SnapshotDetail, VolumeDetail};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::state::queries::host_state;
+use crate::explain::explain;
 use crate::placement::VerdictCache;
-use crate::state::State;
-use rempart_api::storage::BlockStorageSpec;
 
 /// Per-request options for rendering resources.
 #[derive(Debug, Clone, Copy)]
@@ -310,7 +310,7 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         volumes: allocated.volumes,
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
-        drain: crate::drain_status(state, object.urn.name()),
+        drain: crate::migration::drain_status(state, object.urn.name()),
         failover: crate::failover::failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })

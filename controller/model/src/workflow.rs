@@ -20,14 +20,13 @@ use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Timestamp, Urn};
 use uuid::Uuid;
 
+use crate::core::command::BatchOrigin;
+use crate::core::object::Object;
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 pub(crate) use planner::first_difference;
 pub use planner::{Planned, Planner};
-
-use crate::command::BatchOrigin;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::refusal::Refusal;
-use crate::state::State;
 
 /// The inputs of a plan that are not in the state.
 #[derive(Clone, Copy)]

@@ -31,13 +31,13 @@ const USER_FACING: &[&str] = &[
     "controller/model/src/apply/unlock.rs",
     "controller/model/src/apply/vni.rs",
     "controller/model/src/apply/wind_down.rs",
-    "controller/model/src/cidr_block.rs",
-    "controller/model/src/conflicts/wording.rs",
+    "controller/model/src/core/cidr_block.rs",
+    "controller/model/src/core/conflicts/wording.rs",
     "controller/model/src/desired/network/trace",
     "controller/model/src/explain/backup.rs",
     "controller/model/src/explain/snapshot.rs",
     "controller/model/src/kinds/",
-    "controller/model/src/usage.rs",
+    "controller/model/src/core/state/usage.rs",
     "controller/src/http/problem.rs",
     "controller/src/http/query.rs",
     "controller/src/service/list/",
@@ -216,7 +216,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
 fn mismatches_between_sources_and_catalogues_are_found() {
     let check = |source: &str, english: &str, french: &str, expected: usize| {
         let tree = SourceTree::from_files(&[
-            ("controller/model/src/usage.rs", source),
+            ("controller/model/src/core/state/usage.rs", source),
             ("web/src/messages/en/a.json", english),
             ("web/src/messages/fr/a.json", french),
         ]);

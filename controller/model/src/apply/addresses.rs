@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use rempart_api::network::{IpVersion, NicSpec, PublicIpSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
-use super::Tx;
-use crate::cidr_block::{CidrBlock, address_of, number_of, parse_address};
-use crate::claims::{Claim, ClaimSpace};
-use crate::explain::is_on;
-use crate::kinds::{
-    IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec, pool_blocks, requested_addresses, target_of,
-};
-use crate::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
-use crate::planted;
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address, pool_blocks};
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
+use crate::core::planted::planted;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec};
+use crate::core::state::claims::ClaimSpace;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+use crate::kinds::nic::requested_addresses;
+use crate::kinds::routes::target_of;
 
 /// First generated MAC address: locally administered, unicast.
 const MAC_FIRST: u64 = 0x02 << 40;
@@ -316,54 +316,10 @@ fn exhausted(pool: &str, size: &str, family: &str) -> Refusal {
     ))
 }
 
-impl crate::state::State {
+impl crate::core::state::State {
     /// The zone of a NIC: that of its subnet, if it has one.
     pub(crate) fn zone_of(&self, nic: &Object) -> Option<&str> {
         let Detail::Nic(detail) = &nic.detail else { return None };
-        super::zone_of(&self.get(&detail.subnet)?.spec)
-    }
-}
-
-impl Object {
-    /// Blocks of a network or a subnet.
-    pub(crate) fn blocks(&self) -> Vec<CidrBlock> {
-        super::blocks::all_blocks(&super::blocks::effective_cidrs(&self.spec, &self.detail)).collect()
-    }
-
-    /// Returns the ranges that this object claims, in all spaces.
-    pub(crate) fn claims(&self) -> Vec<Claim> {
-        let claim_block =
-            |space: ClaimSpace, block: CidrBlock| Claim { space, first: block.first, last: block.last() };
-        let one = |space: ClaimSpace, number: u128| Claim { space, first: number, last: number };
-        match (&self.spec, &self.detail) {
-            (Spec::Subnet(_), _) => {
-                let Some(network) = self.urn.parent() else { return Vec::new() };
-                let space = |block: &CidrBlock| ClaimSpace::Network(network.clone(), block.version);
-                self.blocks().into_iter().map(|block| claim_block(space(&block), block)).collect()
-            }
-            (Spec::AddressPool(pool), _) => {
-                pool_blocks(pool).map(|block| claim_block(ClaimSpace::Pools(block.version), block)).collect()
-            }
-            (Spec::Network(_), Detail::Blocks(blocks)) => {
-                blocks.vni.map(|vni| one(ClaimSpace::Vni, vni.into())).into_iter().collect()
-            }
-            (_, Detail::PublicIp(public)) => {
-                let (version, number) = number_of(public.address);
-                vec![one(ClaimSpace::Public(version), number)]
-            }
-            (_, Detail::Nic(nic)) => {
-                let addresses = nic.addresses.iter().map(|address| {
-                    let (version, number) = number_of(*address);
-                    one(ClaimSpace::Subnet(nic.subnet.clone(), version), number)
-                });
-                let macs = nic
-                    .subnet
-                    .parent()
-                    .filter(|_| nic.mac_requested)
-                    .map_or(ClaimSpace::Mac, ClaimSpace::RequestedMac);
-                addresses.chain([one(macs, nic.mac.0.into())]).collect()
-            }
-            _ => Vec::new(),
-        }
+        crate::core::spec::zone_of(&self.get(&detail.subnet)?.spec)
     }
 }

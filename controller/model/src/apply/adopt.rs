@@ -18,18 +18,17 @@ use serde::de::DeserializeOwned;
 use thin_vec::ThinVec;
 use uuid::Uuid;
 
-use super::Tx;
-use super::hosts::CREATED_PHASES;
-use crate::answer::{Answer, Outcome};
-use crate::command::AdoptCommand;
-use crate::kinds::Spec;
-use crate::object::{
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::AdoptCommand;
+use crate::core::object::{
     CpuFeatures, CustomerKey, DesiredPower, Detail, Hardware, HardwareDisk, HostDetail, Object, Placement,
 };
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::spec::Spec;
+use crate::core::state::{SHARED_TENANT, canonical_tenant};
+use crate::core::tx::{CREATED_PHASES, Tx};
+use crate::core::version::ClusterVersion;
 use crate::orphans::{guest_on, is_unchecked_link};
-use crate::refusal::{Refusal, RefusalClass};
-use crate::state::{SHARED_TENANT, canonical_tenant};
-use crate::version::ClusterVersion;
 
 /// The host that has the orphan.
 struct OrphanHost<'a> {

@@ -4,16 +4,16 @@ use rempart_api::backup::BackupSpec;
 use rempart_api::{Kind, Phase, Reference, Status, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
 use crate::backups::targets::{backup_collection, is_forgotten, workspace};
 use crate::backups::workspace_backups;
-use crate::command::BackupEvent;
-use crate::command::backups::{BackupRecord, FoundBackup, ProbedTarget};
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, BackupDisk, Detail, Layout, Object, SparseMap, TargetDetail};
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::BackupEvent;
+use crate::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget};
+use crate::core::object::{BackupDetail, BackupDisk, Detail, Layout, Object, SparseMap, TargetDetail};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     /// Schedules a probe of a target that is being saved.

@@ -15,20 +15,19 @@ use rempart_api::backup::{BackedUpInstance, BackupBucketSpec, BackupSpec, RESTOR
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
 use crate::backups::lineage::inherited_verification;
 use crate::backups::workspace_backups;
-use crate::command::{BackupCommand, BackupEvent, TakenSnapshot};
-use crate::conflicts::Operation;
-use crate::kinds::Spec;
-use crate::object::{
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{BackupCommand, BackupEvent, TakenSnapshot};
+use crate::core::conflicts::Operation;
+use crate::core::object::{
     BackupDetail, BackupDisk, Detail, Failure, Object, RestoredFrom, SnapshotState, SnapshotVolume,
 };
-use crate::permissions::VerbSet;
-use crate::placement;
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     /// Asks the volume's host for a snapshot, which it then copies.
@@ -83,7 +82,7 @@ impl Tx {
     fn instance_backed_up(&self, backup: &Object) -> Option<BackedUpInstance> {
         let instance = self.state.get(&self.state.targets(backup, Kind::Instance).next()?)?;
         let Spec::Instance(spec) = &instance.spec else { return None };
-        let size = placement::size(&self.state, instance)?;
+        let size = crate::core::capacity::requirements::size(&self.state, instance)?;
         Some(BackedUpInstance {
             name: instance.urn.name().to_owned(),
             sku_ref: spec.sku_ref.clone(),

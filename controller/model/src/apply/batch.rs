@@ -4,14 +4,14 @@ use rempart_api::action::InstanceAction;
 use rempart_api::{ErrorCode, ProblemSource, Timestamp, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{BatchCommand, BatchOrigin, BatchStep, Command, InstanceCommand};
-use crate::conflicts::Operation;
-use crate::object::{Owner, PendingBootVolume};
-use crate::planted;
-use crate::refusal::{Refusal, RefusalClass};
-use crate::state::State;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, Command, InstanceCommand};
+use crate::core::conflicts::Operation;
+use crate::core::object::{Owner, PendingBootVolume};
+use crate::core::planted::planted;
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::state::State;
+use crate::core::tx::Tx;
 
 impl Tx {
     pub(super) fn batch(&mut self, batch: &BatchCommand) -> Outcome {
@@ -83,12 +83,6 @@ impl Refusal {
             });
         }
         Refusal { detail: format!("write {}{subject}: {}", position + 1, self.detail), ..self }
-    }
-
-    /// Refuses one of several writes that the caller may not make.
-    pub fn no_permission(verb: &str, urn: &Urn) -> Refusal {
-        let why = format!("you do not have permission to {verb} {urn}; ask an owner of the tenant");
-        Refusal::forbidden(why).with_code(ErrorCode::PermissionDenied, [])
     }
 
     /// Refuses a plan whose resources have changed.

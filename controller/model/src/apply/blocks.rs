@@ -5,15 +5,14 @@ use std::cell::LazyCell;
 use rempart_api::network::{Cidr, IpVersion, NetworkSpec, Route, SubnetSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
-use super::Tx;
-use crate::cidr_block::{CidrBlock, address_of};
-use crate::claims::ClaimSpace;
-use crate::kinds::{
-    PRIVATE, ReferenceTarget, Spec, UNIQUE_LOCAL, VERSIONS, block_of, blocks_of_spec, pointer_of,
-    pool_blocks, target_of,
-};
-use crate::object::{BlocksDetail, Detail, Object};
-use crate::refusal::{FieldError, Refusal};
+use crate::core::cidr_block::{CidrBlock, VERSIONS, address_of, block_of, blocks_of_spec, pool_blocks};
+use crate::core::object::{BlocksDetail, Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::state::claims::{ClaimSpace, all_blocks, effective_cidrs};
+use crate::core::tx::Tx;
+use crate::kinds::network::{PRIVATE, UNIQUE_LOCAL, pointer_of};
+use crate::kinds::routes::target_of;
 
 impl Tx {
     /// Assigns a network its blocks. An automatically allocated block is kept while the spec still requests it.
@@ -306,22 +305,6 @@ fn blocks_of_pool(spec: &Spec) -> Vec<CidrBlock> {
         Spec::AddressPool(pool) => pool_blocks(pool).collect(),
         _ => Vec::new(),
     }
-}
-
-/// Returns the blocks of a network or subnet: the allocated ones if stored, otherwise those of the spec.
-pub(crate) fn effective_cidrs(spec: &Spec, detail: &Detail) -> BlocksDetail {
-    match (spec, detail) {
-        (_, Detail::Blocks(blocks)) => (**blocks).clone(),
-        (Spec::Network(network), _) => blocks_of_spec(&network.cidr, network.additional_cidrs.as_deref()),
-        (Spec::Subnet(subnet), _) => blocks_of_spec(&subnet.cidr, None),
-        _ => BlocksDetail::default(),
-    }
-}
-
-/// All blocks, of both families.
-pub(crate) fn all_blocks(blocks: &BlocksDetail) -> impl Iterator<Item = CidrBlock> + '_ {
-    let cidrs = std::iter::once(&blocks.cidr).chain(&blocks.additional);
-    cidrs.flat_map(|cidr| VERSIONS.into_iter().filter_map(|version| block_of(cidr, version)))
 }
 
 fn explicit(cidr: &Cidr) -> impl Iterator<Item = CidrBlock> + '_ {

@@ -4,12 +4,12 @@ use rempart_api::failover::BmcStatus;
 use rempart_api::fleet::HostSpec;
 use rempart_api::{Kind, Timestamp, Urn};
 
-use super::Tx;
 use super::fence::stale_step;
-use crate::kinds::Spec;
-use crate::object::{Detail, HostDetail};
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::object::{Detail, HostDetail};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 /// The author of a confirmation that no operator has given.
 const BY_BMC: &str = "BMC";

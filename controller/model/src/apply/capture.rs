@@ -14,15 +14,15 @@ use std::sync::Arc;
 use rempart_api::{ErrorCode, Phase};
 use uuid::Uuid;
 
-use super::Tx;
 use super::compare::check_data_exists;
-use crate::answer::{Answer, Outcome};
-use crate::command::CaptureCommand;
-use crate::conflicts::Operation;
-use crate::explain::is_on;
-use crate::kinds::Spec;
-use crate::object::{Detail, ImageCapture, Object};
-use crate::refusal::Refusal;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::CaptureCommand;
+use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, ImageCapture, Object};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
 
 impl Tx {
     /// Gives a new image the content of `source`, or asks the volume's host for it.

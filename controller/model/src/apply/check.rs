@@ -10,48 +10,21 @@ use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
-use rempart_api::{Beside, ErrorCode, Kind, Reference, ReferenceError, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Reference, StringMap, Urn};
 
-use super::Tx;
-use crate::command::PutCommand;
-use crate::conflicts::Operation;
-use crate::default_skus;
-use crate::encryption;
-use crate::kinds::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutability, Spec};
-use crate::limits;
-use crate::object::{Detail, Object};
-use crate::pools;
-use crate::refusal::{FieldError, Refusal, RefusalClass};
-use crate::state::{SHARED_TENANT, canonical_tenant};
-use crate::version::ClusterVersion;
+use crate::core::command::PutCommand;
+use crate::core::conflicts::Operation;
+use crate::core::default_skus;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::spec::references::{ResolvedReference, identity};
+use crate::core::spec::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutability, Spec};
+use crate::core::state::{SHARED_TENANT, canonical_tenant};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+use crate::{encryption, limits, pools};
 
 impl Tx {
-    pub(super) fn check_parent(&self, urn: &Urn) -> Result<(), Refusal> {
-        let Some(parent) = urn.parent() else { return Ok(()) };
-        let tenant = self.state.get(&Urn::global(Kind::Tenant, urn.tenant()));
-        // Report the missing ancestor nearest the root, since it must be created first.
-        let is_missing = match parent.kind() {
-            Kind::Tenant => false,
-            Kind::Workspace => tenant.is_none(),
-            _ => parent.parent().is_some_and(|grandparent| self.state.get(&grandparent).is_none()),
-        };
-        if is_missing {
-            return self.check_parent(&parent);
-        }
-        match tenant.filter(|tenant| tenant.is_deleting()).or_else(|| self.state.get(&parent)) {
-            None => Err(Refusal::new(
-                RefusalClass::ParentNotFound,
-                format!("{parent} does not exist; create it before what is in it"),
-            )
-            .with_code(ErrorCode::ParentNotFound, [parent.clone()])),
-            Some(parent) if parent.is_deleting() => Err(Refusal::conflict(format!(
-                "{} is being deleted; no resources can be created in it",
-                parent.urn
-            ))),
-            Some(_) => Ok(()),
-        }
-    }
-
     /// Validates the body. Reports all validation errors in one refusal, and conflicts with the current state only if there are
     /// none.
     pub(super) fn check_body(
@@ -308,20 +281,6 @@ impl Tx {
             }
         }
     }
-}
-
-/// A reference of a new spec.
-pub(super) struct ResolvedReference<'p> {
-    pub(super) link: Link<'p>,
-    /// The old spec had the same reference.
-    pub(super) unchanged: bool,
-    /// The resolved target, which may not exist.
-    pub(super) target: Result<Urn, ReferenceError>,
-}
-
-/// Returns a link's identity, independent of the field that holds it.
-pub(crate) fn identity<'a>(link: Link<'a>) -> (Kind, &'a str, &'a Beside) {
-    (link.kind, &link.reference.resource, link.reference.beside())
 }
 
 /// Prefix reserved for Rempart's extensions. An unknown name with it is a typo; operators' own extensions use other names.

@@ -19,15 +19,15 @@ use std::sync::Arc;
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Phase, Urn};
 
-use super::Tx;
-use super::stored_failures::{NOT_RECOVERED, lost_volume_failure};
-use crate::answer::{Answer, Outcome};
-use crate::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
-use crate::kinds::Spec;
-use crate::object::{Detail, Object, VolumeDetail};
-use crate::placement;
-use crate::refusal::Refusal;
-use crate::restored::{InventoryComparison, LocationConflict, MAX_LISTED, RestoreState, UnknownObject};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
+use crate::core::object::{Detail, Object, VolumeDetail};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::restore::{InventoryComparison, LocationConflict, RestoreState, UnknownObject};
+use crate::core::stored_failures::{NOT_RECOVERED, lost_volume_failure};
+use crate::core::tx::Tx;
+use crate::restored::MAX_LISTED;
 
 impl Tx {
     /// Refuses commands that change the desired state while a restored cluster is read-only.
@@ -180,7 +180,7 @@ impl Tx {
             // An instance follows its boot volume.
             _ => {
                 let boot = self.state.linked(object, Kind::BlockStorage).next();
-                self.state.core.version >= crate::ClusterVersion::WITH_MIGRATIONS
+                self.state.core.version >= crate::core::version::ClusterVersion::WITH_MIGRATIONS
                     && boot.and_then(Object::placement).is_some_and(|placement| *placement.host == *host)
             }
         }
@@ -213,7 +213,7 @@ impl Tx {
             Detail::Instance(_) => {}
             _ => return Ok(()),
         }
-        let Some(size) = placement::size(&self.state, &object) else {
+        let Some(size) = crate::core::capacity::requirements::size(&self.state, &object) else {
             return Err(format!("{host} has {}: its SKU or boot volume has gone", object.urn));
         };
         // Roll back if binding fails halfway.
@@ -372,7 +372,8 @@ impl Tx {
                 .leaving
                 .retain(|disk| self.state.get(&disk.volume).is_none_or(|volume| !is_remote(&&**volume)));
             // A rebuild cannot complete with a new boot volume on another host. That volume stays as an unattached one.
-            let is_stranded = self.state.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO
+            let is_stranded = self.state.core.version
+                >= crate::core::version::ClusterVersion::WITH_RECOVERY_UNDO
                 && before
                     .pending_volumes()
                     .filter_map(|urn| self.state.get(urn))

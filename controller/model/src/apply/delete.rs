@@ -2,36 +2,15 @@
 
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
-use super::Deletion;
 use super::instance::Mobility as _;
 use super::permissions::check_no_system_role;
-use super::{Tx, check_version};
-use crate::answer::{Answer, Outcome};
-use crate::command::DeleteCommand;
-use crate::conflicts::Operation;
-use crate::object::{Detail, Object, SnapshotState};
-use crate::planted;
-use crate::refusal::Refusal;
-use crate::state::State;
-use crate::version::ClusterVersion;
-
-/// Maximum number of blocking resources named in a refusal.
-pub(crate) const MAX_LISTED: usize = 5;
-
-/// Formats the first few names as a list.
-pub(crate) fn list_names(mut all: impl Iterator<Item = String>) -> String {
-    let some = all.by_ref().take(MAX_LISTED).collect::<Vec<_>>().join(", ");
-    if all.next().is_some() { format!("{some} and others") } else { some }
-}
-
-impl State {
-    /// Returns whether `user` prevents the deletion of the resources that it references. The others only delay their removal: a
-    /// stored backup, for example, until the host has dropped its snapshot.
-    pub(crate) fn prevents_deletion(&self, user: &Object) -> bool {
-        let is_stored = matches!(&user.detail, Detail::Backup(backup) if backup.is_stored());
-        !(user.is_deleting() || is_stored && self.core.version >= ClusterVersion::WITH_DELETION_AFTER_BACKUP)
-    }
-}
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::DeleteCommand;
+use crate::core::conflicts::Operation;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
+use crate::core::tx::{Deletion, Tx, check_version};
+use crate::core::version::ClusterVersion;
 
 impl Deletion for Tx {
     fn delete_resource(&mut self, urn: Urn) -> Outcome {
@@ -187,24 +166,6 @@ impl Tx {
             gateway.urn,
             list_names(users)
         )))
-    }
-
-    /// Removes `urn` if it is being deleted and nothing holds it any more: no children, no user, no host.
-    pub(super) fn finish_deletion(&mut self, urn: &Urn) {
-        let Some(object) = self.state.get(urn) else { return };
-        let has_data = object.is_in_target()
-            || object.snapshot_volumes().iter().any(|member| member.state != SnapshotState::Gone);
-        let used = has_data || self.state.child_count(urn) > 0 || self.state.referrers(urn).next().is_some();
-        if !object.is_deleting() || used || self.state.managed_by(urn).next().is_some() {
-            return;
-        }
-        if object.placement().is_none() || planted("gone-before-the-host-says-so") {
-            self.remove(urn);
-        } else {
-            // The last user is gone, so the host must now remove it. Emit a change although no field differs.
-            let object = (**object).clone();
-            self.write(object);
-        }
     }
 }
 

@@ -12,15 +12,16 @@ use rempart_api::{Kind, Urn};
 use thin_vec::ThinVec;
 use uuid::Uuid;
 
-use super::Tx;
 use super::instance::Mobility as _;
-use crate::conflicts::Operation;
-use crate::kinds::Spec;
-use crate::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};
-use crate::placement::{PlacementRule, SpaceRequest};
-use crate::planted;
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::capacity::requirements::PlacementRule;
+use crate::core::conflicts::Operation;
+use crate::core::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};
+use crate::core::planted::planted;
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+use crate::placement::SpaceRequest;
 
 impl Tx {
     /// Checks that the host of a placed instance has space for its newly attached volumes.

@@ -8,15 +8,14 @@ use rempart_api::migration::MigrationPhase;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use super::Deletion as _;
-use super::Tx;
 use super::fence::stale_step;
-use super::stored_failures::unrecovered_volume_failure;
-use crate::answer::{Answer, Outcome};
 use crate::backups::workspace_backups;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::object::{Detail, Object, ObservedState};
+use crate::core::refusal::Refusal;
+use crate::core::stored_failures::unrecovered_volume_failure;
+use crate::core::tx::{Deletion as _, Tx};
 use crate::failover::{Evacuation, RecoveryUndo, has_local_data};
-use crate::object::{Detail, Object, ObservedState};
-use crate::refusal::Refusal;
 
 /// The rise of an epoch in a failover. The epoch in between evicts the stale copy, and may have been a migration's target epoch.
 const EPOCH_STEP: u64 = 2;
@@ -199,12 +198,6 @@ impl Tx {
         });
         image.into_iter().for_each(|image| self.fail_capture(image));
         if backup.is_some() { VolumeOutcome::Restored } else { VolumeOutcome::Lost }
-    }
-
-    pub(super) fn change_object(&mut self, uid: Uuid, change: impl FnOnce(&Tx, &mut Object)) {
-        let Some(mut object) = self.state.by_uid(uid).map(|object| (**object).clone()) else { return };
-        change(self, &mut object);
-        self.write(object);
     }
 }
 

@@ -2,11 +2,11 @@
 
 use rempart_api::Phase;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{ExpireCommand, ExpiredObject};
-use crate::object::Object;
-use crate::transition::{Overdue, current_step, overdue};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{ExpireCommand, ExpiredObject};
+use crate::core::object::Object;
+use crate::core::transition::{Overdue, current_step, overdue};
+use crate::core::tx::Tx;
 
 impl Tx {
     /// Marks each listed object as overdue if it is still in the step that the leader saw.

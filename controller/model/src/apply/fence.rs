@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use rempart_api::{Kind, Urn};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{FailoverCommand, FailoverStep, HostName, InstanceReport};
-use crate::object::{Detail, Fence, FenceObstacle, HostDetail};
-use crate::refusal::Refusal;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{FailoverCommand, FailoverStep, HostName, InstanceReport};
+use crate::core::object::{Detail, Fence, FenceObstacle, HostDetail};
+use crate::core::refusal::Refusal;
+use crate::core::tx::Tx;
 
 impl Tx {
     pub(super) fn failover(&mut self, FailoverCommand { host, step }: &FailoverCommand) -> Outcome {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use rempart_api::fleet_network::{NetworkPolicy, NetworkPolicyChange, SMTP, SMTP_ALLOWED};
 use rempart_api::{Kind, Urn};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::PutCommand;
-use crate::fleet_network::{FleetNetworkState, NetworkCommand};
-use crate::object::{Detail, HostDetail};
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::PutCommand;
+use crate::core::command::network::{FleetNetworkState, NetworkCommand};
+use crate::core::object::{Detail, HostDetail};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn fleet_network(&mut self, command: &NetworkCommand) -> Outcome {

@@ -1,10 +1,10 @@
 //! Generations of backups: started when the snapshot exists, restarted when their base is deleted, and accepted only while current.
 
-use super::Tx;
 use crate::backups::{choose_base, workspace_backups};
-use crate::command::backups::StoredGeneration;
-use crate::object::{BackupDetail, BackupGeneration, Detail, Object};
-use crate::version::ClusterVersion;
+use crate::core::command::backups::StoredGeneration;
+use crate::core::object::{BackupDetail, BackupGeneration, Detail, Object};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     /// Gives a backup a new generation and the newest usable bases. Hosts' reports of its earlier generations no longer count.

@@ -7,27 +7,12 @@ use rempart_api::backup::ScheduleSpec;
 use rempart_api::protection::{self, DELETION_PROTECTION, ON};
 use rempart_api::{ErrorCode, Kind, Urn};
 
-use super::Tx;
-use crate::answer::Outcome;
-use crate::command::{Command, DeleteCommand, PutCommand};
-use crate::object::{Detail, Object, ScheduleDetail};
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
-
-impl Object {
-    /// Returns whether deletion protection is on.
-    pub(crate) fn is_protected(&self) -> bool {
-        protection::KINDS.contains(&self.urn.kind()) && protection::is_protected(&self.extensions)
-    }
-
-    pub(crate) fn check_not_protected(&self) -> Result<(), Refusal> {
-        if !self.is_protected() {
-            return Ok(());
-        }
-        let why = format!("{} has deletion protection; turn it off first (rempart unprotect)", self.urn);
-        Err(Refusal::conflict(why).with_code(ErrorCode::Protected, [self.urn.clone()]))
-    }
-}
+use crate::core::answer::Outcome;
+use crate::core::command::{Command, DeleteCommand, PutCommand};
+use crate::core::object::{Detail, Object, ScheduleDetail};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn delete_unless_protected(&mut self, delete: &DeleteCommand) -> Outcome {

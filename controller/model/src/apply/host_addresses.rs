@@ -8,14 +8,14 @@ use std::net::IpAddr;
 
 use rempart_api::{Kind, Urn};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::cidr_block::number_of;
-use crate::claims::ClaimSpace;
-use crate::command::HostAddressesCommand;
-use crate::object::{Detail, HostAddresses, HostDetail};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::cidr_block::number_of;
+use crate::core::command::HostAddressesCommand;
+use crate::core::object::{Detail, HostAddresses, HostDetail};
+use crate::core::state::State;
+use crate::core::state::claims::ClaimSpace;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn host_addresses(&mut self, command: &HostAddressesCommand) -> Outcome {

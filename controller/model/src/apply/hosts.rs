@@ -7,21 +7,18 @@ use std::sync::Arc;
 use rempart_api::compute::PowerState;
 use rempart_api::fleet::HostSpec;
 use rempart_api::region::RegionSpec;
-use rempart_api::{Kind, Phase, Status, Urn};
+use rempart_api::{Kind, Phase, Urn};
 
 use super::fence::request_recovery;
 use super::orphans::is_open;
-use super::{Tx, check_version, resume_phase};
-use crate::answer::{Answer, Outcome};
-use crate::command::{FoundCommand, HostAction, HostCommand, HostName, HostSeen};
-use crate::kinds::Spec;
-use crate::object::{Detail, Layout, Object, SparseMap};
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
-use crate::version::ClusterVersion;
-
-/// The state history of a new object that needs no host work.
-pub(super) const CREATED_PHASES: [Phase; 3] = [Phase::Pending, Phase::Creating, Phase::Active];
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{FoundCommand, HostAction, HostCommand, HostName, HostSeen};
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::tx::{CREATED_PHASES, Tx, check_version, resume_phase};
+use crate::core::version::ClusterVersion;
 
 impl State {
     /// Returns whether `seen` differs from the state only in its time, and so needs no log entry. This avoids a thousand entries
@@ -69,32 +66,6 @@ impl Tx {
             self.put(entry)?;
         }
         Ok(Answer::Done)
-    }
-
-    /// Builds an object that the control plane creates itself, with `phases` as its state history.
-    pub(super) fn new_object(&self, urn: Urn, uid: uuid::Uuid, spec: Spec, phases: &[Phase]) -> Object {
-        let mut status = Status::default();
-        for phase in phases {
-            status.enter(*phase, self.now);
-        }
-        Object {
-            schema: Layout,
-            urn,
-            uid,
-            labels: SparseMap::default(),
-            annotations: SparseMap::default(),
-            extensions: SparseMap::default(),
-            created_at: self.now,
-            modified_at: self.now,
-            deleted_at: None,
-            resource_version: 1,
-            changed_index: self.index,
-            detail: spec.new_detail(),
-            spec,
-            status,
-            overdue: None,
-            owner: None,
-        }
     }
 
     /// Records that a host connected, or that its self-report changed.

@@ -12,13 +12,13 @@ use rempart_api::portability::{
 use rempart_api::storage::BootMode;
 use uuid::Uuid;
 
-use super::Tx;
-use crate::command::PutCommand;
-use crate::explain::is_on;
-use crate::kinds::IMMUTABLE;
-use crate::object::{Detail, HardwareDisk, ImportedIdentity, Mac, Object};
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::command::PutCommand;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, HardwareDisk, ImportedIdentity, Mac, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::IMMUTABLE;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 /// Bits of a uid that form the serial.
 const SERIAL_BITS: u32 = 80;

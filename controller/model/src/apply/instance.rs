@@ -1,21 +1,20 @@
 //! Instance actions. They are accepted in any state and become desired state, which the host carries out when it can.
 
 use std::num::NonZeroU16;
-use std::sync::Arc;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
+use rempart_api::migration::MigrationCause;
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
-use super::{Tx, check_version, resume_phase};
-use crate::answer::{Answer, Outcome};
-use crate::command::InstanceCommand;
-use crate::conflicts::Operation;
-use crate::explain::is_on;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::refusal::Refusal;
-use rempart_api::migration::MigrationCause;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::InstanceCommand;
+use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::{Tx, check_version};
 
 impl Tx {
     pub(super) fn instance_action(&mut self, command: &InstanceCommand) -> Outcome {
@@ -91,19 +90,6 @@ impl Tx {
         instance.changed_while_on |= instance.power_state == PowerState::On;
         self.advance_generation(object);
         Ok(())
-    }
-
-    /// Counts a request and starts a new host generation for the instance.
-    pub(super) fn advance_generation(&mut self, mut object: Object) -> Arc<Object> {
-        object.count_request(self.now);
-        let version = object.resource_version;
-        if let Detail::Instance(instance) = &mut object.detail {
-            instance.work.change(version);
-        }
-        if matches!(object.status.state, Phase::Active | Phase::Error) {
-            object.status.enter(resume_phase(&object.status), self.now);
-        }
-        self.write(object)
     }
 }
 

@@ -3,29 +3,20 @@
 
 use rempart_api::compute::PowerState;
 use rempart_api::migration::{DrainFallback, MigrationCause, MigrationOutcome, MigrationSpec};
-use rempart_api::{Kind, Phase, Urn};
+use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use super::Tx;
 use super::instance::Mobility;
 use super::migrations::history_event;
-use crate::conflicts::{Decision, Operation};
-use crate::explain::is_on;
+use crate::core::conflicts::{Decision, Operation};
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
+use crate::core::refusal::Refusal;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::migration::{MigrationPlan, is_left_by_drain};
-use crate::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
 
 impl Tx {
-    /// Adds an event to an object's history, without changing its state.
-    pub(super) fn record_event(&self, object: &mut Object, (reason, message): (&str, &str)) {
-        // Views replace the reason of the newest condition, so it is stored on one that is followed by another.
-        let state = object.status.state;
-        object.status.enter(if state == Phase::Active { Phase::Updating } else { state }, self.now);
-        object.status.explain(Some((reason, message.to_owned())));
-        object.status.enter(state, self.now);
-    }
-
     /// Shuts a guest down for a cold migration. A start or stop in the meantime only decides whether it runs afterwards.
     pub(super) fn stop_for_migration(&mut self, mut object: Object) {
         self.record_event(

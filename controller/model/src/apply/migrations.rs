@@ -9,20 +9,20 @@ use rempart_api::migration::{
 use rempart_api::{Kind, Phase, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
-use crate::explain::is_on;
-use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
-use crate::object::{
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{InventoryKind, MigrationCommand, MigrationEvent, MigrationReport};
+use crate::core::object::instance::is_on;
+use crate::core::object::{
     AbortRequest, Detail, GuestImpact, IncomingPlacement, MigrationDetail, MigrationMember, Object,
     Placement, Preflight,
 };
+use crate::core::planted::planted;
+use crate::core::refusal::Refusal;
+use crate::core::transition::{Step, current_step};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
 use crate::placement::SpaceRequest;
-use crate::planted;
-use crate::refusal::Refusal;
-use crate::transition::{Step, current_step};
-use crate::version::ClusterVersion;
 
 /// Number of finished migrations that are kept. Unit tests need a minute to reach the real number.
 const MAX_FINISHED: usize = if cfg!(test) { 50 } else { 500 };

@@ -31,7 +31,6 @@ mod maintenance;
 mod migrations;
 mod offline;
 mod orphans;
-mod owners;
 mod permissions;
 mod place;
 mod power;
@@ -42,35 +41,20 @@ mod report;
 mod revert;
 mod routed_addresses;
 mod snapshots;
-mod stored_failures;
 mod tokens;
 mod unlock;
 mod upgrade;
 mod vni;
 mod wind_down;
 
-pub(crate) use blocks::effective_cidrs;
-pub(crate) use check::identity;
-pub(crate) use delete::{MAX_LISTED, list_names};
-use permissions::creators_assignment;
-pub(crate) use place::{is_converged, is_settled};
-pub(crate) use region::zone_of;
+use rempart_api::Kind;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use rempart_api::migration::MigrationCause;
-use rempart_api::{Kind, Phase, Status, Timestamp, Urn};
-use uuid::Uuid;
-
-use crate::answer::{Answer, Outcome, RecordedAnswer};
-use crate::command::{Command, ReportCommand};
-use crate::envelope::Envelope;
-use crate::object::Object;
-use crate::planted;
-use crate::refusal::{Refusal, RefusalClass};
-use crate::state::{State, WINDOW};
-use crate::transition::is_current;
+use crate::core::answer::{Answer, Outcome, RecordedAnswer};
+use crate::core::command::{Command, ReportCommand};
+use crate::core::envelope::Envelope;
+use crate::core::planted::planted;
+use crate::core::state::{State, WINDOW};
+use crate::core::tx::{ObjectChange, Tx};
 
 /// The effects of applying an entry.
 #[derive(Debug, Clone)]
@@ -85,17 +69,6 @@ pub struct ApplyResult {
     pub dropped_answers_to: Option<u64>,
     /// The request was a duplicate: the recorded answer was returned and nothing changed.
     pub repeated: bool,
-}
-
-/// An object before and after.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ObjectChange {
-    /// The changed object's URN.
-    pub urn: Urn,
-    /// None: it was created.
-    pub before: Option<Arc<Object>>,
-    /// None: it is gone.
-    pub after: Option<Arc<Object>>,
 }
 
 impl State {
@@ -170,61 +143,6 @@ impl State {
     pub fn skip(&mut self, index: u64) {
         self.applied_index = index;
     }
-
-    /// Rebuilds the outcome from a recorded answer.
-    pub(crate) fn replay_answer(&self, recorded: &RecordedAnswer) -> Outcome {
-        match recorded {
-            RecordedAnswer::Accepted => Ok(Answer::Accepted),
-            RecordedAnswer::Refused(refusal) => Err(refusal.clone()),
-            RecordedAnswer::Put { created, urn, uid } => match self.get(urn) {
-                Some(object) if object.uid == *uid => {
-                    Ok(Answer::Put { created: *created, object: object.clone() })
-                }
-                _ => Err(Refusal::conflict(format!(
-                    "{urn} was written by this request and has been deleted since"
-                ))),
-            },
-        }
-    }
-}
-
-/// The state that work on a failed object resumes in: creating if it was never created, else updating.
-pub(crate) fn resume_phase(status: &Status) -> Phase {
-    match status.conditions.iter().map(|entry| entry.state).find(|state| *state != Phase::Error) {
-        Some(Phase::Pending | Phase::Creating) => Phase::Creating,
-        _ => Phase::Updating,
-    }
-}
-
-/// The transaction of one command on its copy of the state.
-pub(crate) struct Tx {
-    pub(crate) state: State,
-    pub(crate) index: u64,
-    pub(crate) now: Timestamp,
-    written: BTreeMap<Urn, ObjectVersions>,
-    /// Id of the current request, recorded on the host work that it causes.
-    request_id: Option<Uuid>,
-    /// The requesting subject.
-    pub(crate) actor: String,
-    /// The composite resource whose parts are being reconciled.
-    manager: Option<Urn>,
-    /// The cause of a migration that the command creates.
-    migration_cause: MigrationCause,
-    /// Dry run: the state will be discarded, so writes update only the usage sums that quotas need.
-    dry_run: bool,
-}
-
-/// Lets a feature delete a resource. The dispatch of `apply` implements it, because a deletion can involve every feature.
-pub(crate) trait Deletion {
-    /// Deletes a resource as a DELETE request would, but regardless of its deletion protection.
-    fn delete_resource(&mut self, urn: Urn) -> Outcome;
-}
-
-/// An object that a command wrote, before and after; `None` if it did not or does not exist.
-#[derive(Debug, Clone)]
-struct ObjectVersions {
-    before: Option<Arc<Object>>,
-    after: Option<Arc<Object>>,
 }
 
 impl Command {
@@ -243,20 +161,6 @@ impl Command {
 }
 
 impl Tx {
-    fn new(state: State, index: u64, now: Timestamp, actor: String) -> Tx {
-        Tx {
-            state,
-            index,
-            now,
-            written: BTreeMap::new(),
-            request_id: None,
-            actor,
-            manager: None,
-            migration_cause: MigrationCause::Operator,
-            dry_run: false,
-        }
-    }
-
     /// Runs the entry at `index` on `state`. The returned state may be partially updated if the command is refused or `dry_run`
     /// is set.
     fn decide(state: State, index: u64, envelope: &Envelope, dry_run: bool) -> (Tx, Outcome) {
@@ -283,23 +187,6 @@ impl Tx {
             outcome = Err(refusal);
         }
         (tx, outcome)
-    }
-
-    /// Rolls back every written object. The indexes follow, since they are derived from the objects.
-    fn rolled_back(mut self) -> State {
-        // Release all claims first: an address may have moved between two written objects, and its old owner must reclaim it.
-        for object in self.written.values().filter_map(|versions| versions.after.as_ref()) {
-            for claim in object.claims() {
-                self.state.claims.release(claim, &object.urn);
-            }
-        }
-        for (urn, versions) in std::mem::take(&mut self.written) {
-            match versions.before {
-                Some(object) => self.state.insert(object),
-                None => self.state.remove(&urn),
-            }
-        }
-        self.state
     }
 
     fn run(&mut self, command: &Command) -> Outcome {
@@ -342,113 +229,6 @@ impl Tx {
             Command::Migration(command) => self.migration(command),
             Command::Failover(command) => self.failover(command),
         }
-    }
-
-    /// Returns the id of the current request; `None` for the control plane's own entries.
-    pub(crate) fn request_id(&self) -> Option<Uuid> {
-        self.request_id
-    }
-
-    /// Writes an object.
-    pub(crate) fn write(&mut self, mut object: Object) -> Arc<Object> {
-        object.changed_index = self.index;
-        if let Some(overdue) = &object.overdue
-            && !is_current(&self.state, &object, overdue)
-        {
-            object.overdue = None;
-        }
-        let old = self.state.get(&object.urn).cloned();
-        if let Some(request_id) = self.request_id
-            && object.task() != old.as_deref().and_then(Object::task)
-            && let Some(work) = object.work_mut()
-        {
-            work.note_request(request_id);
-        }
-        let object = Arc::new(object);
-        if !self.dry_run {
-            self.state.insert(object.clone());
-        } else if !self.written.contains_key(&object.urn) {
-            // Count only once: an agent may name an object twice, and a dry run finds the old version both times.
-            self.state.count(old.as_deref(), Some(&object));
-        }
-        self.record_write(&object.urn, old, Some(object.clone()));
-        object
-    }
-
-    /// Records a write. `before` is kept only from the object's first write in this transaction.
-    fn record_write(&mut self, urn: &Urn, before: Option<Arc<Object>>, after: Option<Arc<Object>>) {
-        match self.written.get_mut(urn) {
-            Some(versions) => versions.after = after,
-            None => _ = self.written.insert(urn.clone(), ObjectVersions { before, after }),
-        }
-    }
-
-    /// Removes an object, and completes the deletions that waited for it: its parent's and those of the objects it used.
-    pub(crate) fn remove(&mut self, urn: &Urn) {
-        let Some(old) = self.state.get(urn).cloned() else { return };
-        let targets = self.state.strong_targets(&old);
-        self.record_write(urn, Some(old.clone()), None);
-        self.state.remove(urn);
-        self.replace_default_sku(urn);
-        if urn.kind() == Kind::Workspace {
-            self.remove(&creators_assignment(&old));
-        }
-        for next in targets.into_iter().chain(old.urn.parent()).chain(old.manager().cloned()) {
-            self.finish_deletion(&next);
-            self.release(&next);
-        }
-    }
-
-    /// Emits a change for a deleted volume whose last user is gone. No field differs, but the host must now remove the volume, and
-    /// desired state is sent only on changes.
-    fn release(&mut self, urn: &Urn) {
-        if let Some(object) = self.state.get(urn).cloned()
-            && object.is_deleting()
-            && object.placement().is_some()
-            && self.state.referrers(urn).next().is_none()
-        {
-            self.write((*object).clone());
-        }
-    }
-
-    fn changes(&mut self) -> Vec<ObjectChange> {
-        std::mem::take(&mut self.written)
-            .into_iter()
-            .map(|(urn, ObjectVersions { before, after })| ObjectChange { urn, before, after })
-            .filter(|change| change.before.is_some() || change.after.is_some())
-            .collect()
-    }
-
-    /// Returns the object that a request names, or refuses with `NotFound`.
-    pub(crate) fn expect(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
-        self.state.get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))
-    }
-
-    /// Refuses a uid that is already in use.
-    pub(crate) fn check_fresh(&self, uid: Uuid) -> Result<(), Refusal> {
-        match self.state.by_uid(uid) {
-            None => Ok(()),
-            Some(_) => {
-                Err(Refusal::conflict("the identifier generated for this resource is in use; try again"))
-            }
-        }
-    }
-}
-
-/// `if-unmodified-since`: in SECA a version, not a date.
-pub(crate) fn check_version(object: &Object, expected: Option<u64>) -> Result<(), Refusal> {
-    match expected {
-        Some(expected) if expected != object.resource_version && !planted("precondition-skipped") => {
-            Err(Refusal::new(
-                RefusalClass::PreconditionFailed,
-                format!(
-                    "{} is at version {}, but the request expects version {expected}; read the resource again and reapply your \
-                     change",
-                    object.urn, object.resource_version
-                ),
-            ))
-        }
-        _ => Ok(()),
     }
 }
 

@@ -16,18 +16,17 @@ use rempart_api::workflow::predecessors;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
-use super::Deletion as _;
-use super::Tx;
 use super::instance::Mobility as _;
-use crate::conflicts::Operation;
-use crate::explain::is_on;
-use crate::kinds::Spec;
-use crate::object::{
+use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
+use crate::core::object::{
     Detail, InstanceDetail, Object, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
 };
-use crate::placement::{self, SpaceRequest};
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::tx::{Deletion as _, Tx};
+use crate::core::version::ClusterVersion;
+use crate::placement::SpaceRequest;
 
 impl Tx {
     /// Returns the size of the SKU that an instance is to get.
@@ -55,7 +54,7 @@ impl Tx {
             instance.work.placement().zip(instance.hardware.as_ref()).is_none_or(|(placement, hardware)| {
                 let more =
                     (vcpus.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
-                placement::has_capacity(&self.state, &placement.host, more)
+                crate::core::capacity::requirements::has_capacity(&self.state, &placement.host, more)
             });
         Arc::make_mut(spec).sku_ref = sku_ref.clone();
         instance.change_awaited(|awaited| awaited.size = (!fits).then_some(size));

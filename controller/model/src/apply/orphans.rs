@@ -7,11 +7,11 @@ use rempart_api::fleet::{Leftover, LeftoverPart};
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{OrphanAction, OrphanCommand, ReleaseCommand};
-use crate::object::{Detail, HostDetail};
-use crate::refusal::{Refusal, RefusalClass};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{OrphanAction, OrphanCommand, ReleaseCommand};
+use crate::core::object::{Detail, HostDetail};
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::tx::Tx;
 
 /// Maximum number of pending orders per host.
 const MAX_ORDERS: usize = 64;
@@ -21,7 +21,7 @@ impl Tx {
         let host = &command.host;
         // A removal touches only quarantined files, which no resource uses.
         let is_harmless = command.action == OrphanAction::Remove
-            && self.state.core.version >= crate::ClusterVersion::WITH_RECOVERY_UNDO;
+            && self.state.core.version >= crate::core::version::ClusterVersion::WITH_RECOVERY_UNDO;
         if let Some(object) =
             self.state.by_uid(command.uid).filter(|object| !is_harmless && !self.state.has_left(object, host))
         {

@@ -8,15 +8,16 @@ use rempart_api::tenancy::TenantSpec;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use super::check::ResolvedReference;
-use super::hosts::CREATED_PHASES;
-use crate::command::PutCommand;
-use crate::kinds::{LinkStrength, Spec};
-use crate::object::Object;
-use crate::permissions::{ALL_SUBJECTS, Permissions, SYSTEM_PREFIX, VerbSet, WORKSPACE_ADMIN};
-use crate::refusal::{FieldError, Refusal};
-use crate::state::SHARED_TENANT;
+use crate::core::command::PutCommand;
+use crate::core::object::Object;
+use crate::core::ownership::creators_assignment;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::references::ResolvedReference;
+use crate::core::spec::{LinkStrength, Spec};
+use crate::core::state::SHARED_TENANT;
+use crate::core::state::permissions::{Permissions, VerbSet};
+use crate::core::tx::{CREATED_PHASES, Tx};
+use crate::permissions::{ALL_SUBJECTS, SYSTEM_PREFIX, WORKSPACE_ADMIN};
 
 /// Refuses writes to system roles, which are the same in every tenant.
 pub(super) fn check_no_system_role(urn: &Urn) -> Result<(), Refusal> {
@@ -26,13 +27,6 @@ pub(super) fn check_no_system_role(urn: &Urn) -> Result<(), Refusal> {
         )));
     }
     Ok(())
-}
-
-/// Returns the URN of the assignment that [`Tx::assign_creator`] creates. It is specific to the workspace's uid, not just its name.
-pub(super) fn creators_assignment(workspace: &Object) -> Urn {
-    let digits = workspace.uid.simple().to_string();
-    let name = format!("{}-creator-{}", workspace.urn.name(), &digits[digits.len() - 12..]);
-    Urn::in_tenant(Kind::RoleAssignment, workspace.urn.tenant(), &name)
 }
 
 /// Refuses scopes that name another tenant, without revealing whether that tenant exists.

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use rempart_api::compute::{InstanceSpec, PowerState};
 use rempart_api::{Kind, Phase, Urn};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::PlaceCommand;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::capacity::requirements::InstanceSize;
+use crate::core::command::PlaceCommand;
+use crate::core::object::instance::is_converged;
+use crate::core::object::{Detail, Hardware, Object};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::guest_hardware::BaseHardware;
-use crate::kinds::Spec;
-use crate::object::{Detail, Hardware, InstanceDetail, Object};
-use crate::placement::{self, InstanceSize};
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::placement;
 
 impl Tx {
     pub(super) fn admit_new_instance(
@@ -165,17 +167,4 @@ fn changes_work(new: &InstanceSpec, old: &InstanceSpec) -> bool {
         || *additional_nic_refs != old.additional_nic_refs
         || *ssh_keys != old.ssh_keys
         || *user_data != old.user_data
-}
-
-/// Returns whether an instance is settled and waits for no migration.
-pub(crate) fn is_converged(instance: &InstanceDetail) -> bool {
-    is_settled(instance) && instance.awaited.is_none() && instance.pending.is_none()
-}
-
-/// Returns whether the host has realised the newest host generation and power generation. A guest that was turned on out of band
-/// still counts as settled: the stop was executed, and only another stop can turn it off.
-pub(crate) fn is_settled(instance: &InstanceDetail) -> bool {
-    instance.work.is_done()
-        && instance.executed_power_generation >= instance.power.generation
-        && (instance.power_state == PowerState::On || !instance.power.on)
 }

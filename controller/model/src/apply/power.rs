@@ -4,13 +4,13 @@ use rempart_api::Phase;
 use rempart_api::compute::PowerState;
 
 use super::instance::Mobility as _;
-use super::{Tx, check_version, resume_phase};
-use crate::answer::{Answer, Outcome};
-use crate::command::{PowerAction, PowerCommand};
-use crate::conflicts::Operation;
-use crate::object::{Detail, Object, Placement};
-use crate::planted;
-use crate::refusal::Refusal;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{PowerAction, PowerCommand};
+use crate::core::conflicts::Operation;
+use crate::core::object::{Detail, Object, Placement};
+use crate::core::planted::planted;
+use crate::core::refusal::Refusal;
+use crate::core::tx::{Tx, check_version, resume_phase};
 
 impl Tx {
     pub(super) fn power(&mut self, command: &PowerCommand) -> Outcome {

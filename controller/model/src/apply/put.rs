@@ -8,15 +8,15 @@ use rempart_api::{ErrorCode, Kind, Phase, Status};
 use super::backups::keep_secret;
 use super::compare::check_data_exists;
 use super::identity::{adopt_identity, new_uid};
-use super::{Tx, check_version, resume_phase};
-use crate::answer::{Answer, Outcome};
-use crate::command::{FillCommand, PutCommand};
-use crate::conflicts::Operation;
-use crate::kinds::{Spec, check_digest};
-use crate::object::{Detail, Layout, Object, Owner, SparseMap};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{FillCommand, PutCommand};
+use crate::core::conflicts::Operation;
+use crate::core::object::{Detail, Layout, Object, Owner, SparseMap};
+use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::spec::{Spec, check_digest};
+use crate::core::transition::{Step, current_step};
+use crate::core::tx::{Tx, check_version, resume_phase};
 use crate::placement::SpaceRequest;
-use crate::refusal::{FieldError, Refusal, RefusalClass};
-use crate::transition::{Step, current_step};
 
 impl Tx {
     /// Handles a create-only PUT. Conflicts with anything that a GET would find, since a SKU has several names.

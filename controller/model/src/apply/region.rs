@@ -5,13 +5,12 @@
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
-use super::Tx;
-use super::delete::list_names;
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
+use crate::core::command::PutCommand;
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::spec::zone_of;
+use crate::core::state::State;
+use crate::core::tx::Tx;
 
 impl Tx {
     /// Checks that a PUT names the founding region, the only one, and has no labels or annotations.
@@ -56,15 +55,4 @@ fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = 
     let kinds = [Kind::Host, Kind::Instance, Kind::Subnet].into_iter();
     let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
     all.filter(move |object| zone_of(&object.spec) == Some(zone))
-}
-
-/// Returns the zone in a spec; `None` for kinds without one, and for a host whose zone is not set yet.
-pub(crate) fn zone_of(spec: &Spec) -> Option<&str> {
-    let zone: &str = match spec {
-        Spec::Host(host) => &host.zone,
-        Spec::Instance(instance) => &instance.zone,
-        Spec::Subnet(subnet) => &subnet.zone,
-        _ => return None,
-    };
-    (!zone.is_empty()).then_some(zone)
 }

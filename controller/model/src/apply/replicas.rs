@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{ReplicaCommand, ReplicaIntent};
-use crate::refusal::{FieldError, Refusal};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{ReplicaCommand, ReplicaIntent};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::tx::Tx;
 
 /// Longest address: a DNS name has 253 characters at most (RFC 1035).
 const MAX_ADDRESS: usize = 260;

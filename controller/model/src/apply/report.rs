@@ -3,20 +3,16 @@
 //! A report counts only if it matches the current uid, host, placement epoch and generation. Anything else is stale or was never
 //! requested, and is ignored, as is the absence of an object that should exist. The host reports again once it has caught up.
 
-use std::sync::Arc;
-
 use rempart_api::Phase;
 use rempart_api::compute::PowerState;
-use uuid::Uuid;
 
-use super::place::{is_converged, is_settled};
-use super::{Tx, resume_phase};
-use crate::answer::{Answer, Outcome};
-use crate::command::{InstanceReport, ObjectReport, ReportCommand, VolumeReport};
-use crate::object::{Detail, Failure, HostAssignment, InstanceDetail, Object, ObservedState, OffCause};
-use crate::planted;
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{InstanceReport, ObjectReport, ReportCommand, VolumeReport};
+use crate::core::object::instance::{is_converged, is_settled};
+use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
+use crate::core::planted::planted;
+use crate::core::refusal::Refusal;
+use crate::core::tx::{Tx, resume_phase};
 
 /// Completes pending hot-unplugs. A host reports a generation only after the guest has released its detached disks, and a stopped
 /// guest holds none. Hosts that do not report `awaits_restart` defer all disk changes to the next start.
@@ -52,12 +48,6 @@ impl Tx {
             }
         }
         Ok(Answer::Done)
-    }
-
-    pub(super) fn bound(&self, uid: Uuid, host: &str, epoch: u64) -> Option<Arc<Object>> {
-        let object = self.state.by_uid(uid)?;
-        let placement = object.placement()?;
-        (*placement.host == *host && placement.epoch == epoch).then(|| object.clone())
     }
 
     fn volume_report(&mut self, host: &str, report: &VolumeReport) {
@@ -106,22 +96,6 @@ impl Tx {
         if let Some(snapshots) = &report.snapshots {
             self.observe_snapshots(&before.urn, snapshots);
         }
-    }
-
-    /// Returns the observed state for `generation`, carrying over the start time of a continuing failure from `before`.
-    pub(super) fn observed_state(
-        &self,
-        before: &HostAssignment,
-        generation: u64,
-        failure: Option<&Failure>,
-    ) -> ObservedState {
-        let records_time = self.state.core.version >= ClusterVersion::WITH_FAILURE_TIMES;
-        // Waiting for a key, resuming with it, and failing are separate steps, each with its own start time.
-        let step = |failure: &Failure| (failure.awaits_key(), failure.is_progress());
-        let same_step = before.observed().failure.as_deref().map(step) == failure.map(step);
-        let since = before.observed().failing_since.filter(|_| same_step).unwrap_or(self.now);
-        let failing_since = failure.filter(|_| records_time).map(|_| since);
-        ObservedState { generation, failure: failure.cloned().map(Box::new), failing_since }
     }
 
     /// Ends a volume's pending growth, because it reached its size or its data is lost. No-op for other objects.
@@ -212,14 +186,6 @@ impl Tx {
         if own_will && !report.running && instance.power.on {
             instance.power.on = false;
             instance.off_cause = report.off_cause;
-        }
-    }
-
-    /// Moves a failed object back to `creating` or `updating`, as the step before it succeeds after all.
-    pub(super) fn resume(&self, object: &mut Object) {
-        let status = &mut object.status;
-        if status.state == Phase::Error {
-            status.enter(resume_phase(status), self.now);
         }
     }
 

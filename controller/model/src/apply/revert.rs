@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use rempart_api::{Kind, Urn};
 
-use super::Tx;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object, SnapshotDetail, SnapshotGuest, SnapshotVolume};
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::object::{Detail, Object, SnapshotDetail, SnapshotGuest, SnapshotVolume};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     fn attached_to(&self, volume: &Urn) -> Option<&Arc<Object>> {

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use rempart_api::network::IpVersion;
 use rempart_api::{ErrorCode, Kind};
 
-use super::Tx;
-use crate::cidr_block::{CidrBlock, number_of};
-use crate::conflicts::Operation;
-use crate::kinds::{Spec, pool_blocks};
-use crate::object::Object;
-use crate::refusal::Refusal;
+use crate::core::cidr_block::{CidrBlock, number_of, pool_blocks};
+use crate::core::conflicts::Operation;
+use crate::core::object::Object;
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
 
 impl Tx {
     /// Returns a free address for a new public IP on the host that suits it best.

@@ -17,17 +17,17 @@ use rempart_api::{ErrorCode, Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::compare::check_data_exists;
-use super::stored_failures::lost_snapshot_failure;
-use super::{Tx, check_version};
-use crate::answer::{Answer, Outcome};
-use crate::command::{RevertCommand, SnapshotsReport};
-use crate::conflicts::Operation;
-use crate::explain::is_on;
-use crate::object::{
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{RevertCommand, SnapshotsReport};
+use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
+use crate::core::object::{
     CopiedFrom, Detail, Object, SnapshotDetail, SnapshotState, SnapshotVolume, VolumeDetail,
 };
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::stored_failures::lost_snapshot_failure;
+use crate::core::tx::{Tx, check_version};
 use crate::placement::SpaceRequest;
-use crate::refusal::{FieldError, Refusal};
 
 /// Maximum number of snapshots per volume.
 const MAX_SNAPSHOTS: usize = 32;
@@ -102,7 +102,9 @@ impl Tx {
         volume: &'a Object,
     ) -> Result<(u32, &'a VolumeDetail), Refusal> {
         let urn = &volume.urn;
-        let (crate::Spec::BlockStorage(spec), Detail::Volume(detail)) = (&volume.spec, &volume.detail) else {
+        let (crate::core::spec::Spec::BlockStorage(spec), Detail::Volume(detail)) =
+            (&volume.spec, &volume.detail)
+        else {
             return Err(Refusal::conflict(format!("{urn} is not a volume")));
         };
         check_data_exists(urn, detail)?;

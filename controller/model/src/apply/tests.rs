@@ -32,10 +32,10 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::Envelope;
-use crate::answer::{Answer, Outcome};
-use crate::command::*;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::*;
+use crate::core::object::Detail;
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
 use crate::desired::DesiredObject;
 use crate::fixture::*;
-use crate::object::Detail;
-use crate::refusal::RefusalClass;
-use crate::version::ClusterVersion;

@@ -11,12 +11,12 @@ use rempart_api::fleet::{HostSpec, Overcommit};
 use rempart_api::{Kind, Phase, Urn};
 use uuid::Uuid;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{EnrolCommand, RedeemCommand, TokenUse};
-use crate::kinds::{Spec, check_digest, check_zone};
-use crate::object::{Detail, HostCredential};
-use crate::refusal::{FieldError, Refusal};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{EnrolCommand, RedeemCommand, TokenUse};
+use crate::core::object::{Detail, HostCredential};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Spec, check_digest, check_zone};
+use crate::core::tx::Tx;
 
 /// Maximum number of redeemed tokens kept, which bounds the size of `State`. Join tokens, which only operators issue, may exceed it.
 const MAX_REDEEMED: usize = 4096;

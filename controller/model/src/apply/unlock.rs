@@ -2,12 +2,12 @@
 
 use rempart_api::Kind;
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::UnlockCommand;
-use crate::object::Detail;
-use crate::refusal::{FieldError, Refusal};
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::UnlockCommand;
+use crate::core::object::Detail;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn unlock(&mut self, command: &UnlockCommand) -> Outcome {

@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use rempart_api::ErrorCode;
-
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{Command, UpgradeCommand};
-use crate::refusal::Refusal;
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{Command, UpgradeCommand};
+use crate::core::refusal::Refusal;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 impl Tx {
     pub(super) fn upgrade(&mut self, command: &UpgradeCommand) -> Outcome {
@@ -45,22 +42,5 @@ impl Tx {
     /// Refuses a command that needs a higher cluster version, whichever controller proposed it.
     pub(super) fn check_switched_on(&self, command: &Command) -> Result<(), Refusal> {
         self.state.check_version(command.since())
-    }
-}
-
-impl State {
-    /// Checks that the cluster version is at least `since`.
-    ///
-    /// # Errors
-    /// [`crate::RefusalClass::Conflict`], with the required version.
-    pub fn check_version(&self, since: ClusterVersion) -> Result<(), Refusal> {
-        let now = self.core.version;
-        if now >= since {
-            return Ok(());
-        }
-        Err(Refusal::conflict(format!(
-            "this operation needs cluster version {since}, but the cluster is at version {now}; the version is raised \
-             automatically once every controller runs a release that supports it"
-        )).with_code(ErrorCode::ClusterVersion, []))
     }
 }

@@ -2,12 +2,11 @@
 
 use rempart_api::Kind;
 
-use super::effective_cidrs;
-use crate::claims::ClaimSpace;
-use crate::object::{Detail, Object};
-use crate::refusal::Refusal;
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::Refusal;
+use crate::core::state::State;
+use crate::core::state::claims::{ClaimSpace, effective_cidrs};
+use crate::core::version::ClusterVersion;
 
 /// First VNI that is allocated. Lower ones are left for the operator's other uses.
 const FIRST_VNI: u32 = 1 << 12;

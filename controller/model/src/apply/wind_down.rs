@@ -2,12 +2,12 @@
 
 use rempart_api::{Kind, Scope, Urn};
 
-use super::Tx;
-use crate::answer::{Answer, Outcome};
-use crate::command::{DeleteCommand, WindDownCommand};
-use crate::kinds::Spec;
-use crate::object::Detail;
-use crate::refusal::Refusal;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{DeleteCommand, WindDownCommand};
+use crate::core::object::Detail;
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::tx::Tx;
 
 /// Maximum number of objects that one entry changes.
 const BATCH_SIZE: usize = 256;
@@ -76,7 +76,7 @@ impl Tx {
     /// delete.
     pub(super) fn check_tenant_deletable(&self, urn: &Urn, spec: &Spec) -> Result<(), Refusal> {
         let Spec::Tenant(spec) = spec else { return Ok(()) };
-        if urn.name() == crate::state::SHARED_TENANT {
+        if urn.name() == crate::core::state::SHARED_TENANT {
             return Err(Refusal::conflict(format!("{urn} is the shared tenant and cannot be deleted")));
         }
         let live = self.state.sums(urn.name(), "").live;

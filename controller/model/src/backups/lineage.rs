@@ -7,8 +7,8 @@ use rempart_api::{Timestamp, Urn};
 use uuid::Uuid;
 
 use super::workspace_backups;
-use crate::object::{BackupDetail, BackupDisk, BackupGeneration, Detail};
-use crate::state::State;
+use crate::core::object::{BackupDetail, BackupDisk, BackupGeneration, Detail};
+use crate::core::state::State;
 
 /// The generations of one volume, classified for the garbage collector.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,17 +17,17 @@ use std::collections::BTreeMap;
 use rempart_api::backup::{BackupSpec, ScheduleSpec};
 use rempart_api::{Kind, Reference, Timestamp, Urn};
 
-use self::cadence::Cadence;
-pub(crate) use self::outlook::{GRACE_DAYS, Outlook};
-pub(crate) use self::overdue::overdue_volumes;
-pub use self::overdue::volumes_without_backup;
-use self::sources::{SeriesIndex, instances, volumes};
-use self::zone::LocalZone;
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, Object};
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
+use crate::core::command::PutCommand;
+use crate::core::object::{BackupDetail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use cadence::Cadence;
+pub(crate) use outlook::{GRACE_DAYS, Outlook};
+pub(crate) use overdue::overdue_volumes;
+pub use overdue::volumes_without_backup;
+use sources::{SeriesIndex, instances, volumes};
+use zone::LocalZone;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;

@@ -11,13 +11,15 @@ use rempart_api::workflow::ORIGINAL_IMAGE_ANNOTATION;
 use rempart_api::{Kind, Reference, StringMap, Urn};
 use serde::Serialize;
 
-use crate::apply::effective_cidrs;
-use crate::kinds::{PEERS, ReferenceTarget, Spec, target_of};
-use crate::object::{
+use crate::core::object::{
     Detail, InstanceSettings, InternetAccess, Object, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
 };
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::state::State;
+use crate::core::state::claims::effective_cidrs;
+use crate::core::version::ClusterVersion;
+use crate::kinds::routes::target_of;
+use crate::kinds::security::PEERS;
 
 /// Limit of the rules and metadata in one backup, in bytes of JSON. Every controller keeps them in memory.
 const BUDGET_BYTES: usize = 96 << 10;

@@ -4,10 +4,10 @@ use rempart_api::{Kind, Phase, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::workspace_backups;
-use crate::command::backups::FoundBackup;
-use crate::object::{BackupDetail, Detail, Object, TargetDetail};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::command::backups::FoundBackup;
+use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 /// Returns the targets or buckets that are new, changed or failing.
 pub fn targets_to_probe(state: &State, kind: Kind) -> impl Iterator<Item = &Object> {

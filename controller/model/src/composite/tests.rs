@@ -2,11 +2,11 @@ use rempart_api::{ErrorCode, Kind};
 use serde_json::json;
 
 use super::*;
-use crate::command::Command;
+use crate::core::command::Command;
 use crate::fixture::*;
 
 /// Makes an internet gateway with the label `disks` composite: an instance, and that many volumes of `size` GB.
-pub(super) fn parts(owner: &Object) -> Option<Vec<Part>> {
+pub(crate) fn parts(owner: &Object) -> Option<Vec<Part>> {
     let label = |name: &str| owner.labels.get(name)?.parse::<u32>().ok();
     let (disks, size) =
         (label("disks").filter(|_| owner.urn.kind() == Kind::InternetGateway)?, label("size")?);

@@ -16,12 +16,12 @@ use rempart_api::fleet::HostNetwork;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use crate::apply::effective_cidrs;
-use crate::cidr_block::CidrBlock;
-use crate::kinds::{ReferenceTarget, Spec, target_of};
-use crate::object::{Detail, Mac, NicDetail, Object};
-use crate::state::State;
-
+use crate::core::cidr_block::CidrBlock;
+use crate::core::object::{Detail, Mac, NicDetail, Object};
+use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::state::State;
+use crate::core::state::claims::effective_cidrs;
+use crate::kinds::routes::target_of;
 pub use groups::{DesiredGroup, DesiredRule, Peers};
 pub(crate) use guest_routes::GuestRoutes;
 pub use trace::{trace, trace_to_public_address};

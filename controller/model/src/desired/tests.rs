@@ -1,8 +1,9 @@
-use super::*;
-use crate::command::{Command, DeleteCommand, PowerAction, PowerCommand, PutCommand};
-use crate::fixture::*;
 use rempart_api::{Kind, Urn};
 use serde_json::json;
+
+use super::*;
+use crate::core::command::{Command, DeleteCommand, PowerAction, PowerCommand, PutCommand};
+use crate::fixture::*;
 
 fn desired_volume(world: &World, name: &str) -> DesiredVolume {
     match world.state.desired(world.get(&volume(name))) {

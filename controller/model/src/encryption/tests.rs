@@ -3,10 +3,10 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use crate::Outcome;
-use crate::command::{Command, ObjectReport};
+use crate::core::command::{Command, ObjectReport};
+use crate::core::transition::{Step, current_step};
 use crate::desired::DesiredObject;
 use crate::fixture::*;
-use crate::transition::{Step, current_step};
 
 fn put_sku(world: &mut World, encryption: &str) -> Outcome {
     let urn = Urn::in_tenant(Kind::StorageSku, "public", "rd100");

@@ -2,12 +2,12 @@
 
 use rempart_api::Kind;
 
-use super::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::apply::list_names;
 use crate::backups::{BackupTask, Outlook, backup_task, overdue_volumes};
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, Detail, Object, TargetDetail};
-use crate::state::State;
+use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
+use crate::core::refusal::list_names;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 const LEAVE_FILES: &str = " To leave the backup's files in place, delete the backup bucket.";
 

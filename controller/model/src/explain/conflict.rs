@@ -3,10 +3,10 @@
 use rempart_api::compute::PowerState;
 use uuid::Uuid;
 
-use super::Explanation;
-use crate::conflicts::{Activity, Conflict, Decision, Operation};
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
+use crate::core::state::State;
 
 /// Adds the awaited activity, if there is one, to the explanation of `object`.
 pub(super) fn add_awaited_activity(state: &State, object: &Object, mut why: Explanation) -> Explanation {

@@ -2,10 +2,10 @@
 //!
 //! Computed on display, so the explanation disappears once a resource of that name exists again.
 
-use super::Explanation;
-use crate::kinds::LinkStrength;
-use crate::object::Object;
-use crate::state::State;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::spec::LinkStrength;
+use crate::core::state::State;
 
 /// Maximum number of dangling references listed.
 const MAX_LISTED: usize = 5;

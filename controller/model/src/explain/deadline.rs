@@ -2,9 +2,9 @@
 
 use rempart_api::Phase;
 
-use super::Explanation;
-use crate::object::Object;
-use crate::transition::Overdue;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::transition::Overdue;
 
 /// Suffix of an overdue object's reason: `NoHost:Overdue`.
 const OVERDUE: &str = "Overdue";

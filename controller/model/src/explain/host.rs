@@ -1,68 +1,12 @@
 //! Explains a host's health, to operators and to the tenants with resources on it.
 
 use rempart_api::fleet::HostState;
-use rempart_api::{Kind, Urn};
 
-use super::{Explanation, since};
-use crate::kinds::Spec;
-use crate::object::{Detail, HostDetail, Object};
-use crate::occupancy::HostOffer;
-use crate::state::State;
-
-/// Returns a host's summary state: the most severe condition that keeps it from taking instances.
-pub(crate) fn host_state(object: &Object, host: &HostDetail) -> HostState {
-    let cordoned = matches!(&object.spec, Spec::Host(spec) if spec.cordoned);
-    match host {
-        _ if host.is_revoked() => HostState::Revoked,
-        _ if !host.was_seen() => HostState::Joining,
-        _ if !host.reachable => HostState::Unreachable,
-        _ if !host.report.hypervisor.available => HostState::NoHypervisor,
-        _ if cordoned || host.fence.is_some() => HostState::Cordoned,
-        _ => HostState::Ready,
-    }
-}
-
-/// Explains a host problem for an object bound to that host.
-pub(super) fn explain_host_problem(state: &State, host: &str) -> Option<Explanation> {
-    let object = state.get(&Urn::global(Kind::Host, host))?;
-    let Detail::Host(detail) = &object.detail else { return None };
-    match host_state(object, detail) {
-        HostState::Revoked => Some(Explanation::new(
-            "HostRevoked",
-            "The host of this resource was taken out of service. The state of its guests is unknown; they will not be \
-             restarted, and their public IPs are withdrawn. Contact your operator.",
-            format!("Host {host} was revoked; its agent is rejected until it enrols again."),
-        )),
-        HostState::Unreachable => {
-            let when = since(detail.since);
-            Some(Explanation::new(
-                "HostUnreachable",
-                format!(
-                    "The host of this resource has been unreachable{when}. Its guests may be running or down: the state shown \
-                     is the last one reported. Pending changes are applied when the host is back. If your service is down, \
-                     contact your operator."
-                ),
-                format!(
-                    "The agent of host {host} has been unreachable{when}; check the host, its network and rempart-agent."
-                ),
-            ))
-        }
-        HostState::NoHypervisor => {
-            let health = &detail.report.hypervisor;
-            let when = since(health.since);
-            Some(Explanation::new(
-                "HypervisorUnavailable",
-                format!(
-                    "The hypervisor on the host of this resource has not responded{when}. A running guest normally keeps \
-                     running, but this cannot be confirmed. Pending changes are applied when the hypervisor is back. If your \
-                     service is down, contact your operator."
-                ),
-                format!("libvirtd on host {host} has not responded{when}: {}", health.reason),
-            ))
-        }
-        HostState::Joining | HostState::Cordoned | HostState::Ready => None,
-    }
-}
+use crate::core::capacity::HostOffer;
+use crate::core::explanation::{Explanation, since};
+use crate::core::object::{HostDetail, Object};
+use crate::core::state::State;
+use crate::core::state::queries::host_state;
 
 /// Explains the most severe disk space problem of a host, if any.
 fn explain_disk_space(state: &State, object: &Object, host: &HostDetail) -> Option<Explanation> {

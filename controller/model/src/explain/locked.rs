@@ -1,8 +1,8 @@
 //! Explains a locked volume on every resource that needs its key, before any operation has failed for lack of it.
 
-use super::Explanation;
-use crate::object::Object;
-use crate::state::State;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::state::State;
 
 /// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
 const REPLACED: [&str; 7] = [

@@ -2,10 +2,10 @@
 
 use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationPhase};
 
-use super::Explanation;
+use crate::core::explanation::Explanation;
+use crate::core::object::{MigrationDetail, Object, Preflight};
+use crate::core::state::State;
 use crate::migration::{MigrationPlan, awaited_change};
-use crate::object::{MigrationDetail, Object, Preflight};
-use crate::state::State;
 
 /// Explains a migration, which only operators can read.
 pub(super) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explanation> {

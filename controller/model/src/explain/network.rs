@@ -2,11 +2,11 @@
 
 use rempart_api::{Kind, Phase};
 
-use super::Explanation;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 use crate::desired::GuestRoutes;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::state::State;
 
 /// Explains an active instance's connectivity problem; `None` if it has none or has no NIC.
 pub(super) fn explain(state: &State, object: &Object) -> Option<Explanation> {

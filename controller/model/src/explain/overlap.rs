@@ -2,10 +2,10 @@
 
 use rempart_api::Kind;
 
-use super::Explanation;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Names the first two networks of an instance whose subnets overlap. That is no refusal, because a guest can keep them apart.
 pub(crate) fn explain_overlap(state: &State, instance: &Object) -> Option<Explanation> {

@@ -1,8 +1,8 @@
 //! Explains a snapshot that is pending or failing.
 
-use super::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::object::{Object, SnapshotDetail};
-use crate::state::State;
+use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::object::{Object, SnapshotDetail};
+use crate::core::state::State;
 
 pub(super) fn explain(state: &State, object: &Object, snapshot: &SnapshotDetail) -> Option<Explanation> {
     let volume_placement = snapshot.volumes.first().and_then(|member| state.by_uid(member.uid)?.placement());

@@ -2,7 +2,7 @@ use rempart_api::fleet::{DiskUsage, HostReport};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
-use crate::command::HostAction;
+use crate::core::command::HostAction;
 use crate::fixture::*;
 
 /// Returns the reason, tenant message and operator message for `vm`.

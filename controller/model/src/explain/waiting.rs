@@ -2,12 +2,13 @@
 
 use std::fmt::Write as _;
 
-use super::Explanation;
-use crate::kinds::Spec;
+use crate::core::capacity::requirements::PlacementRule;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 use crate::migration::{GatherStep, failed_targets, gather_step};
-use crate::object::Object;
-use crate::placement::{MAX_NAMED_HOSTS, PlacementRule, PlacementVerdict, VerdictCache};
-use crate::state::State;
+use crate::placement::{MAX_NAMED_HOSTS, PlacementVerdict, VerdictCache};
 
 pub(super) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Explanation {
     if let Some(step) = gather_step(state, object) {

@@ -7,9 +7,9 @@ use std::collections::BinaryHeap;
 use rempart_api::Kind;
 use rempart_api::failover::FailoverCapacity;
 
-use crate::object::Detail;
-use crate::occupancy::HostOffer;
-use crate::state::State;
+use crate::core::capacity::HostOffer;
+use crate::core::object::Detail;
+use crate::core::state::State;
 
 /// Returns the number of instances that would be restarted automatically, and the hosts whose instances would not all fit.
 pub fn failover_capacity(state: &State) -> FailoverCapacity {

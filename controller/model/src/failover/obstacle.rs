@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::PowerOffCause;
-use crate::command::FailoverStep;
-use crate::object::FenceObstacle;
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::command::FailoverStep;
+use crate::core::object::FenceObstacle;
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 impl FenceObstacle {
     /// Creates the obstacle for an error that a host has reported.

@@ -7,9 +7,9 @@ use rempart_api::failover::{
 };
 
 use super::{Evacuation, PowerOffCause, evacuation_order, has_local_data};
-use crate::object::{Fence, Object};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::object::{Fence, Object};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 /// Most unreachable hosts for which obstacles are looked for before a fence.
 const MAX_PLANNED_HOSTS: usize = 10;

@@ -17,10 +17,12 @@ use rempart_api::{Phase, Urn};
 use serde_json::json;
 
 use super::*;
-use crate::answer::Outcome;
-use crate::command::{Command, FailoverCommand, FailoverStep, HostAction, InstanceReport, ObjectReport};
+use crate::core::answer::Outcome;
+use crate::core::command::{
+    Command, FailoverCommand, FailoverStep, HostAction, InstanceReport, ObjectReport,
+};
+use crate::core::refusal::RefusalClass;
 use crate::fixture::*;
-use crate::refusal::RefusalClass;
 
 /// Returns the report of host `hN`, with the Ceph pool `nfs` and room for four instances.
 fn ceph_host(name: &str) -> HostReport {

@@ -11,11 +11,11 @@ use rempart_api::Kind;
 use rempart_api::compute::PowerState;
 use rempart_api::fleet::{LastObject, LastVolume, LeftoverPart};
 
-use crate::conflicts::Operation;
+use crate::core::conflicts::Operation;
+use crate::core::object::{Detail, InstanceDetail, Object};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 use crate::migration::MigrationPlan;
-use crate::object::{Detail, InstanceDetail, Object};
-use crate::state::State;
-use crate::version::ClusterVersion;
 
 /// An instance with its volumes, or an unattached volume, that can return to the host that has its old files.
 pub(crate) struct RecoveryUndo<'a> {

@@ -1,37 +1,16 @@
 //! Network checks, in which all reachable hosts test their paths to each other and to the internet at the same time.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::net::SocketAddr;
 
 use rempart_api::Timestamp;
-use rempart_api::fleet_network::{CheckFailure, CheckState, HostAccess};
-use serde::{Deserialize, Serialize};
+use rempart_api::fleet_network::{CheckState, HostAccess};
 
-use crate::state::State;
+use crate::core::command::network::{CheckResult, CheckRound};
+use crate::core::state::State;
 
 /// The time after which a check ends without the hosts that have not reported.
 const TIMEOUT_MS: i64 = 60_000;
-
-/// One network check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CheckRound {
-    /// The start of the check, which identifies it.
-    pub started_at: Timestamp,
-    /// The participants that have not reported.
-    pub pending: BTreeSet<String>,
-}
-
-/// The result of one host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CheckResult {
-    /// The start of the check.
-    pub round: Timestamp,
-    /// The tests that failed.
-    pub failures: Vec<CheckFailure>,
-}
 
 /// A participant of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,11 +8,11 @@ use std::net::IpAddr;
 use rempart_api::Kind;
 use rempart_api::fleet_network::{GROUP_HINT, ZONE_HINT};
 
-use super::HostUplink;
-use crate::cidr_block::CidrBlock;
-use crate::object::{HostDetail, Object};
-use crate::occupancy::{AntiAffinityGroup, HostOffer};
-use crate::state::State;
+use crate::core::capacity::{AntiAffinityGroup, HostOffer};
+use crate::core::cidr_block::CidrBlock;
+use crate::core::command::network::HostUplink;
+use crate::core::object::{HostDetail, Object};
+use crate::core::state::State;
 
 impl HostUplink {
     pub(crate) fn blocks(&self) -> impl Iterator<Item = CidrBlock> {

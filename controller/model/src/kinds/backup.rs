@@ -4,10 +4,12 @@ use rempart_api::backup::{BackupBucketSpec, BackupSpec, BackupTargetSpec, Schedu
 use rempart_api::{Kind, Reference};
 
 use super::snapshot::links_to_source;
-use super::{Link, LinkStrength, SpecRules, check_count, check_range, check_same, check_text, secret};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{
+    Link, LinkStrength, SpecRules, check_count, check_range, check_same, check_text, secret,
+};
+use crate::core::state::State;
 
 impl SpecRules for BackupTargetSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

@@ -9,11 +9,11 @@ use rempart_api::network::{IpVersion, NetworkSkuSpec};
 use rempart_api::region::RegionSpec;
 use rempart_api::storage::StorageSkuSpec;
 
-use super::{SpecRules, check_count, check_range, check_same, check_text, secret};
-use crate::cidr_block::CidrBlock;
-use crate::object::{CpuModel, Detail};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::cidr_block::CidrBlock;
+use crate::core::object::{CpuModel, Detail};
+use crate::core::refusal::FieldError;
+use crate::core::spec::{SpecRules, check_count, check_range, check_same, check_text, secret};
+use crate::core::state::State;
 
 impl SpecRules for RegionSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
@@ -62,7 +62,7 @@ impl SpecRules for NetworkSkuSpec {
 
 impl SpecRules for HostSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
-        super::check_zone(state, faults, "/spec/zone", &self.zone);
+        crate::core::spec::check_zone(state, faults, "/spec/zone", &self.zone);
         check_bmc(self, faults);
         if let Some(name) = &self.cpu_model
             && CpuModel::of_name(name).is_none()
@@ -129,11 +129,6 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
             "must be 64 hexadecimal digits, with or without colons",
         ));
     }
-}
-
-/// Returns the blocks of an address pool.
-pub(crate) fn pool_blocks(spec: &AddressPoolSpec) -> impl Iterator<Item = CidrBlock> + '_ {
-    spec.blocks.iter().filter_map(|text| CidrBlock::parse_any(text).ok())
 }
 
 impl SpecRules for AddressPoolSpec {

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec};
 use rempart_api::{Kind, Timestamp, Urn};
 
-use super::{Spec, SpecRules, check_text, max_subject_length};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{Spec, SpecRules, check_text, max_subject_length};
+use crate::core::state::State;
 
 const MAX_KEYS: usize = 8;
 /// 32 bytes in base64url.

@@ -3,10 +3,10 @@
 use rempart_api::Kind;
 use rempart_api::storage::ImageSpec;
 
-use super::{Link, LinkStrength, SpecRules};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{Link, LinkStrength, SpecRules};
+use crate::core::state::State;
 
 impl SpecRules for ImageSpec {
     fn check(&self, _state: &State, _faults: &mut Vec<FieldError>) {}

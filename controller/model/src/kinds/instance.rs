@@ -2,14 +2,13 @@
 
 use rempart_api::Kind;
 use rempart_api::compute::{InstanceSpec, PowerState};
-
 use thin_vec::ThinVec;
 
-use super::secret::check_stored;
-use super::{Link, LinkStrength, SpecRules, check_same, check_text, check_zone};
-use crate::object::{DesiredPower, Detail, HostAssignment, InstanceDetail};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail};
+use crate::core::refusal::FieldError;
+use crate::core::spec::secret::check_stored;
+use crate::core::spec::{Link, LinkStrength, SpecRules, check_same, check_text, check_zone};
+use crate::core::state::State;
 
 impl SpecRules for InstanceSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {

@@ -2,10 +2,10 @@
 
 use rempart_api::migration::MigrationSpec;
 
-use super::{SpecRules, check_same};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{SpecRules, check_same};
+use crate::core::state::State;
 
 impl SpecRules for MigrationSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

@@ -1,19 +1,17 @@
 //! Rules for networks, subnets and internet gateways in isolation. Their relations to each other are checked where blocks are
 //! allocated (`apply/blocks.rs`).
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::Ipv4Addr;
+use std::net::Ipv6Addr;
 
 use rempart_api::Kind;
 use rempart_api::network::{Cidr, InternetGatewaySpec, IpVersion, NetworkSpec, SubnetSpec};
 
-use super::{IMMUTABLE, Link, LinkStrength, SpecRules, check_zone};
-use crate::cidr_block::CidrBlock;
-use crate::object::{BlocksDetail, Detail};
-use crate::refusal::FieldError;
-use crate::state::State;
-
-/// Both IP versions, in display order.
-pub(crate) const VERSIONS: [IpVersion; 2] = [IpVersion::V4, IpVersion::V6];
+use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, text_of};
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules, check_zone};
+use crate::core::state::State;
 
 const fn v4(octets: [u8; 4], length: u32) -> CidrBlock {
     let [a, b, c, d] = octets;
@@ -36,19 +34,6 @@ pub(crate) const NOT_ROUTED: [CidrBlock; 3] = [
 const AUTOMATIC_V6: std::ops::RangeInclusive<u32> = 48..=126;
 /// Allowed prefix lengths of an automatic IPv4 block.
 const AUTOMATIC_V4: std::ops::RangeInclusive<u32> = 8..=30;
-
-/// Returns the text of one IP version's block.
-pub(crate) fn text_of(cidr: &Cidr, version: IpVersion) -> Option<&str> {
-    match version {
-        IpVersion::V4 => cidr.ipv4.as_deref(),
-        IpVersion::V6 => cidr.ipv6.as_deref(),
-    }
-}
-
-/// Returns the block of one IP version; `None` if it is absent or invalid.
-pub(crate) fn block_of(cidr: &Cidr, version: IpVersion) -> Option<CidrBlock> {
-    CidrBlock::parse(version, text_of(cidr, version)?).ok()
-}
 
 fn field(version: IpVersion) -> &'static str {
     match version {
@@ -183,11 +168,6 @@ fn check_same_cidr(faults: &mut Vec<FieldError>, old: &Cidr, new: &Cidr, detail:
             faults.push(FieldError::new(pointer_of("/spec/cidr", version), IMMUTABLE));
         }
     }
-}
-
-/// Returns the blocks as written in the spec, without any allocation.
-pub(crate) fn blocks_of_spec(cidr: &Cidr, additional: Option<&[Cidr]>) -> BlocksDetail {
-    BlocksDetail { cidr: cidr.clone(), additional: additional.unwrap_or_default().to_vec(), vni: None }
 }
 
 #[cfg(test)]

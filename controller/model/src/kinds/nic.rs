@@ -6,11 +6,11 @@ use std::net::IpAddr;
 use rempart_api::Kind;
 use rempart_api::network::{NicSpec, PublicIpSpec};
 
-use super::{IMMUTABLE, Link, LinkStrength, SpecRules};
-use crate::cidr_block::{number_of, parse_address};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::cidr_block::{number_of, parse_address};
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules};
+use crate::core::state::State;
 
 /// Maximum number of addresses per NIC.
 const MAX_ADDRESSES: usize = 32;

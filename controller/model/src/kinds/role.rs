@@ -1,12 +1,13 @@
 //! Rules for roles and role assignments: bounds, and rejection of entries that could never grant anything.
 
+use rempart_api::Provider;
 use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
-use rempart_api::{Kind, Provider};
 
-use super::{SpecRules, check_count, check_text, max_subject_length};
-use crate::permissions::{MAX_PATTERNS, Permissions, VerbSet, is_pattern};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{SpecRules, check_count, check_text, max_subject_length};
+use crate::core::state::State;
+use crate::core::state::permissions::{Permissions, VerbSet, is_pattern, provider_of, tenant_providers};
+use crate::permissions::MAX_PATTERNS;
 
 const MAX_PERMISSIONS: usize = 256;
 const MAX_RESOURCES: usize = 256;
@@ -54,22 +55,6 @@ fn check_permission(faults: &mut Vec<FieldError>, pointer: &str, permission: &Pe
             faults.push(FieldError::new(format!("{at}/{position}"), why));
         }
     }
-}
-
-/// Providers with resources inside tenants.
-fn tenant_providers() -> impl Iterator<Item = Provider> {
-    let is_tenant_scoped = |provider: &Provider| {
-        Kind::table().iter().any(|row| row.provider == *provider && row.scope != rempart_api::Scope::Global)
-    };
-    // Regions are public, but SECA's system roles name their provider anyway.
-    Provider::ALL
-        .into_iter()
-        .filter(move |provider| *provider == Provider::Region || is_tenant_scoped(provider))
-}
-
-/// The provider that a permission names, with or without its version.
-pub(crate) fn provider_of(text: &str) -> Option<Provider> {
-    tenant_providers().find(|provider| text == provider.name() || text == provider.id())
 }
 
 impl SpecRules for RoleAssignmentSpec {

@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use rempart_api::network::{Route, RouteTableSpec};
 use rempart_api::{Kind, Reference};
 
-use super::references::literals_among;
-use super::target::ReferenceTarget;
-use super::{Link, LinkStrength, SpecRules, check_count};
-use crate::cidr_block::{CidrBlock, number_of};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::cidr_block::{CidrBlock, number_of};
+use crate::core::refusal::FieldError;
+use crate::core::spec::references::literals_among;
+use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules, check_count};
+use crate::core::state::State;
 
 /// The kinds that a route may target, besides an address.
 const TARGETS: [Kind; 2] = [Kind::InternetGateway, Kind::Instance];

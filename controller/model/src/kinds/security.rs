@@ -3,11 +3,10 @@
 use rempart_api::network::{Ports, Protocol, SecurityGroupRuleSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Reference};
 
-use super::references::literals_among;
-use super::target::ReferenceTarget;
-use super::{Link, LinkStrength, SpecRules};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::refusal::FieldError;
+use crate::core::spec::references::literals_among;
+use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules};
+use crate::core::state::State;
 
 /// Maximum number of a group's inline rules, and of its referenced rules.
 pub(crate) const MAX_RULES: usize = 500;

@@ -3,10 +3,10 @@
 use rempart_api::snapshot::SnapshotSpec;
 use rempart_api::{Kind, Reference};
 
-use super::{Link, LinkStrength, SpecRules, check_same};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{Link, LinkStrength, SpecRules, check_same};
+use crate::core::state::State;
 
 impl SpecRules for SnapshotSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

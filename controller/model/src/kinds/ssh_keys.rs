@@ -5,11 +5,11 @@ use rempart_api::compute::InstanceSpec;
 use rempart_api::ssh_key::{SshKeySpec, check_public_keys};
 use serde_json::Value;
 
-use super::{Spec, SpecRules, check_same};
-use crate::command::PutCommand;
-use crate::object::Detail;
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
+use crate::core::command::PutCommand;
+use crate::core::object::Detail;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Spec, SpecRules, check_same};
+use crate::core::state::State;
 
 const PUBLIC_KEY: &str = "/spec/publicKey";
 

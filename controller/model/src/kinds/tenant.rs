@@ -2,9 +2,9 @@
 
 use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
 
-use super::{SpecRules, check_text, max_subject_length};
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{SpecRules, check_text, max_subject_length};
+use crate::core::state::State;
 
 /// Maximum length of a tenant's subject allowlist.
 const MAX_SUBJECTS: usize = 1024;

@@ -3,10 +3,10 @@
 use rempart_api::Kind;
 use rempart_api::storage::BlockStorageSpec;
 
-use super::{Link, LinkStrength, SpecRules, check_range};
-use crate::object::Detail;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{Link, LinkStrength, SpecRules, check_range};
+use crate::core::state::State;
 
 impl SpecRules for BlockStorageSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {

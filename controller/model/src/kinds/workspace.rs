@@ -3,9 +3,9 @@
 use rempart_api::workspace::WorkspaceSpec;
 use serde_json::Value;
 
-use super::SpecRules;
-use crate::refusal::FieldError;
-use crate::state::State;
+use crate::core::refusal::FieldError;
+use crate::core::spec::SpecRules;
+use crate::core::state::State;
 
 /// Maximum nesting depth of a spec. JSON parsers stop at 128 levels, and log entries and rows add a few. Without this limit, a spec
 /// that the API accepts could be unreadable in the log, and every replica would halt at that entry.

@@ -2,7 +2,7 @@ use rempart_api::storage::{BANDWIDTH, LIMITS, VolumeLimits};
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
-use crate::command::Command;
+use crate::core::command::Command;
 use crate::desired::DesiredObject;
 use crate::fixture::*;
 

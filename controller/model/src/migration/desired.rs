@@ -3,11 +3,11 @@
 use rempart_api::migration::{MigrationOutcome, MigrationPhase};
 use uuid::Uuid;
 
+use crate::core::object::{Detail, MigrationDetail, Object};
+use crate::core::planted::planted;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 use crate::desired::DesiredObject;
-use crate::kinds::Spec;
-use crate::object::{Detail, MigrationDetail, Object};
-use crate::planted;
-use crate::state::State;
 
 /// The instruction to one host of a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

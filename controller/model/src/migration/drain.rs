@@ -10,10 +10,10 @@ use rempart_api::{Kind, Phase, Timestamp};
 
 use super::waits::STALL_LIMIT_SECONDS;
 use super::{MigrationPlan, awaited_change};
-use crate::explain::is_on;
-use crate::object::{Detail, DrainDetail, GuestImpact, MigrationDetail, Object};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, DrainDetail, GuestImpact, MigrationDetail, Object};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 /// Failed attempts after which a drain gives up on live migration, and likewise on cold migration.
 const MAX_ATTEMPTS: usize = 3;
@@ -72,7 +72,7 @@ pub(super) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
         && is_reachable
         && !is_failing
         && !is_stuck
-        && crate::overdue(state, subject).is_none()
+        && crate::core::transition::overdue(state, subject).is_none()
     {
         return match state.held_volume(subject) {
             Some(volume) => {

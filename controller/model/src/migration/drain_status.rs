@@ -5,14 +5,12 @@ use rempart_api::migration::{
     MigrationPhase,
 };
 
-use super::GuestOutage;
-use super::drain::{
-    DrainAction, OUTAGE_GRACE_MINUTES, latest_outage, migrations_at_limit, next_action, subjects,
-};
-use crate::explain::is_on;
-use crate::object::{GuestImpact, MigrationDetail, Object};
-use crate::state::State;
-use crate::transition::overdue;
+use super::drain::{DrainAction, OUTAGE_GRACE_MINUTES, latest_outage, migrations_at_limit, next_action};
+use super::{GuestOutage, subjects};
+use crate::core::object::instance::is_on;
+use crate::core::object::{GuestImpact, MigrationDetail, Object};
+use crate::core::state::State;
+use crate::core::transition::overdue;
 
 /// Returns the progress of a host's drain; `None` unless it is being drained.
 pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {

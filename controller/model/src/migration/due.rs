@@ -7,12 +7,11 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use uuid::Uuid;
 
 use super::drain::{self, DrainAction};
-use super::gather::{self, GatherStep, gather_step};
-use super::{MigrationPlan, awaited_change};
-use crate::command::{Command, MigrationCommand, PutCommand};
-use crate::object::{Detail, Object};
-use crate::state::State;
-use crate::version::ClusterVersion;
+use super::{GatherStep, MigrationPlan, awaited_change, gather, gather_step};
+use crate::core::command::{Command, MigrationCommand, PutCommand};
+use crate::core::object::{Detail, Object};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
 
 /// Delay after a failed migration before the next attempt. It doubles with each failure, up to 64 times.
 const RETRY_MS: i64 = 5_000;

@@ -11,11 +11,11 @@ use rempart_api::{Kind, Phase};
 
 use super::MigrationPlan;
 use super::plan::check_source;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::occupancy::HostOffer;
+use crate::core::capacity::HostOffer;
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
 use crate::placement::{self, PlacementDemand};
-use crate::state::State;
 
 /// The next step for an instance that cannot be placed where its volumes are.
 #[derive(Debug)]

@@ -10,13 +10,13 @@ use rempart_api::migration::{LOCAL_DISK, MigrationCause, MigrationSpec};
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use uuid::Uuid;
 
-use crate::apply::list_names;
-use crate::conflicts::{Activity, Conflict, Decision, Operation};
-use crate::explain::is_on;
-use crate::object::{Detail, HostDetail, Object};
-use crate::placement::{self, Connectivity, PlacementRule, SpaceRequest};
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
+use crate::core::capacity::requirements::{Connectivity, PlacementRule};
+use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, HostDetail, Object};
+use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::state::State;
+use crate::placement::{self, SpaceRequest};
 
 const STALE_COPY: &str =
     "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";
@@ -230,7 +230,7 @@ impl<'a> MigrationPlan<'a> {
         let is_member =
             |uid: Uuid| uid == self.subject.uid || self.volumes.iter().any(|(volume, _)| volume.uid == uid);
         let mut earlier = state.migrations_of(host).chain(state.migrations_of(self.source));
-        let is_in_the_way = |detail: &crate::MigrationDetail| {
+        let is_in_the_way = |detail: &crate::core::object::MigrationDetail| {
             // Until the resource is proven on its new host, the copy that it left behind must stay usable.
             let is_unproven = detail.progress.phase == rempart_api::migration::MigrationPhase::Confirming;
             let ends_with_failover =

@@ -6,12 +6,12 @@ use rempart_api::Urn;
 use rempart_api::migration::{DrainItemState, MoveAction, MovePreview, PlannedMove};
 use uuid::Uuid;
 
-use super::DueMigration;
-use super::drain::{DrainAction, next_action, restart_condition, subjects};
-use crate::envelope::{ENVELOPE_FORMAT, Envelope};
-use crate::explain::is_on;
-use crate::object::Object;
-use crate::state::State;
+use super::drain::{DrainAction, next_action, restart_condition};
+use super::{DueMigration, subjects};
+use crate::core::envelope::{ENVELOPE_FORMAT, Envelope};
+use crate::core::object::Object;
+use crate::core::object::instance::is_on;
+use crate::core::state::State;
 
 /// Describes a migration that was just created in `state`.
 pub fn preview_migration(state: &State, urn: &Urn) -> Option<MovePreview> {
@@ -84,7 +84,7 @@ fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>) -> MovePr
              volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
         )
     };
-    let is_known = state.core.version >= crate::ClusterVersion::WITH_SAFE_DRAINS;
+    let is_known = state.core.version >= crate::core::version::ClusterVersion::WITH_SAFE_DRAINS;
     let warnings =
         hosts.into_iter().filter(|host| is_known && !state.runs_preflight(host)).map(warning).collect();
     MovePreview { moves, warnings }

@@ -14,17 +14,17 @@ use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
 use rempart_api::fleet::HostReport;
 use rempart_api::migration::MigrationPhase::{
-    CleaningUp, Confirming, Finished, Preparing, Queued, Stopping, Transferring,
+    self, CleaningUp, Confirming, Finished, Preparing, Queued, Stopping, Transferring,
 };
-use rempart_api::migration::{MigrationOutcome, MigrationPhase, MigrationProgress, MigrationSupport};
+use rempart_api::migration::{MigrationOutcome, MigrationProgress, MigrationSupport};
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use serde_json::{Value, json};
 
 use super::MigrationOrder;
-use crate::answer::Outcome;
-use crate::command::{Command, HostAction, MigrationEvent};
+use crate::core::answer::Outcome;
+use crate::core::command::{Command, HostAction, MigrationEvent};
+use crate::core::refusal::RefusalClass;
 use crate::fixture::*;
-use crate::refusal::RefusalClass;
 
 /// The phases of an unfinished migration.
 const PHASES: [MigrationPhase; 6] = [Preparing, Queued, Stopping, Transferring, Confirming, CleaningUp];

@@ -7,12 +7,12 @@ use rempart_api::compute::PowerState;
 use rempart_api::migration::MigrationPhase;
 use uuid::Uuid;
 
-use crate::apply::is_settled;
-use crate::conflicts::{Activity, Decision, Operation};
-use crate::object::{Detail, MigrationDetail, Object, OffCause, Preflight};
-use crate::state::State;
-use crate::transition::{Step, current_step, overdue};
-use crate::version::ClusterVersion;
+use crate::core::conflicts::{Activity, Decision, Operation};
+use crate::core::object::instance::is_settled;
+use crate::core::object::{Detail, MigrationDetail, Object, OffCause, Preflight};
+use crate::core::state::State;
+use crate::core::transition::{Step, current_step, overdue};
+use crate::core::version::ClusterVersion;
 
 /// Time for a host to prepare, to run the preflight check, or to shut the guest down. It covers a restart of its libvirtd.
 const HOST_LIMIT_SECONDS: u64 = 300;

@@ -3,10 +3,10 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::*;
-use crate::answer::{Answer, Outcome};
-use crate::command::{Command, HostAction, OrphanCommand, ReleaseCommand};
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::{Command, HostAction, OrphanCommand, ReleaseCommand};
+use crate::core::refusal::RefusalClass;
 use crate::fixture::*;
-use crate::refusal::RefusalClass;
 
 const STRAY: Uuid = Uuid::from_u128(0xabc);
 

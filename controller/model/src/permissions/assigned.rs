@@ -1,42 +1,12 @@
 //! Index of role assignments by subject and workspace, so that a permission check reads only the relevant ones. The creator of a
 //! workspace is assigned a role in it, and may create ten thousand.
 
-use std::collections::BTreeSet;
-
-use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
+use rempart_api::authorization::RoleAssignmentSpec;
 use rempart_api::{Kind, Urn};
 
 use super::ALL_SUBJECTS;
-use crate::kinds::Spec;
-use crate::state::{Name, State};
-
-/// An assignment for more workspaces than this is indexed as tenant-wide. It may name 65,536 workspaces for 256 subjects.
-const MAX_INDEXED_WORKSPACES: usize = 16;
-
-/// Returns the index entries of an assignment: one for each subject and workspace that it may apply to.
-pub(super) fn entries<'a>(
-    urn: &'a Urn,
-    assignment: &'a RoleAssignmentSpec,
-) -> impl Iterator<Item = (Name, Name, Name, Urn)> + 'a {
-    let tenant = Name::from(urn.tenant());
-    let mut places: BTreeSet<&str> = assignment.scopes.iter().flat_map(workspaces_of).collect();
-    if places.contains("") || places.len() > MAX_INDEXED_WORKSPACES {
-        places = BTreeSet::from([""]);
-    }
-    assignment.subs.iter().flat_map(move |subject| {
-        let (tenant, subject) = (tenant.clone(), Name::from(subject.as_str()));
-        let entry = move |workspace: &str| (tenant.clone(), subject.clone(), workspace.into(), urn.clone());
-        places.clone().into_iter().map(entry)
-    })
-}
-
-/// The workspaces that a scope is for; an empty name if it is for all of the tenant.
-fn workspaces_of(scope: &RoleScope) -> impl Iterator<Item = &str> {
-    // Clients without optional lists send empty ones.
-    let listed = scope.workspaces.as_deref().filter(|names| !names.is_empty());
-    let all = listed.is_none().then_some("");
-    all.into_iter().chain(listed.into_iter().flatten().map(String::as_str))
-}
+use crate::core::spec::Spec;
+use crate::core::state::{Name, State};
 
 impl State {
     /// Returns the assignments that name `subject`, or `*` if the tenant knows the subject. `place` restricts them to one workspace

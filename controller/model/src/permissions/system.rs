@@ -8,9 +8,9 @@ use rempart_api::authorization::{Permission, RoleSpec};
 use rempart_api::{Kind, Phase, Status, Timestamp, Urn};
 use uuid::Uuid;
 
-use super::Permissions;
-use crate::object::{Detail, Layout, Object, SparseMap};
-use crate::state::SHARED_TENANT;
+use crate::core::object::{Detail, Layout, Object, SparseMap};
+use crate::core::state::SHARED_TENANT;
+use crate::core::state::permissions::Permissions;
 
 /// Name prefix of system roles. Tenants cannot create or delete such roles.
 pub(crate) const SYSTEM_PREFIX: &str = "seca.";

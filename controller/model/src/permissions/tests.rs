@@ -1,11 +1,13 @@
 mod granting;
 
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, Scope, Urn};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::RefusalClass;
-use crate::fixture::{World, in_net, instance, volume, workspace};
+use crate::core::state::permissions::matches;
+use crate::fixture::World;
+use crate::fixture::specs::{in_net, instance, volume, workspace};
 
 /// Gives role `name`, made of one permission, to `subject` in `scope`.
 fn grant(world: &mut World, name: &str, permission: Value, subject: &str, scope: Value) {

@@ -2,8 +2,9 @@
 
 use rempart_api::{Provider, Urn};
 
-use super::{AccessScope, MAX_PATTERNS, Permissions, VerbSet, covers, is_global, matches, names_of};
-use crate::state::State;
+use super::{AccessScope, MAX_PATTERNS, covers, is_global};
+use crate::core::state::State;
+use crate::core::state::permissions::{Permissions, VerbSet, matches, names_of};
 
 impl State {
     /// Returns a URN in `collection` that `subject` may write, if there is any: a role can grant just `instances/web-*`.

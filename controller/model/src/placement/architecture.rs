@@ -4,11 +4,11 @@ use rempart_api::compute::InstanceSpec;
 use rempart_api::storage::CpuArchitecture;
 use rempart_api::{Kind, Urn};
 
-use crate::command::PutCommand;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::refusal::{FieldError, Refusal};
-use crate::state::State;
+use crate::core::command::PutCommand;
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Returns whether the instance's image is not for x86-64. Guests get an x86-64 machine type (`apply/place.rs`), so every host must
 /// be x86-64.

@@ -2,10 +2,11 @@
 
 use rempart_api::Kind;
 
-use super::{Connectivity, PlacementDemand, PlacementRule, PlacementVerdict, check, size};
-use crate::object::Object;
-use crate::occupancy::HostOffer;
-use crate::state::State;
+use super::{PlacementDemand, PlacementVerdict, check};
+use crate::core::capacity::HostOffer;
+use crate::core::capacity::requirements::{Connectivity, PlacementRule, size};
+use crate::core::object::Object;
+use crate::core::state::State;
 
 /// A host with room for an instance and all its volumes.
 #[derive(Debug)]

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use rempart_api::fleet::VolumePool;
 use uuid::Uuid;
 
-use super::PlacementRule;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::occupancy::{Allocation, HostOffer};
-use crate::state::State;
+use crate::core::capacity::requirements::PlacementRule;
+use crate::core::capacity::{Allocation, HostOffer};
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Space requested in addition to the current allocation, in MiB.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]

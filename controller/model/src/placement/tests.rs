@@ -1,9 +1,10 @@
-use super::*;
-use crate::command::{Command, HostAction, UpgradeCommand};
-use crate::fixture::*;
-use crate::version::ClusterVersion;
 use rempart_api::fleet::{DiskUsage, HostNetwork, HostReport};
 use serde_json::json;
+
+use super::*;
+use crate::core::command::{Command, HostAction, UpgradeCommand};
+use crate::core::version::ClusterVersion;
+use crate::fixture::*;
 
 /// A world with instance `vm` (1 CPU, 1 GB, zone `a`, UEFI) waiting, and no host.
 fn waiting() -> World {

@@ -3,7 +3,7 @@ use rempart_api::fleet::{DiskUsage, HostPool, HostReport};
 use serde_json::json;
 
 use super::*;
-use crate::command::{Command, HostAction};
+use crate::core::command::{Command, HostAction};
 use crate::fixture::*;
 use crate::{RefusalClass, placement};
 

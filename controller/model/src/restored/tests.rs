@@ -2,14 +2,16 @@ use rempart_api::{Kind, Phase, Timestamp, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::command::{
+use crate::core::command::{
     Command, CompareCommand, HostAction, InventoryItem, InventoryKind, RedeemCommand, ReplicaCommand,
     ReplicaIntent, ResumeCommand, TokenUse,
 };
-use crate::fixture::{World, host_report, instance, instance_spec, volume, volume_spec, workspace};
-use crate::object::{Detail, OffCause, VolumeDetail};
-use crate::transition::{Step, current_step};
-use crate::{Answer, Outcome, RefusalClass, orphans};
+use crate::core::object::{Detail, OffCause, VolumeDetail};
+use crate::core::transition::{Step, current_step};
+use crate::fixture::World;
+use crate::fixture::specs::{host_report, instance, instance_spec, volume, volume_spec, workspace};
+use crate::orphans::orphans;
+use crate::{Answer, Outcome, RefusalClass};
 
 /// A world that was restored from itself.
 fn restored(mut world: World) -> World {
@@ -136,7 +138,7 @@ fn recovery_commands_work_while_read_only() {
 #[test]
 fn resume_refuses_a_cluster_that_was_not_restored() {
     let mut world = World::new();
-    world.state.core.version = crate::version::ClusterVersion::NEWEST;
+    world.state.core.version = crate::core::version::ClusterVersion::NEWEST;
     refused(resume(&mut world, &[]), "was not restored");
     refused(compare(&mut world, "h1", Vec::new()), "not waiting");
 }

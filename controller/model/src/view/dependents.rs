@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use rempart_api::{Kind, Urn};
 
-use crate::apply::ObjectChange;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::state::State;
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::tx::ObjectChange;
 
 impl State {
     /// Returns the other resources whose views this change affects.

@@ -4,10 +4,12 @@ use rempart_api::network::{RouteTableSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Phase, Reference, Status, Timestamp};
 use serde_json::{Map, Value, json};
 
-use crate::apply::effective_cidrs;
-use crate::kinds::{MAX_RULES, ReferenceTarget, Spec, target_of};
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::state::State;
+use crate::core::state::claims::effective_cidrs;
+use crate::kinds::routes::target_of;
+use crate::kinds::security::MAX_RULES;
 
 /// Adds the status fields that depend only on `object`.
 pub(super) fn add_own(object: &Object, mut set: impl FnMut(&str, Value)) {

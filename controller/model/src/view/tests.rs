@@ -6,11 +6,11 @@ use rempart_api::snapshot::SnapshotStatus;
 use rempart_api::storage::{ImageStatus, VolumeStatus};
 use rempart_api::tenancy::UsageStatus;
 use rempart_api::workspace::WorkspaceStatus;
+use serde_json::json;
 
 use super::*;
-use crate::command::BackupEvent;
+use crate::core::command::BackupEvent;
 use crate::fixture::*;
-use serde_json::json;
 
 const SHOW: ViewOptions<'_> = ViewOptions {
     public_url: "https://cloud.example.eu",

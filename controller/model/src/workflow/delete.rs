@@ -13,11 +13,10 @@ use uuid::Uuid;
 use super::Planner;
 use super::lookup::{has_serial_of, workspace_of};
 use super::networks::inside;
-use crate::apply::{MAX_LISTED, list_names};
-use crate::object::{Detail, Object};
-use crate::permissions::VerbSet;
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
+use crate::core::state::permissions::VerbSet;
+use crate::core::version::ClusterVersion;
 
 /// Maximum number of leftover parts that are deleted with a workspace.
 const MAX_LEFTOVERS: usize = 1000;

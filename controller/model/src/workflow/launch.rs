@@ -13,13 +13,13 @@ use uuid::Uuid;
 
 use super::Planner;
 use super::lookup::{absolute, image_size_gb, invalid, named, relative, workspace_of};
-use crate::command::PutCommand;
-use crate::kinds::Spec;
+use crate::core::command::PutCommand;
+use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
 use crate::migration::{GatherStep, gather_step};
-use crate::object::{BackupDetail, Detail, HardwareDisk, Object};
-use crate::permissions::VerbSet;
 use crate::placement;
-use crate::refusal::Refusal;
 
 /// A volume in a snapshot or backup.
 pub(super) struct SourceVolume {

@@ -8,12 +8,11 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::Planner;
-use crate::apply::zone_of;
-use crate::kinds::Spec;
-use crate::object::{Detail, HardwareDisk, Object};
-use crate::permissions::VerbSet;
-use crate::refusal::{FieldError, Refusal, RefusalClass};
-use crate::state::{SHARED_TENANT, canonical_tenant};
+use crate::core::object::{Detail, HardwareDisk, Object};
+use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::spec::{Spec, zone_of};
+use crate::core::state::permissions::VerbSet;
+use crate::core::state::{SHARED_TENANT, canonical_tenant};
 
 /// Maximum number of alternatives that a refusal suggests.
 const MAX_SUGGESTIONS: usize = 12;
@@ -124,7 +123,7 @@ impl Planner<'_> {
         let tenants = may_list
             .then_some(urn.tenant())
             .into_iter()
-            .chain(crate::is_shared(kind).then_some(SHARED_TENANT));
+            .chain(crate::core::state::is_shared(kind).then_some(SHARED_TENANT));
         let offered = tenants.flat_map(|tenant| self.state().of_tenant(kind, tenant).take(MAX_SUGGESTIONS));
         let names: BTreeSet<&str> = offered.map(|object| object.urn.name()).collect();
         let names = if names.is_empty() { "none".to_owned() } else { Vec::from_iter(names).join(", ") };

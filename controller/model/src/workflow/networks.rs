@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::Planner;
 use super::lookup::{invalid, named, relative, workspace_of};
-use crate::apply::zone_of;
-use crate::cidr_block::CidrBlock;
-use crate::object::InternetAccess;
-use crate::refusal::{Refusal, RefusalClass};
+use crate::core::cidr_block::CidrBlock;
+use crate::core::object::InternetAccess;
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::spec::zone_of;
 
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
 pub(super) const NOWHERE: &str = "192.0.2.0/32";

@@ -11,13 +11,12 @@ use serde_json::{Value, json};
 use super::Planner;
 use super::launch::asks_for_nic;
 use super::lookup::{absolute, invalid, named};
-use crate::apply::zone_of;
-use crate::command::PutCommand;
+use crate::core::command::PutCommand;
+use crate::core::object::Object;
+use crate::core::ownership;
+use crate::core::refusal::Refusal;
+use crate::core::spec::{Spec, zone_of};
 use crate::explain::explain_overlap;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::ownership;
-use crate::refusal::Refusal;
 
 impl Planner<'_> {
     pub(super) fn attach_nic(&mut self, urn: &Urn, request: &AttachNic) -> Result<(), Refusal> {

@@ -13,14 +13,17 @@ use uuid::Uuid;
 
 use super::PlanContext;
 use crate::backups::{GRACE_DAYS, Outlook};
-use crate::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand};
-use crate::kinds::{Spec, check_references, check_ssh_keys};
-use crate::object::{Detail, Object};
-use crate::ownership;
-use crate::permissions::VerbSet;
+use crate::core::command::{
+    BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand,
+};
+use crate::core::object::{Detail, Object};
+use crate::core::ownership;
+use crate::core::refusal::{FieldError, Refusal, RefusalClass};
+use crate::core::spec::{Spec, check_references};
+use crate::core::state::permissions::VerbSet;
+use crate::core::state::{SHARED_TENANT, State};
+use crate::kinds::ssh_keys::check_ssh_keys;
 use crate::placement;
-use crate::refusal::{FieldError, Refusal, RefusalClass};
-use crate::state::{SHARED_TENANT, State};
 
 /// A batch under construction.
 #[derive(Clone)]

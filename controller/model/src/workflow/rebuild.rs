@@ -11,14 +11,14 @@ use rempart_api::{Kind, Reference, Urn, login};
 use super::Planner;
 use super::launch::login_name_of;
 use super::lookup::{image_size_gb, invalid};
-use crate::command::{BatchStep, PutCommand};
-use crate::conflicts::Operation;
-use crate::explain::is_on;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::permissions::VerbSet;
+use crate::core::command::{BatchStep, PutCommand};
+use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
 use crate::placement;
-use crate::refusal::Refusal;
 
 /// Number of names that always fit into an annotation.
 const MAX_PREDECESSORS: usize = 7;
@@ -33,8 +33,8 @@ impl Planner<'_> {
             && state.targets(&instance, Kind::InstanceSku).next().as_ref() == Some(&new.urn)
         {
             // The operator may have changed the SKU's size since.
-            let current =
-                placement::size(state, &instance).map(|current| (current.vcpus, current.memory_mib));
+            let current = crate::core::capacity::requirements::size(state, &instance)
+                .map(|current| (current.vcpus, current.memory_mib));
             if current == Some((size.vcpu, u64::from(size.ram) << 10)) || instance.is_being_resized() {
                 return Ok(());
             }

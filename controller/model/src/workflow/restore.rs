@@ -15,11 +15,10 @@ use serde_json::json;
 use super::Planner;
 use super::launch::{CopySource, asks_for_nic, protect, spec_with_volumes};
 use super::lookup::{absolute, invalid, named, relative, workspace_of};
-use crate::command::PutCommand;
-use crate::object::{Detail, SavedMetadata};
-use crate::permissions::VerbSet;
-use crate::refusal::Refusal;
-
+use crate::core::command::PutCommand;
+use crate::core::object::{Detail, SavedMetadata};
+use crate::core::refusal::Refusal;
+use crate::core::state::permissions::VerbSet;
 use groups::RestoredGroups;
 
 fn apply_metadata(put: &mut PutCommand, saved: &SavedMetadata) {

@@ -12,8 +12,8 @@ use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::{Value, json};
 
 use super::Planned;
+use crate::core::refusal::Refusal;
 use crate::fixture::*;
-use crate::refusal::Refusal;
 
 fn code(result: Result<Planned, Refusal>) -> Option<ErrorCode> {
     result.unwrap_err().code

@@ -3,8 +3,8 @@
 use rempart_api::fleet::{LastObject, Leftover, LeftoverPart};
 
 use super::*;
-use crate::orphans;
-use crate::state::State;
+use crate::core::state::State;
+use crate::orphans::orphans;
 
 /// Returns a world restored from a backup that predates the volumes `boot` and `data` and the running instance `vm`; their leftovers
 /// on host `h1`; and the lost state.

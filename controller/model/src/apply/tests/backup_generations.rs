@@ -2,8 +2,8 @@
 
 use super::backups::{backup, of_volume, running, target, task};
 use super::*;
-use crate::command::{BackupCommand, BackupEvent, ResumeCommand};
-use crate::object::{BackupDetail, Detail};
+use crate::core::command::{BackupCommand, BackupEvent, ResumeCommand};
+use crate::core::object::{BackupDetail, Detail};
 use crate::{
     BackupRecord, BackupTask, FoundBackup, ProbedTarget, StoredGeneration, backups_to_reverify,
     inherited_verification, needs_scan, retention, targets_to_probe,

@@ -4,7 +4,7 @@ use rempart_api::backup::RESTORED_FROM;
 
 use super::*;
 use crate::backups::{BackupTask, backup_task};
-use crate::command::BackupEvent;
+use crate::core::command::BackupEvent;
 
 pub(super) fn backup(name: &str) -> Urn {
     in_workspace(Kind::Backup, name)

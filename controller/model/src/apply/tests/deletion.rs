@@ -1,7 +1,7 @@
 //! DELETE: refusals, and the conditions for final removal.
 
 use super::*;
-use crate::object::Object;
+use crate::core::object::Object;
 
 #[test]
 fn unreferenced_resource_is_deleted_immediately() {

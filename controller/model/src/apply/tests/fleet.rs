@@ -1,7 +1,7 @@
 //! Operator actions on hosts: enrolling, writing, cordoning, revoking, removing.
 
 use super::*;
-use HostAction::{Cordon, Revoke, Uncordon};
+use crate::core::command::HostAction::{Cordon, Revoke, Uncordon};
 
 fn host(name: &str) -> Urn {
     Urn::global(Kind::Host, name)

@@ -1,7 +1,7 @@
 //! Start, stop, restart, and guest-initiated shutdown.
 
 use super::*;
-use crate::object::OffCause;
+use crate::core::object::OffCause;
 
 const VM: fn() -> Urn = || instance("vm");
 

@@ -3,7 +3,7 @@
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 
 use super::*;
-use crate::state::State;
+use crate::core::state::State;
 
 fn image(name: &str) -> Urn {
     Urn::in_tenant(Kind::Image, "t1", name)

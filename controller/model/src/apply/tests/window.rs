@@ -1,8 +1,8 @@
 //! The window of answered requests.
 
 use super::*;
-use crate::answer::RecordedAnswer;
-use crate::state::WINDOW;
+use crate::core::answer::RecordedAnswer;
+use crate::core::state::WINDOW;
 
 #[test]
 fn retried_request_is_deduplicated() {

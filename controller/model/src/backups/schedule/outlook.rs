@@ -8,9 +8,9 @@ use super::cadence::Cadence;
 use super::sources::{SeriesIndex, instances, volumes};
 use super::zone::LocalZone;
 use super::{DAY_MS, expired_backups};
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Length of the grace period. It outlasts a weekend and a weekly review.
 pub(crate) const GRACE_DAYS: i64 = 7;

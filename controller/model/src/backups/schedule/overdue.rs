@@ -8,9 +8,9 @@ use rempart_api::{Kind, Urn};
 use super::cadence::Cadence;
 use super::sources::{instances, volumes};
 use super::zone::LocalZone;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Counts the volumes of all schedules that have no verified backup within twice their schedule's interval.
 pub fn volumes_without_backup(state: &State) -> usize {

@@ -8,9 +8,9 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use crate::backups::workspace_backups;
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, Detail, Object};
-use crate::state::State;
+use crate::core::object::{BackupDetail, Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
 
 /// Returns the volumes with data that the schedule backs up on their own.
 pub(super) fn volumes<'a>(

@@ -5,7 +5,7 @@ mod validation;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::command::BackupEvent;
+use crate::core::command::BackupEvent;
 use crate::fixture::*;
 
 fn schedule() -> Urn {

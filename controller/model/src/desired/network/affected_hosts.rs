@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use rempart_api::{Kind, Urn};
 
 use super::network_of;
-use crate::apply::ObjectChange;
+use crate::core::object::{Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::{Name, State};
+use crate::core::tx::ObjectChange;
 use crate::fleet_network::is_smtp_allowed;
-use crate::kinds::Spec;
-use crate::object::{Detail, Object};
-use crate::state::{Name, State};
 
 impl State {
     /// Returns the affected hosts, each with a network whose desired state may have changed there. `self` is the state after the

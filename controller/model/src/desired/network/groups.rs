@@ -10,10 +10,11 @@ use rempart_api::{Kind, Reference, Urn};
 use uuid::Uuid;
 
 use super::PlacedNic;
-use crate::cidr_block::{CidrBlock, number_of};
-use crate::kinds::{PEERS, ReferenceTarget, Spec, VERSIONS};
-use crate::object::Object;
-use crate::state::State;
+use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
+use crate::core::object::Object;
+use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::state::State;
+use crate::kinds::security::PEERS;
 
 /// A security group on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]

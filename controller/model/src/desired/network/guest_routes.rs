@@ -8,9 +8,9 @@ use std::net::IpAddr;
 use rempart_api::network::IpVersion;
 use rempart_api::{Kind, Urn};
 
-use crate::cidr_block::CidrBlock;
-use crate::object::{Detail, NicDetail, Object};
-use crate::state::State;
+use crate::core::cidr_block::CidrBlock;
+use crate::core::object::{Detail, NicDetail, Object};
+use crate::core::state::State;
 
 /// The NICs of an instance, the primary one first.
 pub(crate) struct GuestRoutes<'a>(Vec<GuestNic<'a>>);

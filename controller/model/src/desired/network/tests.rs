@@ -8,10 +8,10 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use super::*;
-use crate::command::{Command, HostAction, UpgradeCommand};
+use crate::core::command::{Command, HostAction, UpgradeCommand};
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
 use crate::fixture::*;
-use crate::refusal::RefusalClass;
-use crate::version::ClusterVersion;
 
 fn carries(host: u8) -> HostReport {
     let network = HostNetwork { tunnel_address: [192, 168, 70, host].into(), outside: true };
@@ -116,7 +116,7 @@ fn change_notifies_only_affected_hosts() {
     // A removed guest's own host is notified too, so that it can tear down the network.
     world.deleted(&instance("two"));
     let objects = world.converged_reports("h2");
-    let report = crate::command::ReportCommand { host: "h2".into(), objects };
+    let report = crate::core::command::ReportCommand { host: "h2".into(), objects };
     assert_eq!(notified(&mut world, Command::Report(report)), both);
     assert_eq!(world.state.networks_on("h2").len(), 0);
     assert!(world.state.desired_network("h2", &network("net")).is_none());

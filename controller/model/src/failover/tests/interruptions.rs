@@ -4,7 +4,7 @@ use rempart_api::migration::MigrationPhase;
 use rempart_api::snapshot::COPIED_FROM;
 
 use super::*;
-use crate::command::MigrationEvent;
+use crate::core::command::MigrationEvent;
 
 #[test]
 fn recovery_deletes_backups_that_can_never_complete() {
@@ -94,7 +94,7 @@ fn guest_stopped_for_a_migration_still_has_a_step_after_a_restore() {
     world.advance_to(MigrationPhase::Stopping);
     world.report("h1");
     world.restore(&world.state.clone());
-    assert!(crate::transition::current_step(&world.state, world.get(&vm())).is_some());
+    assert!(crate::core::transition::current_step(&world.state, world.get(&vm())).is_some());
 }
 
 #[test]

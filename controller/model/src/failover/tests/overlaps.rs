@@ -3,7 +3,7 @@
 use rempart_api::migration::{DrainFallback, MigrationOutcome, MigrationPhase};
 
 use super::*;
-use crate::command::MigrationEvent;
+use crate::core::command::MigrationEvent;
 use crate::migration::MigrationOrder;
 
 type Operation<'a> = &'a dyn Fn(&mut World);

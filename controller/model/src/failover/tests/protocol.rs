@@ -2,8 +2,8 @@
 //! any time. Proposals and Ceph commands are delayed, reordered and repeated, as across leader changes; the clock jumps.
 
 use super::*;
+use crate::core::planted::plant;
 use crate::desired::DesiredObject;
-use crate::planted::plant;
 
 const HOSTS: [&str; 3] = ["h1", "h2", "h3"];
 const STEPS: usize = 400;

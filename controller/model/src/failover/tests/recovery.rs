@@ -1,8 +1,8 @@
 //! An operator's recovery of a host with local volumes.
 
 use super::*;
-use crate::command::BackupEvent;
-use crate::command::backups::StoredGeneration;
+use crate::core::command::BackupEvent;
+use crate::core::command::backups::StoredGeneration;
 use crate::desired::DesiredObject;
 
 /// `vm` is in Ceph and opts out. `saved` and `unsaved` have local volumes and a snapshot; only `saved` has a verified backup.
@@ -96,7 +96,7 @@ fn only_an_instance_that_no_recovery_can_start_may_start_without_controllers() {
 
 #[test]
 fn restored_cluster_abandons_a_rebuild_whose_new_volume_is_on_another_host() {
-    use crate::command::{CompareCommand, ResumeCommand};
+    use crate::core::command::{CompareCommand, ResumeCommand};
     let mut world = World::for_failover(2);
     world.workflow(&vm(), "rebuild", json!({"image": "debian-12"})).unwrap();
     let new = world.get(world.get(&vm()).pending_volumes().next().unwrap()).clone();

@@ -4,7 +4,7 @@ use rempart_api::fleet::{Leftover, LeftoverPart, Orphan, Repair};
 
 use super::recovery::failed_host;
 use super::*;
-use crate::command::{AdoptCommand, OrphanAction, OrphanCommand};
+use crate::core::command::{AdoptCommand, OrphanAction, OrphanCommand};
 
 impl World {
     fn local_files(&self, host: &str) -> Vec<Leftover> {
@@ -31,7 +31,7 @@ impl World {
 
     fn orphan(&self, host: &str, name: &str) -> Orphan {
         let id = format!("{host}:{}", self.get(&volume(name)).uid);
-        crate::orphans(&self.state).items.into_iter().find(|orphan| orphan.id == id).unwrap()
+        crate::orphans::orphans(&self.state).items.into_iter().find(|orphan| orphan.id == id).unwrap()
     }
 
     fn recover(&mut self, host: &str) {
@@ -49,7 +49,7 @@ impl World {
             operator: false,
             verdicts: None,
         };
-        json!(crate::view(&self.state, self.get(&volume(name)), show))["status"]["state"].take()
+        json!(crate::view::view(&self.state, self.get(&volume(name)), show))["status"]["state"].take()
     }
 }
 

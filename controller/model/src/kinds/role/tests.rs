@@ -1,8 +1,8 @@
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
+use crate::core::refusal::RefusalClass;
 use crate::fixture::World;
-use crate::refusal::RefusalClass;
 
 fn role(permission: Value) -> (Kind, Value) {
     (Kind::Role, json!({ "permissions": [permission] }))

@@ -2,8 +2,8 @@ use rempart_api::Kind;
 use serde_json::json;
 
 use super::*;
+use crate::core::state::permissions::VerbSet;
 use crate::fixture::World;
-use crate::permissions::VerbSet;
 
 const KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIFUYsjtp/vux/gUEXjD7xRZgXnpaoGj4bQKWZmUvs7B1 ada@laptop";

@@ -3,7 +3,7 @@
 use rempart_api::migration::{DrainFallback, DrainItemState};
 
 use super::*;
-use crate::command::ObjectReport;
+use crate::core::command::ObjectReport;
 
 impl World {
     /// Reports every volume of `h1` as locked. The next ordinary report unlocks them.

@@ -1,8 +1,8 @@
 //! Other requests that arrive during a migration, in each of its phases.
 
 use super::*;
-use crate::command::{BackupEvent, ReleaseCommand};
-use crate::transition::{Step, current_step};
+use crate::core::command::{BackupEvent, ReleaseCommand};
+use crate::core::transition::{Step, current_step};
 
 fn snapshot() -> Urn {
     in_workspace(Kind::Snapshot, "s")
@@ -224,7 +224,7 @@ fn old_copy_becomes_an_orphan_when_the_migration_has_finished() {
         let (uid, left) = (boot.uid, leftover_of(world.state.desired(boot).unwrap()));
         world.change_host("h1", |host| host.leftovers = vec![left]);
         assert_eq!(
-            crate::orphans(&world.state).items[0].repair,
+            crate::orphans::orphans(&world.state).items[0].repair,
             (phase == Finished).then_some(Repair::Quarantine)
         );
         let order = crate::OrphanCommand { host: "h1".into(), uid, action: crate::OrphanAction::Quarantine };

@@ -1,8 +1,7 @@
 //! Phases, orders, cancellation, failures and limits.
 
-use MigrationOrder::{Abort, Discard, Keep, Receive, Send, TakeOver};
-
 use super::*;
+use crate::migration::MigrationOrder::{Abort, Discard, Keep, Receive, Send, TakeOver};
 
 #[test]
 fn each_phase_has_its_orders_placement_and_reservation() {

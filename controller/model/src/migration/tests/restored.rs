@@ -1,7 +1,7 @@
 //! A control plane that is restored from a backup, which is older than a migration or was taken during one.
 
 use super::*;
-use crate::command::{CompareCommand, InventoryItem, InventoryKind, MovedVolume, ResumeCommand};
+use crate::core::command::{CompareCommand, InventoryItem, InventoryKind, MovedVolume, ResumeCommand};
 
 impl World {
     pub(super) fn restore_now(&mut self) {

@@ -5,7 +5,7 @@ use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::answer::Outcome;
+use crate::core::answer::Outcome;
 
 fn as_subject<T>(world: &mut World, subject: &str, action: impl FnOnce(&mut World) -> T) -> T {
     let before = std::mem::replace(&mut world.actor, subject.to_owned());
@@ -199,11 +199,13 @@ fn cross_workspace_reference_requires_permission() {
     let mut world = world();
     world.created(&workspace("w3"), json!({}));
     let in_w2 = |name| Urn::in_workspace(Kind::BlockStorage, "t1", "w2", name);
-    world.created(&in_w2("secret"), crate::fixture::volume_spec(1));
-    world.created(&volume("own"), crate::fixture::volume_spec(1));
+    world.created(&in_w2("secret"), crate::fixture::specs::volume_spec(1));
+    world.created(&volume("own"), crate::fixture::specs::volume_spec(1));
     assign(&mut world, "w1", &["seca.workspace-admin"], "carol", json!({"workspaces": ["w1"]}));
     let vm = |world: &mut World, boot: &str| {
-        as_subject(world, "carol", |world| world.put(&instance("vm"), crate::fixture::instance_spec(boot)))
+        as_subject(world, "carol", |world| {
+            world.put(&instance("vm"), crate::fixture::specs::instance_spec(boot))
+        })
     };
     for name in ["secret", "missing"] {
         let boot = format!("workspaces/w2/block-storages/{name}");
@@ -223,7 +225,7 @@ fn cross_workspace_reference_requires_permission() {
     image(&mut world, "alice", "w2", "secret").unwrap();
     // A reference made by an authorised subject may stay.
     as_subject(&mut world, "alice", |world| {
-        let spec = crate::fixture::instance_with(
+        let spec = crate::fixture::specs::instance_with(
             "own",
             json!({"dataVolumes": [{"deviceRef": "workspaces/w2/block-storages/secret"}]}),
         );

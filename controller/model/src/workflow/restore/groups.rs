@@ -10,11 +10,10 @@ use rempart_api::workflow::DEFAULT_NETWORK;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
-use crate::apply::list_names;
-use crate::kinds::MAX_RULES;
-use crate::object::SavedGroup;
-use crate::permissions::VerbSet;
-use crate::refusal::Refusal;
+use crate::core::object::SavedGroup;
+use crate::core::refusal::{Refusal, list_names};
+use crate::core::state::permissions::VerbSet;
+use crate::kinds::security::MAX_RULES;
 use crate::workflow::Planner;
 use crate::workflow::lookup::workspace_of;
 

@@ -11,13 +11,15 @@ use rempart_api::workflow::{
 use rempart_api::{Kind, Urn};
 
 use super::apply_metadata;
-use crate::command::{BatchStep, PutCommand};
-use crate::conflicts::Operation;
-use crate::kinds::Spec;
-use crate::object::{BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest};
-use crate::permissions::VerbSet;
-use crate::refusal::Refusal;
-use crate::version::ClusterVersion;
+use crate::core::command::{BatchStep, PutCommand};
+use crate::core::conflicts::Operation;
+use crate::core::object::{
+    BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest,
+};
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
+use crate::core::version::ClusterVersion;
 use crate::workflow::Planner;
 use crate::workflow::launch::CopySource;
 use crate::workflow::lookup::{has_serial_of, invalid};

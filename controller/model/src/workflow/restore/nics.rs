@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 
 use super::apply_metadata;
 use super::groups::RestoredGroups;
-use crate::apply::zone_of;
-use crate::cidr_block::{address_of, number_of};
-use crate::claims::ClaimSpace;
-use crate::object::{Detail, SavedNic, SavedPublicIp};
-use crate::refusal::Refusal;
+use crate::core::cidr_block::{address_of, number_of};
+use crate::core::object::{Detail, SavedNic, SavedPublicIp};
+use crate::core::refusal::Refusal;
+use crate::core::spec::zone_of;
+use crate::core::state::claims::ClaimSpace;
 use crate::workflow::Planner;
 use crate::workflow::launch::asks_for_nic;
 use crate::workflow::lookup::{absolute, workspace_of};

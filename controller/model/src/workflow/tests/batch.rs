@@ -1,6 +1,6 @@
 use super::*;
-use crate::command::{BatchCommand, BatchOrigin, BatchStep, Command};
-use crate::refusal::RefusalClass;
+use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, Command};
+use crate::core::refusal::RefusalClass;
 
 fn volumes(world: &mut World, sizes: &[u32]) -> Command {
     let put = |(position, size): (usize, &u32)| {

@@ -1,7 +1,7 @@
 use rempart_api::action::InstanceAction;
 
 use super::*;
-use crate::refusal::RefusalClass;
+use crate::core::refusal::RefusalClass;
 
 fn vcpus(world: &World, urn: &Urn) -> u32 {
     world.detail(urn).hardware.as_ref().unwrap().vcpus

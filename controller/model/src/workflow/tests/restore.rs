@@ -1,5 +1,5 @@
 use super::*;
-use crate::object::Detail;
+use crate::core::object::Detail;
 
 fn rule(peer: &str) -> Value {
     json!({"direction": "ingress", "protocol": "tcp", "ports": {"from": 5432}, "sourceRef": [peer]})

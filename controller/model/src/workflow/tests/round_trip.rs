@@ -5,7 +5,7 @@ use rempart_api::fields::inlined_schema;
 use rempart_api::protection::DELETION_PROTECTION;
 
 use super::*;
-use crate::kinds::Spec;
+use crate::core::spec::Spec;
 use crate::workflow::first_difference;
 
 /// User data is secret, and the image of a restored volume is in an annotation.

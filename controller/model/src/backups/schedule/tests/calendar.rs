@@ -1,6 +1,7 @@
 //! Run times and retention around clock changes and period boundaries.
 
 use super::*;
+use crate::backups::schedule::retention;
 
 /// Returns the times of the first backups of a schedule that is created at `start`, if each is made on time.
 fn runs(spec: &ScheduleSpec, start: &str, count: usize) -> Vec<Timestamp> {

@@ -7,6 +7,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 
 use super::*;
+use crate::backups::schedule::retention;
 
 const ZONES: [&str; 6] = [
     "Europe/Paris",

@@ -7,10 +7,10 @@ use rempart_api::network::{IpVersion, SecurityGroupRuleSpec};
 use rempart_api::{Kind, Reference, Urn};
 
 use super::{Peer, protocol_of, ranges};
-use crate::apply::ObjectChange;
-use crate::kinds::Spec;
-use crate::object::Object;
-use crate::state::State;
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::tx::ObjectChange;
 
 /// ICMP types that hosts translate to `ICMPv6`: echo reply, destination unreachable and echo request.
 const DUAL_STACK_ICMP_TYPES: [i64; 3] = [0, 3, 8];

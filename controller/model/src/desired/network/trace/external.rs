@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use rempart_api::Urn;
 
 use super::{TraceResult, Tracer, blocked};
-use crate::cidr_block::number_of;
+use crate::core::cidr_block::number_of;
 use crate::desired::network::PlacedNic;
 use crate::fleet_network::is_public;
 

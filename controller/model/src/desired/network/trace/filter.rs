@@ -7,7 +7,7 @@ use rempart_api::network::{Direction, Protocol};
 use rempart_api::trace::Connection;
 
 use super::{TraceResult, Tracer, blocked};
-use crate::cidr_block::{CidrBlock, number_of};
+use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::desired::network::{DesiredGroup, DesiredRule, Peers, PlacedNic, network_of};
 
 const ICMP: u32 = 1;

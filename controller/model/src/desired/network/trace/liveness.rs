@@ -8,10 +8,10 @@ use rempart_api::trace::TraceStep;
 use rempart_api::{Kind, Urn};
 
 use super::blocked;
-use crate::desired::GuestRoutes;
-use crate::explain::host_state;
-use crate::object::{Detail, Object};
-use crate::state::State;
+use crate::core::object::{Detail, Object};
+use crate::core::state::State;
+use crate::core::state::queries::host_state;
+use crate::desired::network::GuestRoutes;
 
 /// Returns why the guest of `object` does not exchange packets with `peer`, or why that is unknown.
 ///

@@ -1,7 +1,7 @@
 use rempart_api::Kind;
 use serde_json::{Value, json};
 
-use crate::command::{Command, DeleteCommand};
+use crate::core::command::{Command, DeleteCommand};
 use crate::fixture::*;
 
 fn effective(world: &World) -> Value {

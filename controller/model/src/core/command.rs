@@ -1,0 +1,489 @@
+//! The commands of the replicated state machine. Before changing them, read "Changing a log entry" in CONTRIBUTING.md.
+
+mod addresses;
+pub(crate) mod backups;
+mod batch;
+mod failover;
+mod migration;
+pub(crate) mod network;
+mod orphans;
+mod replicas;
+mod reports;
+
+use rempart_api::action::InstanceAction;
+use rempart_api::fleet::{HostReport, VolumePool};
+use rempart_api::migration::DrainFallback;
+use rempart_api::storage::BlobSpec;
+use rempart_api::{StringMap, Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::object::{MigrationTraits, OffCause};
+use super::spec::Spec;
+use super::transition::Step;
+pub use addresses::HostAddressesCommand;
+pub use batch::{BatchCommand, BatchOrigin, BatchStep, ExpectedVersion};
+pub use failover::{FailoverCommand, FailoverStep};
+pub use migration::{MigrationCommand, MigrationEvent, MigrationReport};
+pub use orphans::{AdoptCommand, OrphanAction, OrphanCommand, ReleaseCommand};
+pub use replicas::{AgreedDigest, DigestCommand, UpgradeCommand};
+pub use reports::{
+    BackupCommand, BackupEvent, InstanceReport, ObjectReport, ReportCommand, SnapshotsReport, TakenSnapshot,
+    VolumeReport,
+};
+
+/// A change of desired or observed state.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum Command {
+    /// First entry of a cluster: its identity, region and zones.
+    Found(FoundCommand),
+    /// Create or replace a resource.
+    Put(Box<PutCommand>),
+    /// Request the deletion of a resource.
+    Delete(DeleteCommand),
+    /// Start, stop or restart an instance.
+    Power(PowerCommand),
+    /// Set the content of a blank volume.
+    Fill(FillCommand),
+    /// Bind an instance that waits for a host.
+    Place(PlaceCommand),
+    /// A host connected, or its self-report changed.
+    HostSeen(Box<HostSeen>),
+    /// The leader has not heard from a host for too long.
+    HostUnreachable(HostName),
+    /// A host reports the addresses that it uses on the provider network.
+    HostAddresses(Box<HostAddressesCommand>),
+    /// A host's observed state of the objects bound to it.
+    Report(ReportCommand),
+    /// A host enrolled with a join token, which establishes its identity.
+    Enrol(EnrolCommand),
+    /// A one-time token was used for anything else.
+    Redeem(RedeemCommand),
+    /// Cordon, uncordon or revoke a host.
+    Host(HostCommand),
+    /// A majority of controllers stores a host's copy of a volume, which becomes the image's content.
+    Capture(CaptureCommand),
+    /// Continue a tenant's suspension or deletion.
+    WindDown(WindDownCommand),
+    /// Change the membership of the Raft cluster.
+    Replica(ReplicaCommand),
+    /// Objects exceeded the deadline of their current step.
+    Expire(ExpireCommand),
+    /// An operator orders a host to quarantine an orphan, or to delete a quarantined one.
+    #[serde(rename = "leftover")]
+    Orphan(OrphanCommand),
+    /// An operator completes a deletion that the object's revoked host has not confirmed.
+    Release(ReleaseCommand),
+    /// Raise the cluster version, once every controller supports the next one.
+    Upgrade(UpgradeCommand),
+    /// Every replica records a digest of its state at this entry.
+    Digest(DigestCommand),
+    /// A host's full inventory, for a cluster that was restored from a backup.
+    Compare(Box<CompareCommand>),
+    /// A restored cluster accepts writes again.
+    Resume(ResumeCommand),
+    /// Create a resource, or refuse if it exists.
+    Create(Box<PutCommand>),
+    /// An operator returns an orphan on a host to its tenant by recreating its resource.
+    Adopt(Box<AdoptCommand>),
+    /// Record an instance action, to be carried out as soon as possible.
+    Instance(Box<InstanceCommand>),
+    /// Revert volumes to a snapshot.
+    Revert(RevertCommand),
+    /// A tenant supplies the key of a volume. The key itself is not in the log.
+    Unlock(Box<UnlockCommand>),
+    /// A host's report on a backup in its target.
+    Backup(BackupCommand),
+    /// Several writes, all or none.
+    Batch(Box<BatchCommand>),
+    /// Create, advance or cancel a migration.
+    Migration(Box<MigrationCommand>),
+    /// Fence a failed host, or move one of its resources.
+    Failover(Box<FailoverCommand>),
+    /// Change the network policy, or record the network facts of servers.
+    Network(Box<network::NetworkCommand>),
+}
+
+/// See [`Command::Found`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FoundCommand {
+    /// Identity of the cluster.
+    pub cluster_id: Uuid,
+    /// Name of its region.
+    pub region: String,
+    /// Zones of the region.
+    pub zones: Vec<String>,
+    /// The shared tenant and its first SKUs.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub catalogue: Vec<PutCommand>,
+}
+
+/// See [`Command::Put`] and [`Command::Create`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PutCommand {
+    /// The resource to write.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// Replaces all labels.
+    #[serde(skip_serializing_if = "StringMap::is_empty", default)]
+    pub labels: StringMap,
+    /// Replaces all annotations.
+    #[serde(skip_serializing_if = "StringMap::is_empty", default)]
+    pub annotations: StringMap,
+    /// Replaces all extensions.
+    #[serde(skip_serializing_if = "StringMap::is_empty", default)]
+    pub extensions: StringMap,
+    /// Desired state.
+    pub spec: Spec,
+    /// The uid to use if this creates the resource; generated by the leader (UUIDv7).
+    pub uid: Uuid,
+    /// Host proposed for an instance, or as the target of a migration; verified when applied.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub host: Option<String>,
+}
+
+/// See [`Command::Delete`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DeleteCommand {
+    /// The resource to delete.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+}
+
+/// See [`Command::Power`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PowerCommand {
+    /// The target instance.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// The requested action.
+    pub action: PowerAction,
+}
+
+/// SECA's instance actions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(missing_docs)]
+pub enum PowerAction {
+    Start,
+    Stop,
+    Restart,
+}
+
+/// See [`Command::Instance`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct InstanceCommand {
+    /// The target instance.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// The requested action.
+    pub action: InstanceAction,
+}
+
+/// See [`Command::Revert`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RevertCommand {
+    /// The snapshot to revert to.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// Idempotency key, by which the host recognises a revert that it has already done.
+    pub id: Uuid,
+}
+
+/// See [`Command::Unlock`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UnlockCommand {
+    /// The volume to unlock.
+    pub urn: Urn,
+    /// The volume uid that `key` was derived for.
+    pub uid: Uuid,
+    /// The stored values derived from the key.
+    pub key: super::object::CustomerKey,
+}
+
+/// See [`Command::Fill`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FillCommand {
+    /// The volume to fill.
+    pub urn: Urn,
+    /// The volume's content.
+    pub content: BlobSpec,
+    /// Set if `content` is a LUKS container around the uploaded file.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub encrypted: Option<Box<super::object::EncryptedUpload>>,
+}
+
+/// See [`Command::Place`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PlaceCommand {
+    /// Uid of the instance.
+    pub uid: Uuid,
+    /// The proposed host; verified when applied.
+    pub host: String,
+}
+
+/// See [`Command::WindDown`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct WindDownCommand {
+    /// Name of the tenant.
+    pub tenant: String,
+}
+
+/// See [`Command::Replica`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ReplicaCommand {
+    /// Id of the controller.
+    pub replica_id: u64,
+    /// The requested membership change.
+    pub intent: ReplicaIntent,
+}
+
+/// A membership change that an operator requested for a controller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum ReplicaIntent {
+    /// Become a voter.
+    Join {
+        /// The address on which it listens for peers: `host:port`.
+        address: String,
+    },
+    /// Leave permanently. The id is never reused, because the promises it made as a voter would be lost.
+    Leave,
+}
+
+/// See [`Command::Compare`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CompareCommand {
+    /// Name of the host, from its credential.
+    pub host: String,
+    /// Every object that exists on the host or is in its desired state.
+    pub things: Vec<InventoryItem>,
+}
+
+/// An item of a host's inventory, regardless of its desired state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct InventoryItem {
+    /// Uid of the object.
+    pub uid: Uuid,
+    /// Volume or instance.
+    pub sort: InventoryKind,
+    /// The volume's file or the instance's domain exists.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub here: bool,
+    /// The host was instructed to remove it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub going: bool,
+    /// The guest is running.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub running: bool,
+    /// The reason that the guest is off, if the host is certain of it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub off_cause: Option<OffCause>,
+    /// Set if the volume came to this host from another.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub moved: Option<MovedVolume>,
+}
+
+/// The location of a volume that came to its host from another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct MovedVolume {
+    /// The volume's storage pool; `None` for the host's local disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<VolumePool>,
+}
+
+/// See [`InventoryItem`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum InventoryKind {
+    /// A volume.
+    Volume,
+    /// An instance.
+    Instance,
+}
+
+/// See [`Command::Resume`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ResumeCommand {
+    /// Hosts that are not waited for, and whose conflicts are ignored.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub without: Vec<String>,
+}
+
+/// See [`Command::Expire`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExpireCommand {
+    /// The overdue objects. Any that has progressed since the leader checked it is skipped.
+    pub objects: Vec<ExpiredObject>,
+}
+
+/// An object as the leader saw it when its deadline passed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExpiredObject {
+    /// Uid of the object.
+    pub uid: Uuid,
+    /// The object's resource version.
+    pub resource_version: u64,
+    /// The object's host generation; 0 for objects that involve no host.
+    #[serde(skip_serializing_if = "super::transition::is_zero", default)]
+    pub host_generation: u64,
+    /// The step that it was in.
+    pub step: Step,
+    /// Start of the step, according to `State`.
+    pub since: Timestamp,
+    /// Time that the step was allowed, in seconds on the leader's clock.
+    pub after_s: u64,
+}
+
+/// See [`Command::HostUnreachable`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HostName {
+    /// Name of the host.
+    pub host: String,
+    /// The host's `changed_index` when the leader decided. The command is a no-op if the host has changed since, e.g. by
+    /// reconnecting.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub changed_index: Option<u64>,
+}
+
+/// See [`Command::HostSeen`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HostSeen {
+    /// Name of the host.
+    pub host: String,
+    /// The uid to use if the host is new.
+    pub uid: Uuid,
+    /// The host's zone.
+    pub zone: String,
+    /// The host's self-report.
+    pub report: HostReport,
+    /// Time of the report, on the leader's clock.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub at: Option<Timestamp>,
+    /// SHA-256 of the session's public key (see [`EnrolCommand`]). Must match the enrolled key, which must not be revoked. `None` if
+    /// no key is enrolled yet.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub key_sha256: Option<String>,
+    /// The facts for migrations that the API does not show.
+    #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
+    pub traits: MigrationTraits,
+}
+
+/// See [`Command::Enrol`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct EnrolCommand {
+    /// Name of the host, from the token.
+    pub host: String,
+    /// The uid to use if the host is new.
+    pub uid: Uuid,
+    /// The host's zone, if the token names one.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub zone: Option<String>,
+    /// SHA-256 of its certificate's public key (SPKI, DER), 64 lower-case hexadecimal digits.
+    pub key_sha256: String,
+    /// The token that this command consumes.
+    pub token: TokenUse,
+}
+
+/// See [`Command::Redeem`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RedeemCommand {
+    /// The token that this command consumes.
+    pub token: TokenUse,
+    /// The purpose, for the audit trail: "console serial".
+    pub purpose: String,
+    /// The resource that the token is for; must still exist.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub urn: Option<Urn>,
+}
+
+/// A use of a one-time token. Its authenticity was checked earlier; `State` enforces single use.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TokenUse {
+    /// Id of the token.
+    pub id: Uuid,
+    /// Expiry time, on the clock of `State`.
+    pub expires_at: Timestamp,
+}
+
+/// See [`Command::Host`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct HostCommand {
+    /// The target host.
+    pub urn: Urn,
+    /// `if-unmodified-since`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub if_unmodified_since: Option<u64>,
+    /// The requested action.
+    pub action: HostAction,
+}
+
+/// An operator's action on a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HostAction {
+    /// Stop placing new objects on the host.
+    Cordon,
+    /// Allow placement on the host again.
+    Uncordon,
+    /// Invalidate the host's identity, so that it must enrol again.
+    Revoke,
+    /// Cordon the host, and move its resources to other hosts until it is uncordoned.
+    Drain(DrainFallback),
+    /// Confirm that an unreachable host is off.
+    Fence,
+    /// Power an unreachable host off through its BMC, which then confirms that.
+    PowerOff,
+    /// Move all resources off a host that is confirmed off, restoring its local volumes from backups.
+    Recover,
+}
+
+/// See [`Command::Capture`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CaptureCommand {
+    /// Name of the host that made the copy, from its credential.
+    pub host: String,
+    /// Uid of the volume.
+    pub volume: Uuid,
+    /// Placement epoch of the volume.
+    pub epoch: u64,
+    /// Uid of the image.
+    pub image: Uuid,
+    /// The content, as measured, hashed and validated by a controller.
+    pub content: BlobSpec,
+}

@@ -1,0 +1,73 @@
+//! The payloads of hosts' reports on backups of format 2 and on backup targets, as they are in the log.
+
+use std::collections::BTreeMap;
+
+use rempart_api::backup::BackupSpec;
+use rempart_api::{Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::core::object::{BackupDetail, BackupGeneration, Failure};
+
+/// A generation that is completely in the target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct StoredGeneration {
+    /// The generation that the host wrote.
+    pub generation: BackupGeneration,
+    /// Bytes that it added.
+    pub bytes: u64,
+    /// GB (GiB) of each snapshot, in the order of the backup's disks.
+    #[serde(rename = "sizesGB")]
+    pub sizes_gb: Vec<u32>,
+    /// The host found data of earlier backups missing or damaged.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub found_damage: bool,
+}
+
+/// The result of a probe of a target or bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ProbedTarget {
+    /// The resource version whose settings were probed.
+    pub version: u64,
+    /// The cause, if it failed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failure: Option<Failure>,
+    /// Number of backups that could not be listed again, if a scan was completed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub unlisted: Option<u32>,
+}
+
+/// A backup that a scan found in a target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FoundBackup {
+    /// Uid for its new resource.
+    pub uid: Uuid,
+    /// Uid of its workspace.
+    pub workspace: Uuid,
+    /// Time of its snapshot.
+    pub taken_at: Timestamp,
+    /// GB (GiB) of each volume that has an index, by uid.
+    #[serde(rename = "sizesGB")]
+    pub sizes_gb: BTreeMap<Uuid, u32>,
+    /// None in format 1.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub generation: Option<BackupGeneration>,
+    /// The record in its index, authenticated by the leader. None in format 1.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub record: Option<BackupRecord>,
+}
+
+/// The part of a backup's resource that is stored, encrypted, in its indexes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupRecord {
+    /// The backup's URN.
+    pub urn: Urn,
+    /// The backup's spec.
+    pub spec: BackupSpec,
+    /// The backup's detail at the time when it was being stored.
+    pub detail: BackupDetail,
+}

@@ -1,0 +1,124 @@
+//! Batches: several writes in one log entry, applied completely or not at all.
+
+use rempart_api::{Reference, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{DeleteCommand, PutCommand};
+use crate::core::object::PendingBootVolume;
+
+/// See [`super::Command::Batch`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BatchCommand {
+    /// The origin of the steps.
+    pub origin: BatchOrigin,
+    /// The resources that the steps were planned from. The batch is refused if any has changed.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub expected: Vec<ExpectedVersion>,
+    /// The steps, in order. Each sees the effects of the preceding ones.
+    pub steps: Vec<BatchStep>,
+}
+
+/// The origin of a batch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum BatchOrigin {
+    /// A client listed the writes.
+    Client,
+    /// The leader planned them for a workflow.
+    Workflow {
+        /// Name of the workflow, for the audit trail.
+        name: String,
+        /// The resource that it was requested for.
+        urn: Urn,
+    },
+    /// The leader reconciles the parts of this composite resource. Only such a batch may write them.
+    Composite(Urn),
+}
+
+/// A resource as the planner saw it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExpectedVersion {
+    /// Uid of the resource.
+    pub uid: Uuid,
+    /// Its resource version.
+    pub resource_version: u64,
+}
+
+/// A write in a batch.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
+pub enum BatchStep {
+    /// Creates or replaces a resource.
+    Put(Box<PutCommand>),
+    /// Creates a resource, or refuses if it exists.
+    Create {
+        /// The resource.
+        put: Box<PutCommand>,
+        /// The resource that it is a part of.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        owner: Option<Urn>,
+    },
+    /// Requests a deletion.
+    Delete(DeleteCommand),
+    /// Starts an instance as soon as possible.
+    Start(Urn),
+    /// Changes an instance's SKU, and restarts a running guest for it.
+    Resize {
+        /// The instance.
+        urn: Urn,
+        /// The new SKU.
+        sku_ref: Reference,
+    },
+    /// Gives an instance another boot volume, and restarts a running guest for it.
+    ReplaceBootVolume {
+        /// The instance.
+        urn: Urn,
+        /// The new boot volume.
+        volume: Urn,
+        /// Whether to delete the old boot volume once it is replaced.
+        delete_old: bool,
+    },
+    /// Gives an instance the volumes that are restored from its backup, and restarts a running guest for it.
+    RollBack {
+        /// The instance.
+        urn: Urn,
+        /// The new boot volume, and what changes with it.
+        boot_volume: Box<PendingBootVolume>,
+    },
+}
+
+impl BatchStep {
+    /// Returns the resource that the step writes.
+    pub fn urn(&self) -> &Urn {
+        match self {
+            BatchStep::Put(put) | BatchStep::Create { put, .. } => &put.urn,
+            BatchStep::Delete(DeleteCommand { urn, .. })
+            | BatchStep::Start(urn)
+            | BatchStep::Resize { urn, .. }
+            | BatchStep::RollBack { urn, .. }
+            | BatchStep::ReplaceBootVolume { urn, .. } => urn,
+        }
+    }
+
+    /// Returns the step's action in the audit trail.
+    pub fn action(&self) -> &'static str {
+        match self {
+            BatchStep::Put(_) | BatchStep::Create { .. } => "put",
+            BatchStep::Delete(_) => "delete",
+            BatchStep::Start(_) => "start",
+            BatchStep::Resize { .. } => "resize",
+            BatchStep::ReplaceBootVolume { .. } => "rebuild",
+            BatchStep::RollBack { .. } => "restore",
+        }
+    }
+
+    pub(crate) fn put(&self) -> Option<&PutCommand> {
+        match self {
+            BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put),
+            _ => None,
+        }
+    }
+}

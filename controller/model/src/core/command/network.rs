@@ -1,0 +1,103 @@
+//! The commands and stored types of the network policy and of network checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::net::SocketAddr;
+
+use rempart_api::Timestamp;
+use rempart_api::fleet_network::{CheckFailure, NetworkPolicy, NetworkPolicyChange};
+use serde::{Deserialize, Serialize};
+
+/// See [`super::Command::Network`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub enum NetworkCommand {
+    /// Set the policy of a new installation, unless it has one.
+    Initialise(NetworkPolicy),
+    /// An operator changes the policy.
+    Change(NetworkPolicyChange),
+    /// Replace the addresses of the controllers, by id.
+    Controllers(BTreeMap<u64, ServerAddresses>),
+    /// The host with this name reports its own network.
+    Host(String, HostUplink),
+    /// An operator starts a network check, which replaces the previous one.
+    Check,
+    /// The host with this name reports its result.
+    Checked(String, CheckResult),
+}
+
+/// The part of the core state that concerns the network.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FleetNetworkState {
+    /// The policy, once it has been set.
+    pub policy: Option<NetworkPolicy>,
+    /// The addresses of the controllers, by id.
+    pub controllers: BTreeMap<u64, ServerAddresses>,
+    /// The latest network check.
+    pub check: Option<CheckRound>,
+}
+
+impl FleetNetworkState {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The addresses of one or more servers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServerAddresses {
+    /// The public addresses.
+    pub public: BTreeSet<IpAddr>,
+    /// The endpoints of the API, whether their addresses are public or private.
+    pub api: BTreeSet<SocketAddr>,
+}
+
+/// A host's own network, as its agent reports it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct HostUplink {
+    /// The public addresses of its interfaces.
+    pub addresses: BTreeSet<IpAddr>,
+    /// Whether guests use its uplink for IPv4.
+    pub forwards_ipv4: bool,
+    /// Whether guests use its uplink for IPv6.
+    pub forwards_ipv6: bool,
+    /// The obstacles for those guests.
+    pub problems: Vec<String>,
+    /// The public CIDR blocks that the provider routes to it.
+    pub routed_blocks: Vec<String>,
+    /// The address at which it accepts migrations. Only agents that take part in network checks report it.
+    pub migration_address: Option<SocketAddr>,
+}
+
+impl HostUplink {
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn forwards(&self) -> bool {
+        self.forwards_ipv4 || self.forwards_ipv6
+    }
+}
+
+/// One network check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CheckRound {
+    /// The start of the check, which identifies it.
+    pub started_at: Timestamp,
+    /// The participants that have not reported.
+    pub pending: BTreeSet<String>,
+}
+
+/// The result of one host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CheckResult {
+    /// The start of the check.
+    pub round: Timestamp,
+    /// The tests that failed.
+    pub failures: Vec<CheckFailure>,
+}

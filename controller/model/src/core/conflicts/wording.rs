@@ -1,0 +1,109 @@
+//! The refusals that conflicts cause. They are recorded for retries, and released clients match some of their phrases.
+
+use rempart_api::{ErrorCode, Urn};
+
+use super::{Activity, Conflict, Operation};
+use crate::core::object::instance::is_on;
+use crate::core::refusal::Refusal;
+use crate::core::state::State;
+
+impl Conflict<'_> {
+    /// Returns the refusal for a tenant's request.
+    pub(crate) fn refusal(&self, state: &State) -> Refusal {
+        let (busy, cause) = (&self.busy.urn, &self.cause.urn);
+        let (why, code) = match (self.operation, self.activity) {
+            (Operation::RestoreInPlace, Activity::Detaching | Activity::Attaching) => (
+                format!("a volume of {busy} is being attached or detached; try again when it is active"),
+                None,
+            ),
+            (Operation::DeleteVolume, Activity::Detaching) => (
+                format!(
+                    "{busy} was detached, but the guest of {cause} has not released it yet; try again when that instance is active"
+                ),
+                Some(ErrorCode::NotReleased),
+            ),
+            (_, Activity::Detaching) => (
+                format!(
+                    "the guest of {cause} has not released {busy} yet; try again when that instance is active"
+                ),
+                Some(ErrorCode::NotReleased),
+            ),
+            (
+                _,
+                Activity::Attaching
+                | Activity::EnteringPool
+                | Activity::PreparingMigration
+                | Activity::Transferring
+                | Activity::StoppedForMigration,
+            ) => return Refusal::migrating(busy),
+            (_, Activity::Rebuilding | Activity::RestoringInPlace) => {
+                (format!("{cause} is being rebuilt; try again when it is active"), None)
+            }
+            (Operation::DeleteSnapshot, Activity::RestoringSnapshot) => (
+                format!("snapshot {} is being restored; delete it when it is active again", busy.name()),
+                None,
+            ),
+            (_, Activity::RestoringSnapshot) => (
+                format!("{busy} is being restored from {cause}; try again when that snapshot is active"),
+                None,
+            ),
+            (Operation::RestoreSnapshot, Activity::CreatingImage | Activity::ImageAwaitingStop) => {
+                if let Some(user) = state.referrers(busy).find(|user| is_on(user)) {
+                    return Refusal::restore_under_guest(busy, &user.urn);
+                }
+                (
+                    format!(
+                        "volume {} is being copied to an image; try again when that image is active",
+                        busy.name()
+                    ),
+                    Some(ErrorCode::BeingCopied),
+                )
+            }
+            (_, Activity::CreatingImage | Activity::ImageAwaitingStop) => (
+                format!("{busy} is being copied to {cause}; try again when that image is active"),
+                Some(ErrorCode::BeingCopied),
+            ),
+            (_, Activity::TakingSnapshot) => (
+                format!(
+                    "the data of volume {} has not been saved in {} yet; wait for that snapshot or backup, or delete it",
+                    busy.name(),
+                    cause.name()
+                ),
+                Some(ErrorCode::BeingCopied),
+            ),
+            (_, Activity::CopyingSnapshot) => (
+                format!(
+                    "{busy} is being copied to {cause}; wait for the copy to finish, or delete that volume first"
+                ),
+                Some(ErrorCode::BeingCopied),
+            ),
+            (
+                _,
+                Activity::DetachingOverdue
+                | Activity::AwaitingCapacity
+                | Activity::Resizing
+                | Activity::Changing
+                | Activity::BackingUp,
+            ) => (format!("{} is being changed; try again when it is active", busy.name()), None),
+        };
+        Refusal { code, ..Refusal::conflict(why) }
+    }
+}
+
+impl Refusal {
+    /// Refuses a request that has to wait for the end of the migration of `urn`.
+    pub(crate) fn migrating(urn: &Urn) -> Refusal {
+        let why = format!("{urn} is being moved to another host; try again in a few minutes");
+        Refusal::conflict(why).with_code(ErrorCode::Migrating, [urn.clone()])
+    }
+
+    /// Refuses to restore a snapshot of a volume whose guest runs.
+    pub(crate) fn restore_under_guest(volume: &Urn, instance: &Urn) -> Refusal {
+        Refusal::conflict(format!(
+            "volume {} is used by instance {}, which is running; stop it first (rempart stop), because a guest cannot \
+             detect that its disk was restored",
+            volume.name(),
+            instance.name()
+        ))
+    }
+}

@@ -1,0 +1,86 @@
+//! The explanation of a resource, and the causes that all resources on hosts have in common.
+
+use rempart_api::fleet::HostState;
+use rempart_api::{Kind, Timestamp, Urn};
+
+use super::object::{Detail, Failure};
+use super::state::State;
+use super::state::queries::host_state;
+
+/// Next-step suffix for a host failure.
+pub(crate) const RETRY_SUFFIX: &str = " The operation is retried automatically.";
+
+/// An explanation, with a message for each audience.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// Stable identifier, as in SECA's `reason`.
+    pub reason: String,
+    /// For the tenant: nothing about hosts.
+    pub tenant: String,
+    /// For operators: the tenant's information plus the details.
+    pub operator: String,
+}
+
+impl Explanation {
+    pub(crate) fn new(reason: &str, tenant: impl Into<String>, operator: impl Into<String>) -> Explanation {
+        Explanation { reason: reason.to_owned(), tenant: tenant.into(), operator: operator.into() }
+    }
+}
+
+pub(crate) fn since(at: Option<Timestamp>) -> String {
+    at.map(|at| format!(" since {at}")).unwrap_or_default()
+}
+
+/// Explains a failure that a host reported.
+pub(crate) fn explain_failure(host: &str, failure: &Failure, suffix: &str) -> Explanation {
+    // Some host messages already mention the retry.
+    let mentions_retry = ["retrying.", "again."].iter().any(|end| failure.message.ends_with(end));
+    let suffix = if mentions_retry || failure.awaits_key() { "" } else { suffix };
+    Explanation::new(
+        &failure.reason,
+        format!("{}.{suffix}", failure.message.trim_end_matches('.')),
+        format!("on host {host}: {} {}", failure.message, failure.detail),
+    )
+}
+
+/// Explains a host problem for an object bound to that host.
+pub(crate) fn explain_host_problem(state: &State, host: &str) -> Option<Explanation> {
+    let object = state.get(&Urn::global(Kind::Host, host))?;
+    let Detail::Host(detail) = &object.detail else { return None };
+    match host_state(object, detail) {
+        HostState::Revoked => Some(Explanation::new(
+            "HostRevoked",
+            "The host of this resource was taken out of service. The state of its guests is unknown; they will not be \
+             restarted, and their public IPs are withdrawn. Contact your operator.",
+            format!("Host {host} was revoked; its agent is rejected until it enrols again."),
+        )),
+        HostState::Unreachable => {
+            let when = since(detail.since);
+            Some(Explanation::new(
+                "HostUnreachable",
+                format!(
+                    "The host of this resource has been unreachable{when}. Its guests may be running or down: the state shown \
+                     is the last one reported. Pending changes are applied when the host is back. If your service is down, \
+                     contact your operator."
+                ),
+                format!(
+                    "The agent of host {host} has been unreachable{when}; check the host, its network and rempart-agent."
+                ),
+            ))
+        }
+        HostState::NoHypervisor => {
+            let health = &detail.report.hypervisor;
+            let when = since(health.since);
+            Some(Explanation::new(
+                "HypervisorUnavailable",
+                format!(
+                    "The hypervisor on the host of this resource has not responded{when}. A running guest normally keeps \
+                     running, but this cannot be confirmed. Pending changes are applied when the hypervisor is back. If your \
+                     service is down, contact your operator."
+                ),
+                format!("libvirtd on host {host} has not responded{when}: {}", health.reason),
+            ))
+        }
+        HostState::Joining | HostState::Cordoned | HostState::Ready => None,
+    }
+}

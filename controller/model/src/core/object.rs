@@ -1,0 +1,463 @@
+//! A stored resource: the client's spec, the control plane's decisions, and the host's reports.
+
+mod backup;
+mod cpu;
+mod fence;
+mod hardware;
+pub(crate) mod instance;
+mod layout;
+mod migration;
+mod settings;
+mod snapshot;
+mod volume;
+mod work;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rempart_api::fleet::HostReport;
+use rempart_api::network::Cidr;
+use rempart_api::storage::BlobSpec;
+use rempart_api::{Status, StringMap, Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::command::OrphanAction;
+use super::command::network::{CheckResult, HostUplink};
+use super::spec::Spec;
+use super::transition::Overdue;
+pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
+pub use cpu::{CpuFeatures, CpuModel};
+pub use fence::{BlocklistEntry, Fence, FenceObstacle};
+pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
+pub use instance::{
+    DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
+    PendingChange, PendingDataVolume, PendingSize,
+};
+pub use layout::{Layout, ReadError};
+pub use migration::{
+    AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
+    MigrationMember, MigrationTraits, Preflight,
+};
+pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
+pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
+pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
+pub use work::{Failure, HostAssignment, ObservedState, Placement};
+
+/// One incarnation of a resource. Also its row in Postgres (`resource.body`), so changes must be backward compatible.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Object {
+    /// Version of this layout.
+    pub schema: Layout,
+    /// Name.
+    pub urn: Urn,
+    /// Unique id; a reused name gets a new one.
+    pub uid: Uuid,
+    /// Client's labels.
+    #[serde(skip_serializing_if = "SparseMap::are_none", default)]
+    pub labels: SparseMap,
+    /// Client's annotations.
+    #[serde(skip_serializing_if = "SparseMap::are_none", default)]
+    pub annotations: SparseMap,
+    /// Extensions the operator accepts.
+    #[serde(skip_serializing_if = "SparseMap::are_none", default)]
+    pub extensions: SparseMap,
+    /// Time at which the first PUT was accepted.
+    pub created_at: Timestamp,
+    /// Time at which the last request was accepted.
+    pub modified_at: Timestamp,
+    /// Time at which deletion was requested.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub deleted_at: Option<Timestamp>,
+    /// Generation: raised by accepted requests only.
+    pub resource_version: u64,
+    /// Log index of the last change of any sort.
+    pub changed_index: u64,
+    /// The client's desired state.
+    pub spec: Spec,
+    /// State and its history.
+    pub status: Status,
+    /// Kind-specific internal state.
+    #[serde(skip_serializing_if = "Detail::is_none", default)]
+    pub detail: Detail,
+    /// Record of a missed step deadline. Use [`super::transition::overdue`] to check whether it still applies.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub overdue: Option<Box<Overdue>>,
+    /// The resource that it was created for, from cluster version 4 on. From version 5 on, it follows the annotation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub owner: Option<Box<Owner>>,
+}
+
+/// The resource that another one was created for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Owner {
+    /// URN of the owner, which need not exist unless it manages the part.
+    pub urn: Urn,
+    /// The owner is a composite resource, and only its reconciler changes the part.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub manages: bool,
+    /// Uid of the owner; nil while the part waits for its owner to be created. `None` if the part is managed, or was recorded before
+    /// cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub uid: Option<Uuid>,
+}
+
+/// A client's labels, annotations or extensions. Most objects have none, so the empty map costs only a pointer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(from = "StringMap")]
+pub struct SparseMap(Option<Box<StringMap>>);
+
+impl SparseMap {
+    fn are_none(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+impl From<StringMap> for SparseMap {
+    fn from(texts: StringMap) -> SparseMap {
+        SparseMap((!texts.is_empty()).then(|| Box::new(texts)))
+    }
+}
+
+impl std::ops::Deref for SparseMap {
+    type Target = StringMap;
+
+    fn deref(&self) -> &StringMap {
+        static NONE: StringMap = StringMap::new();
+        self.0.as_deref().unwrap_or(&NONE)
+    }
+}
+
+impl Object {
+    /// Counts a request accepted at `now`. SECA requires `lastModifiedAt` to change with every request, so it runs ahead of the
+    /// clock if several arrive within a millisecond.
+    pub(crate) fn count_request(&mut self, now: Timestamp) {
+        if self.resource_version > 0 {
+            let next = Timestamp::from_unix_ms(self.modified_at.unix_ms() + 1);
+            self.modified_at = now.max(next);
+        }
+        self.resource_version += 1;
+    }
+
+    /// Deletion was requested.
+    pub fn is_deleting(&self) -> bool {
+        self.deleted_at.is_some()
+    }
+
+    /// Returns the object's host assignment; `None` for kinds that involve no host.
+    pub fn work(&self) -> Option<&HostAssignment> {
+        match &self.detail {
+            Detail::Instance(instance) => Some(&instance.work),
+            Detail::Volume(volume) => Some(&volume.work),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn work_mut(&mut self) -> Option<&mut HostAssignment> {
+        match &mut self.detail {
+            Detail::Instance(instance) => Some(&mut instance.work),
+            Detail::Volume(volume) => Some(&mut volume.work),
+            _ => None,
+        }
+    }
+
+    /// Returns a value that changes whenever the host's work for this object does; `None` if the object is not placed.
+    pub(crate) fn task(&self) -> Option<(&Placement, u64, u64, bool)> {
+        let power = match &self.detail {
+            Detail::Instance(instance) => instance.power.generation,
+            _ => 0,
+        };
+        Some((self.placement()?, self.host_generation(), power, self.is_deleting()))
+    }
+
+    /// Returns the object's placement, if any.
+    pub fn placement(&self) -> Option<&Placement> {
+        self.work()?.placement()
+    }
+
+    /// Returns the generation of the host's desired state; 0 for kinds that involve no host.
+    pub fn host_generation(&self) -> u64 {
+        self.work().map_or(0, HostAssignment::generation)
+    }
+
+    /// Returns the disks that await hot-unplug.
+    pub(crate) fn detaching_disks(&self) -> &[DetachingDisk] {
+        match &self.detail {
+            Detail::Instance(instance) => &instance.leaving,
+            _ => &[],
+        }
+    }
+
+    fn pending_change(&self) -> Option<&PendingChange> {
+        match &self.detail {
+            Detail::Instance(instance) => instance.pending.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Returns the volumes that this instance gets once its guest has stopped, the boot volume first.
+    pub(crate) fn pending_volumes(&self) -> impl Iterator<Item = &Urn> {
+        self.pending_change()
+            .into_iter()
+            .flat_map(|change| &change.boot_volume)
+            .flat_map(PendingBootVolume::volumes)
+    }
+
+    pub(crate) fn is_being_resized(&self) -> bool {
+        self.pending_change().is_some_and(|change| change.size.is_some())
+    }
+
+    /// Returns the volumes of a snapshot, or those whose snapshot a backup is being made from.
+    pub(crate) fn snapshot_volumes(&self) -> &[SnapshotVolume] {
+        match &self.detail {
+            Detail::Snapshot(snapshot) => &snapshot.volumes,
+            Detail::Backup(backup) => &backup.kept,
+            _ => &[],
+        }
+    }
+
+    /// Whether it is a snapshot that its host takes or restores, or a backup that is not stored yet.
+    pub(crate) fn is_copy_in_flight(&self) -> bool {
+        match &self.detail {
+            Detail::Snapshot(snapshot) => !snapshot.is_taken() || snapshot.restore.is_some(),
+            Detail::Backup(backup) => !backup.is_stored(),
+            _ => false,
+        }
+    }
+
+    /// Whether something of it is, or may be, in a backup target.
+    pub(crate) fn is_in_target(&self) -> bool {
+        matches!(&self.detail, Detail::Backup(backup) if !backup.removed)
+    }
+
+    /// Returns whether this is an instance whose attached `volume` is still on another host.
+    pub(crate) fn awaits_volume(&self, volume: Uuid) -> bool {
+        matches!(&self.detail, Detail::Instance(instance) if instance.awaited_volumes().contains(&volume))
+    }
+
+    /// Returns whether a hot-unplug of `volume` was requested and has not completed.
+    pub(crate) fn is_letting_go(&self, volume: &Urn) -> bool {
+        self.detaching_disks().iter().any(|disk| disk.volume == *volume)
+    }
+}
+
+/// Kind-specific internal state, stored in addition to spec and status.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub enum Detail {
+    /// Nothing.
+    #[default]
+    None,
+    /// Detail of an instance.
+    Instance(Box<InstanceDetail>),
+    /// Detail of a volume.
+    Volume(Box<VolumeDetail>),
+    /// Detail of an image.
+    Image(Box<ImageDetail>),
+    /// Detail of a host.
+    Host(Box<HostDetail>),
+    /// Detail of a network or subnet for which the server allocated a block.
+    Blocks(Box<BlocksDetail>),
+    /// Detail of a NIC.
+    Nic(Box<NicDetail>),
+    /// Detail of a public IP.
+    PublicIp(Box<PublicIpDetail>),
+    /// Detail of a snapshot.
+    Snapshot(Box<SnapshotDetail>),
+    /// Detail of a backup.
+    Backup(Box<BackupDetail>),
+    /// Detail of a backup target or bucket.
+    BackupTarget(Box<TargetDetail>),
+    /// Detail of a migration.
+    Migration(Box<MigrationDetail>),
+    /// Detail of a backup schedule whose retention has been shortened.
+    BackupSchedule(ScheduleDetail),
+}
+
+impl Detail {
+    fn is_none(&self) -> bool {
+        matches!(self, Detail::None)
+    }
+}
+
+/// Internal state of an image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct ImageDetail {
+    /// The image's own copy of the source volume's content. `None` means a blank disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub content: Option<Arc<BlobSpec>>,
+    /// Disk size of the source in GB.
+    #[serde(rename = "sizeGB")]
+    pub size_gb: u32,
+    /// Uid of the source volume while its copy is pending, or if it was lost first. `None` once the image is complete.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub source: Option<Uuid>,
+}
+
+/// The resolved CIDR blocks of a network or subnet. Not stored if the spec fully determines them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct BlocksDetail {
+    /// Main block.
+    pub cidr: Cidr,
+    /// A network's additional blocks, in spec order.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub additional: Vec<Cidr>,
+    /// A network's VXLAN identifier, which never changes. `None` before cluster version 3.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub vni: Option<u32>,
+}
+
+/// Internal state of a NIC.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NicDetail {
+    /// The subnet that it was created in, even if its reference would now resolve differently.
+    pub subnet: Urn,
+    /// The assigned addresses; requested ones are in spec order.
+    pub addresses: Vec<IpAddr>,
+    /// The MAC address, which never changes.
+    pub mac: Mac,
+    /// The tenant chose the MAC address. It is then unique in its network only.
+    #[serde(rename = "macRequested", skip_serializing_if = "std::ops::Not::not", default)]
+    pub mac_requested: bool,
+}
+
+impl NicDetail {
+    /// Returns the addresses that the guest gets by DHCP: the first IPv4 address and all IPv6 addresses.
+    pub(crate) fn dhcp_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let ipv4 = self.addresses.iter().find(|address| address.is_ipv4());
+        ipv4.into_iter().chain(self.addresses.iter().filter(|address| address.is_ipv6())).copied()
+    }
+}
+
+/// A MAC address: `02:00:5e:00:53:01`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mac(pub(crate) u64);
+
+impl std::fmt::Display for Mac {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let [_, _, a, b, c, d, e, g] = self.0.to_be_bytes();
+        write!(f, "{a:02x}:{b:02x}:{c:02x}:{d:02x}:{e:02x}:{g:02x}")
+    }
+}
+
+impl Serialize for Mac {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Mac {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Mac, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let number = u64::from_str_radix(&text.replace(':', ""), 16).map(Mac);
+        number.ok().filter(|mac| mac.to_string() == text).ok_or_else(|| {
+            serde::de::Error::custom(format!("{text:?} is not a MAC address such as 02:00:5e:00:53:01"))
+        })
+    }
+}
+
+/// Internal state of a public IP.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PublicIpDetail {
+    /// The address, from one of the operator's pools.
+    pub address: IpAddr,
+}
+
+/// Internal state of a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct HostDetail {
+    /// The host's latest self-report.
+    pub report: HostReport,
+    /// Whether the agent is in contact with the leader.
+    pub reachable: bool,
+    /// Time at which `reachable` last changed; `None` if the host was never seen.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub since: Option<Timestamp>,
+    /// Time at which the self-report last changed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub reported_at: Option<Timestamp>,
+    /// The key that the host's certificates must have; `None` until it has enrolled.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub identity: Option<HostCredential>,
+    /// Pending operator orders for orphans on this host.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub orders: BTreeMap<Uuid, OrphanAction>,
+    /// Addresses that it uses on the provider network. Empty before cluster version 4.
+    #[serde(skip_serializing_if = "HostAddresses::is_empty", default)]
+    pub addresses: HostAddresses,
+    /// Set from a drain request until the host is uncordoned.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub drain: Option<Box<DrainDetail>>,
+    /// Set from the start of a failover until the host is back and has no stale guests.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub fence: Option<Box<Fence>>,
+    /// The reason why the fencing of this outage makes no progress.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub fence_obstacle: Option<FenceObstacle>,
+    /// Present if the spec has a BMC.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bmc: Option<rempart_api::failover::BmcStatus>,
+    /// The facts for migrations that its agent last reported.
+    #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
+    pub traits: MigrationTraits,
+    /// The facts about its own network that its agent last reported.
+    #[serde(skip_serializing_if = "HostUplink::is_empty", default)]
+    pub uplink: HostUplink,
+    /// The host's result in the last network check that it took part in.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub network_check: Option<CheckResult>,
+}
+
+/// A host's addresses on the provider network, as last reported.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct HostAddresses {
+    /// The host's own addresses.
+    pub own: BTreeSet<IpAddr>,
+    /// Gateways, resolvers, and network and broadcast addresses.
+    pub reserved: BTreeSet<IpAddr>,
+    /// Public addresses that it answers for, each with the tenant that held it at the first report; empty if none did.
+    pub public: BTreeMap<IpAddr, String>,
+}
+
+impl HostAddresses {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl HostDetail {
+    /// Returns whether the host has ever connected.
+    pub fn was_seen(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Returns whether an operator revoked the host's identity.
+    pub fn is_revoked(&self) -> bool {
+        self.identity.as_ref().is_some_and(|identity| identity.revoked_at.is_some())
+    }
+}
+
+/// A host's credential: the holder of this key is authenticated as the host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HostCredential {
+    /// SHA-256 of its public key (SPKI, DER), 64 lower-case hexadecimal digits.
+    pub key_sha256: String,
+    /// Time of enrolment.
+    pub enrolled_at: Timestamp,
+    /// Time of revocation.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub revoked_at: Option<Timestamp>,
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,245 @@
+//! Internal state of backups.
+
+use std::sync::Arc;
+
+use rempart_api::backup::BackedUpInstance;
+use rempart_api::storage::{BlockStorageSpec, BootMode};
+use rempart_api::{Kind, Reference, Timestamp, Urn};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{CustomerKey, Failure, InstanceSettings, Object, SnapshotVolume, VolumeDetail};
+use crate::core::state::Name;
+
+/// Internal state of a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupDetail {
+    /// The source volumes, while their host keeps a snapshot of them for this backup.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub kept: Vec<SnapshotVolume>,
+    /// The only volume, or the boot volume.
+    #[serde(flatten)]
+    pub first: BackupDisk,
+    /// The data volumes of an instance.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub others: Vec<BackupDisk>,
+    /// The source instance, for an instance backup.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub instance: Option<BackedUpInstance>,
+    /// Name of the target.
+    pub target: Name,
+    /// The tenant's own bucket, if that is the target.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub bucket: Option<Urn>,
+    /// The point in time that the backup captures; `None` until the snapshot exists.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub taken_at: Option<Timestamp>,
+    /// Bytes that the backup added to the target, plus those of removed predecessors. `None` until it is completely stored.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub stored_bytes: Option<u64>,
+    /// Time of the last successful verification.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub verified_at: Option<Timestamp>,
+    /// The last verification found parts missing or damaged.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub broken: bool,
+    /// The backup is completely removed from the target.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub removed: bool,
+    /// The reason that the host's current task failed.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failure: Option<Failure>,
+    /// The generation that is being written, or that is stored. None before the snapshot exists, and in format 1.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub generation: Option<BackupGeneration>,
+    /// Earlier generations, whose files are garbage.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub abandoned: Vec<BackupGeneration>,
+    /// The oldest time at which an inherited chunk was last read, if the last verification read only the backup's own chunks.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub oldest_read_at: Option<Timestamp>,
+    /// The next verification must read every chunk.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub needs_scrub: bool,
+    /// The further settings of `instance`. None before cluster version 4.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub settings: Option<Arc<InstanceSettings>>,
+    /// Uid of the schedule that created it. None before cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub schedule_uid: Option<Uuid>,
+    /// Uid of `instance`. None before cluster version 5.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub instance_uid: Option<Uuid>,
+}
+
+/// One attempt to store a backup in format 2. It names the attempt's files, and is never used again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupGeneration {
+    /// The cluster's clock at its start.
+    pub started_at: Timestamp,
+    /// Uid of the backup that it was started for.
+    pub backup: Uuid,
+}
+
+impl BackupGeneration {
+    /// Returns the generation that replaces this one.
+    pub(crate) fn next(self, now: Timestamp) -> BackupGeneration {
+        BackupGeneration {
+            started_at: now.max(Timestamp::from_unix_ms(self.started_at.unix_ms() + 1)),
+            ..self
+        }
+    }
+}
+
+/// Internal state of a backup schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScheduleDetail {
+    /// Time of the last PUT that may have released backups. The grace period of all earlier backups counts from here.
+    pub shortened_at: Timestamp,
+}
+
+/// The health of a backup target or bucket since it was last saved.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TargetDetail {
+    /// A host has probed it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub probed: bool,
+    /// The cause of the last probe's failure.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failure: Option<Failure>,
+    /// Number of backups in it that belong to no known workspace or volume; none until it is scanned after a restore.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub unlisted: Option<u32>,
+}
+
+/// A volume in a backup. Each has a repository of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupDisk {
+    /// The source volume, which may have been deleted since.
+    pub volume: Urn,
+    /// Uid of the source volume.
+    pub volume_uid: Uuid,
+    /// Size of the volume at the time, in GB (GiB).
+    #[serde(rename = "sizeGB")]
+    pub size_gb: u32,
+    /// The volume's storage SKU, for volumes restored from this backup.
+    pub sku: Reference,
+    /// The boot mode, if an image specified one.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub boot: Option<BootMode>,
+    /// Set if the tenant holds the key, which also applies to this backup.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<Box<CustomerKey>>,
+    /// Uid of the backup whose chunks it reuses.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub base: Option<Uuid>,
+}
+
+impl BackupDisk {
+    pub(crate) fn of(volume: &Object, spec: &BlockStorageSpec, detail: &VolumeDetail) -> BackupDisk {
+        BackupDisk {
+            volume: volume.urn.clone(),
+            volume_uid: volume.uid,
+            size_gb: spec.size_gb,
+            sku: spec.sku_ref.clone(),
+            boot: detail.boot,
+            customer_key: detail.customer_key.clone(),
+            base: None,
+        }
+    }
+}
+
+impl BackupDetail {
+    /// Creates the detail of a backup of one volume on which no work has been done.
+    pub(crate) fn new(first: BackupDisk, target: Name, bucket: Option<Urn>) -> BackupDetail {
+        BackupDetail {
+            kept: Vec::new(),
+            first,
+            others: Vec::new(),
+            instance: None,
+            target,
+            bucket,
+            taken_at: None,
+            stored_bytes: None,
+            verified_at: None,
+            broken: false,
+            removed: false,
+            failure: None,
+            generation: None,
+            abandoned: Vec::new(),
+            oldest_read_at: None,
+            needs_scrub: false,
+            settings: None,
+            schedule_uid: None,
+            instance_uid: None,
+        }
+    }
+
+    /// Returns its generation if it is stored in format 2.
+    pub fn stored_generation(&self) -> Option<BackupGeneration> {
+        self.generation.filter(|_| self.is_stored())
+    }
+
+    /// Returns the time since which every chunk has been read.
+    pub(crate) fn oldest_read(&self) -> Option<Timestamp> {
+        self.oldest_read_at.or(self.verified_at)
+    }
+
+    pub(crate) fn disks_mut(&mut self) -> impl Iterator<Item = &mut BackupDisk> {
+        std::iter::once(&mut self.first).chain(&mut self.others)
+    }
+
+    /// Returns all volumes, in their instance's order.
+    pub fn disks(&self) -> impl Iterator<Item = &BackupDisk> + Clone {
+        std::iter::once(&self.first).chain(&self.others)
+    }
+
+    /// Returns the disk that [`RestoredFrom::volume`] names.
+    pub fn disk(&self, volume: Option<Uuid>) -> &BackupDisk {
+        self.others.iter().find(|disk| Some(disk.volume_uid) == volume).unwrap_or(&self.first)
+    }
+
+    /// Returns whether the backup contains `volume`.
+    pub fn contains_volume(&self, volume: Uuid) -> bool {
+        self.disks().any(|disk| disk.volume_uid == volume)
+    }
+
+    /// Returns the URN of the backup's bucket or target.
+    pub fn target_urn(&self) -> Urn {
+        self.bucket.clone().unwrap_or_else(|| Urn::global(Kind::BackupTarget, &self.target))
+    }
+
+    /// Returns the total size of the volumes in GB (GiB).
+    pub(crate) fn size_gb(&self) -> u64 {
+        self.disks().map(|disk| u64::from(disk.size_gb)).sum()
+    }
+
+    /// Whether it was whole when it was last read.
+    pub(crate) fn is_verified(&self) -> bool {
+        self.verified_at.is_some() && !self.broken
+    }
+
+    /// Whether all of it is in the target.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.stored_bytes.is_some()
+    }
+}
+
+/// The backup that a volume starts from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoredFrom {
+    /// Uid of the backup.
+    pub backup: Uuid,
+    /// The volume within the backup; the first if `None`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub volume: Option<Uuid>,
+    /// GB (GiB) that are to be read.
+    #[serde(rename = "sizeGB")]
+    pub size_gb: u32,
+}

@@ -1,0 +1,145 @@
+//! Internal state of volumes (block storages).
+
+use std::sync::Arc;
+
+use rempart_api::Timestamp;
+use rempart_api::fleet::VolumePool;
+use rempart_api::storage::{BlobSpec, BlockStorageSpec, BootMode};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{CopiedFrom, Detail, Failure, HostAssignment, Object, RestoredFrom};
+
+/// Internal state of a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeDetail {
+    /// The initial content, from an image or an upload. `None` means blank.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub content: Option<Arc<BlobSpec>>,
+    /// Firmware the content boots with, from its image.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub boot: Option<BootMode>,
+    /// Host assignment and progress. The volume is bound with the first instance that uses it.
+    #[serde(flatten)]
+    pub work: HostAssignment,
+    /// Actual size in GB (GiB) while the volume is growing; `None` once it has the requested size.
+    #[serde(rename = "realisedSizeGB", skip_serializing_if = "Option::is_none", default)]
+    pub realised_size_gb: Option<u32>,
+    /// The image that its host is copying it to.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub capture: Option<Box<ImageCapture>>,
+    /// Whether the data is encrypted.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub encrypted: bool,
+    /// Set if the tenant holds the key. Otherwise the key is derived from the root key and the volume's uid.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub customer_key: Option<Box<CustomerKey>>,
+    /// Whether its host last reported that it lacks the tenant's key.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub locked: bool,
+    /// The volume was lost with its host, or missing there after a restore of the cluster. The host is not asked to recreate it.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub gone: bool,
+    /// Space in GB (GiB) that its snapshots may grow to.
+    #[serde(rename = "snapshotsGB", skip_serializing_if = "has_no_snapshots", default)]
+    pub snapshots_gb: u32,
+    /// The snapshot that it was cloned from.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub copied_from: Option<CopiedFrom>,
+    /// Backup-related state.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub backups: Option<Box<VolumeBackups>>,
+    /// The volume's storage pool; `None` for the host's local disk.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub pool: Option<Box<VolumePool>>,
+    /// Set if `content` is a LUKS container. Both are dropped once the host has created the volume.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub encrypted_upload: Option<Box<EncryptedUpload>>,
+}
+
+/// A file that was uploaded to an encrypted volume and is stored in a LUKS container.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct EncryptedUpload {
+    /// The uid of the volume, from which the container's key is derived.
+    pub volume: Uuid,
+    /// The file in the container.
+    pub plaintext: BlobSpec,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref)] // serde asks for it
+fn has_no_snapshots(size_gb: &u32) -> bool {
+    *size_gb == 0
+}
+
+impl VolumeDetail {
+    /// Records the volume's storage pool after a move. A file that enters or leaves a pool has no backing image.
+    pub(crate) fn move_to_pool(&mut self, pool: Option<VolumePool>) {
+        if self.pool.is_some() != pool.is_some() {
+            self.content = None;
+        }
+        self.pool = pool.map(Box::new);
+    }
+
+    /// Returns the space in MiB that the volume and its snapshots may grow to.
+    pub(crate) fn reserved_mib(&self, spec: &BlockStorageSpec) -> u64 {
+        (u64::from(spec.size_gb) + u64::from(self.snapshots_gb)) << 10
+    }
+
+    /// Returns whether the host may still need to read the volume's source. A failed attempt also produces a report.
+    pub fn may_need_source(&self) -> bool {
+        !self.work.is_provisioned() || self.work.observed().failure.is_some()
+    }
+
+    /// Returns the backup that the volume was restored from.
+    pub fn restored_from(&self) -> Option<RestoredFrom> {
+        self.backups.as_ref()?.restored_from
+    }
+
+    /// Returns the point in time of the newest verified backup.
+    pub fn backed_up_at(&self) -> Option<Timestamp> {
+        self.backups.as_ref()?.backed_up_at
+    }
+}
+
+/// Backup-related state of a volume. Boxed, because most volumes have none.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeBackups {
+    /// The backup that it started from.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub restored_from: Option<RestoredFrom>,
+    /// The point in time of the newest verified backup.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub backed_up_at: Option<Timestamp>,
+}
+
+/// The stored values derived from a tenant-held key: enough to recognise the key and to make backups, but not to decrypt any data.
+/// Empty until the key is first supplied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CustomerKey {
+    /// The public key of the volume's backups.
+    pub recipient: String,
+    /// The sealed secret from which chunk names are derived.
+    pub secret: String,
+}
+
+/// A pending copy of a volume to an image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ImageCapture {
+    /// Uid of the image.
+    pub image: Uuid,
+    /// The reason that the copy is failing, if it is.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub failure: Option<Failure>,
+}
+
+impl Object {
+    /// Returns the storage pool of a pooled volume.
+    pub fn pool(&self) -> Option<&VolumePool> {
+        if let Detail::Volume(detail) = &self.detail { detail.pool.as_deref() } else { None }
+    }
+}

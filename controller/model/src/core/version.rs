@@ -1,0 +1,328 @@
+//! The replicated cluster version, which gates the entries and semantics that may be written to the log.
+//!
+//! ```text
+//!   program N:     reads 1 to N; writes the features of N once State is at N
+//!   State:         moves to N once every controller has reported that it reads N (`Command::Upgrade`)
+//! ```
+//!
+//! The version rises by one at a time and never falls: data written at a version stays in logs, rows and snapshots permanently, and
+//! a program that does not know the version halts there.
+//!
+//! Every release runs clusters of every earlier version, so data from any release opens and is upgraded step by step: a controller
+//! that was off for years, or an old backup, needs no intermediate release. This costs little, because version checks must stay in
+//! the code anyway: replay applies old entries with their original semantics.
+//!
+//! Running controllers of two releases side by side also requires compatible calls between them. That is supported and tested for
+//! consecutive releases (`docs/operating/cluster.md`).
+//!
+//! | version | adds |
+//! |---|---|
+//! | 1 | everything that predates versioning |
+//! | 2 | `Command::Digest`: replicas compare their state; `Command::Compare`, `Command::Resume`: a restored cluster is compared with its hosts; `Command::Put` of the region: its zones change; start times of host failures |
+//! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
+//! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
+//! | 5 | not released yet: every constant below that is 5 |
+//!
+//! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, and 4 in `d22dd728`. Their entries and meanings are frozen.
+
+use rempart_api::ErrorCode;
+use serde::{Deserialize, Serialize};
+
+use super::command::{BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport};
+use super::refusal::Refusal;
+use super::spec::Spec;
+use super::state::State;
+
+/// A cluster version. Defaults to the first if absent from stored data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct ClusterVersion(pub u32);
+
+impl ClusterVersion {
+    /// The version of clusters that predate versioning.
+    pub const FIRST: ClusterVersion = ClusterVersion(1);
+    /// The oldest version that this program can run. Always the first, so that stored data of every release opens.
+    pub const OLDEST: ClusterVersion = Self::FIRST;
+    /// The newest version that this program knows.
+    pub const NEWEST: ClusterVersion = ClusterVersion(5);
+
+    /// The first version that records when a host's failure began.
+    pub(crate) const WITH_FAILURE_TIMES: ClusterVersion = ClusterVersion(2);
+
+    /// The first version that records hosts' disk usage and the last desired state of orphans.
+    pub const WITH_DISK_USAGE: ClusterVersion = ClusterVersion(3);
+
+    /// The first version at which networks carry packets.
+    pub const WITH_NETWORKS: ClusterVersion = ClusterVersion(3);
+
+    /// The first version with [`Command::Instance`].
+    pub const WITH_INSTANCE_ACTIONS: ClusterVersion = ClusterVersion(3);
+
+    /// The first version at which guests get, and can upgrade to, the newest hardware that their zone's hosts support.
+    pub const WITH_GUEST_HARDWARE: ClusterVersion = ClusterVersion(3);
+
+    /// The first version that accepts subjects as long as OpenID Connect allows.
+    pub(crate) const WITH_LONG_SUBJECTS: ClusterVersion = ClusterVersion(3);
+
+    /// The first version with [`Command::Create`].
+    pub const WITH_CREATE: ClusterVersion = ClusterVersion(3);
+
+    /// The first version with hot-unplug of volumes.
+    pub const WITH_HOT_UNPLUG: ClusterVersion = ClusterVersion(3);
+
+    /// The first version with snapshots and backups.
+    pub const WITH_SNAPSHOTS: ClusterVersion = ClusterVersion(3);
+
+    /// The first at which backups are stored in format 2, and their targets are probed.
+    pub const WITH_BACKUP_GENERATIONS: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which volumes can be encrypted.
+    pub const WITH_ENCRYPTION: ClusterVersion = ClusterVersion(3);
+
+    /// The first at which a storage SKU can limit its volumes.
+    pub(crate) const WITH_VOLUME_LIMITS: ClusterVersion = ClusterVersion(3);
+
+    /// The first version with storage pools.
+    pub(crate) const WITH_POOLS: ClusterVersion = ClusterVersion(3);
+
+    /// The first version at which controllers accept browser sessions.
+    pub const WITH_SESSIONS: ClusterVersion = ClusterVersion(3);
+
+    /// The first at which a new volume, NIC or instance can take over the identity of an exported one.
+    pub const WITH_GUEST_IDENTITY: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which an upload to an encrypted volume is stored encrypted.
+    pub const WITH_ENCRYPTED_UPLOADS: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which restoring a snapshot checks the attachments of its volumes and restores the instance-id.
+    pub(crate) const WITH_CHECKED_RESTORES: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which a subnet's router address is assigned automatically only when no other is free.
+    pub(crate) const WITH_ROUTER_ADDRESS_LAST: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which the addresses that a running guest has leased cannot change.
+    pub(crate) const WITH_STABLE_LEASES: ClusterVersion = ClusterVersion(4);
+
+    /// The first that records default SKUs.
+    pub(crate) const WITH_DEFAULT_SKUS: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which hosts report their addresses on the provider network, and address pools skip them.
+    pub const WITH_HOST_ADDRESSES: ClusterVersion = ClusterVersion(4);
+
+    /// The failures that `apply` itself stores have their current wording. The text is part of the digest.
+    pub const WITH_REWORDED_FAILURES: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which a host's reboot is recorded in the history of its instances.
+    pub(crate) const WITH_REBOOT_HISTORY: ClusterVersion = ClusterVersion(4);
+
+    /// The first with [`Command::Batch`], owners, deletion protection, and the settings of an instance in its backups.
+    pub const WITH_WORKFLOWS: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which backup schedules have a time of day and calendar retention.
+    pub(crate) const WITH_CALENDAR_SCHEDULES: ClusterVersion = ClusterVersion(4);
+
+    /// The first with migrations and drains.
+    pub const WITH_MIGRATIONS: ClusterVersion = ClusterVersion(4);
+
+    /// The first with fences, and the failover priority of instances.
+    pub const WITH_FAILOVER: ClusterVersion = ClusterVersion(4);
+
+    /// The first at which a refused adoption gives the host's reason for withholding the orphan.
+    pub(crate) const WITH_WITHHELD_ORPHANS: ClusterVersion = ClusterVersion(5);
+
+    /// The first with preflight checks, locked volumes, and migrations that time out or await the restart of their guest.
+    pub const WITH_SAFE_DRAINS: ClusterVersion = ClusterVersion(5);
+
+    /// The first that records why an unreachable host is not fenced.
+    pub const WITH_FENCE_OBSTACLES: ClusterVersion = ClusterVersion(5);
+
+    /// The first that extends a fence to the addresses that its host reports later.
+    pub const WITH_GROWING_FENCES: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which a recovered volume can return to its old file, and a quarantined copy blocks no recovery.
+    pub const WITH_RECOVERY_UNDO: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which an unchanged password requests a new check of a failing BMC.
+    pub const WITH_BMC_RETRIES: ClusterVersion = ClusterVersion(5);
+
+    /// The first that records the uid of a part's owner, and of a backup's schedule and instance.
+    pub const WITH_OWNER_UIDS: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which the backups that a shorter retention releases stay for a grace period.
+    pub const WITH_RETENTION_GRACE: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which a PUT can keep the settings that it omits.
+    pub const WITH_KEPT_SETTINGS: ClusterVersion = ClusterVersion(rempart_api::settings::SINCE);
+
+    /// The first in which a protected instance keeps its boot volume, whatever the requests.
+    pub const WITH_PROTECTED_BOOT_VOLUMES: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which a volume can be deleted as soon as its backup is stored.
+    pub const WITH_DELETION_AFTER_BACKUP: ClusterVersion = ClusterVersion(5);
+
+    /// The first in which a backup saves the extensions and disk buses of its instance.
+    pub const WITH_SAVED_EXTENSIONS: ClusterVersion = ClusterVersion(5);
+
+    /// The first with [`BatchStep::RollBack`].
+    pub const WITH_RESTORES_IN_PLACE: ClusterVersion = ClusterVersion(5);
+
+    /// The first version with `Command::Network`: the network policy, and the servers' reports for it.
+    pub const WITH_NETWORK_POLICY: ClusterVersion = ClusterVersion(5);
+
+    /// The first version that refuses the overlaps in which an accepted request could be lost.
+    pub const WITH_CORRECTED_CONFLICTS: ClusterVersion = ClusterVersion(5);
+
+    /// Returns the next version.
+    #[must_use]
+    pub const fn next(self) -> ClusterVersion {
+        ClusterVersion(self.0 + 1)
+    }
+
+    pub(crate) fn is_first(&self) -> bool {
+        *self == Self::FIRST
+    }
+
+    /// Checks that this program can take part in a cluster of this version.
+    ///
+    /// # Errors
+    /// A message with the reason and the remedy.
+    pub fn check_known(self) -> Result<(), String> {
+        if self > Self::NEWEST {
+            return Err(format!(
+                "the cluster is at version {self}, but this release supports versions {} to {}; install the release that the \
+                 other controllers run",
+                Self::OLDEST,
+                Self::NEWEST
+            ));
+        }
+        if self < Self::OLDEST {
+            return Err(format!(
+                "the cluster version {self} is invalid: the lowest version that any release writes is {}; restore a backup",
+                Self::OLDEST
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Default for ClusterVersion {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
+impl std::fmt::Display for ClusterVersion {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(to)
+    }
+}
+
+impl Command {
+    /// Returns the first cluster version at which this command may be written. Commands that predate versioning are always allowed.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        // Exhaustive, so that a new command does not compile without its version.
+        match self {
+            Self::Put(put) => put.spec.since(),
+            Self::Create(put) => put.spec.since().max(ClusterVersion::WITH_CREATE),
+            Self::Batch(batch) => {
+                let since = |step: &BatchStep| match step {
+                    BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
+                    other => other.put().map(|put| put.spec.since()),
+                };
+                batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
+            }
+            Self::Migration(command) => command.since(),
+            Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
+            Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
+            Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {
+                ClusterVersion::WITH_SAFE_DRAINS
+            }
+            Self::Failover(command) if matches!(command.step, FailoverStep::Obstructed(..)) => {
+                ClusterVersion::WITH_FENCE_OBSTACLES
+            }
+            Self::Failover(_)
+            | Self::Host(HostCommand {
+                action: HostAction::Fence | HostAction::PowerOff | HostAction::Recover,
+                ..
+            }) => ClusterVersion::WITH_FAILOVER,
+            Self::HostSeen(seen) if seen.report.system_uuid.is_some() => ClusterVersion::WITH_FAILOVER,
+            Self::HostSeen(seen) if seen.report.migration.is_some() => ClusterVersion::WITH_MIGRATIONS,
+            Self::Compare(compare) if compare.things.iter().any(|item| item.moved.is_some()) => {
+                ClusterVersion::WITH_MIGRATIONS
+            }
+            Self::Digest(_) | Self::Compare(_) | Self::Resume(_) => ClusterVersion(2),
+            Self::Adopt(_) => ClusterVersion(3),
+            Self::Backup(backup) if !backup.event.is_of_format_1() => ClusterVersion::WITH_BACKUP_GENERATIONS,
+            Self::Revert(_) | Self::Backup(_) => ClusterVersion::WITH_SNAPSHOTS,
+            Self::HostSeen(seen) if seen.report.disk.is_some() => ClusterVersion::WITH_DISK_USAGE,
+            Self::HostSeen(seen) if seen.report.leftovers.iter().any(|left| left.last_desired.is_some()) => {
+                ClusterVersion(3)
+            }
+            Self::HostSeen(seen) if !seen.report.pools.is_empty() => ClusterVersion::WITH_POOLS,
+            Self::HostSeen(seen) if seen.report.network.is_some() => ClusterVersion::WITH_NETWORKS,
+            Self::HostSeen(seen) if seen.report.virtualization.guest_hardware.is_some() => {
+                ClusterVersion::WITH_GUEST_HARDWARE
+            }
+            Self::Fill(fill) if fill.encrypted.is_some() => ClusterVersion::WITH_ENCRYPTED_UPLOADS,
+            Self::Network(_) => ClusterVersion::WITH_NETWORK_POLICY,
+            Self::HostAddresses(_) => ClusterVersion::WITH_HOST_ADDRESSES,
+            Self::Unlock(_) => ClusterVersion::WITH_ENCRYPTION,
+            Self::Instance(_) => ClusterVersion::WITH_INSTANCE_ACTIONS,
+            Self::Report(report) if report.objects.iter().any(ObjectReport::has_disk_fields) => {
+                ClusterVersion::WITH_HOT_UNPLUG
+            }
+            Self::Found(_)
+            | Self::Delete(_)
+            | Self::Power(_)
+            | Self::Fill(_)
+            | Self::Place(_)
+            | Self::HostSeen(_)
+            | Self::HostUnreachable(_)
+            | Self::Report(_)
+            | Self::Enrol(_)
+            | Self::Redeem(_)
+            | Self::Host(_)
+            | Self::Capture(_)
+            | Self::WindDown(_)
+            | Self::Replica(_)
+            | Self::Expire(_)
+            | Self::Orphan(_)
+            | Self::Release(_)
+            | Self::Upgrade(_) => ClusterVersion::FIRST,
+        }
+    }
+}
+
+impl Spec {
+    /// Returns the first cluster version at which this spec may be written.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        match self {
+            Spec::Region(_) => ClusterVersion(2),
+            Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
+            Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
+            Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
+                ClusterVersion::WITH_CALENDAR_SCHEDULES
+            }
+            _ => ClusterVersion(self.kind().since()),
+        }
+    }
+}
+
+impl State {
+    /// Checks that the cluster version is at least `since`.
+    ///
+    /// # Errors
+    /// [`super::refusal::RefusalClass::Conflict`], with the required version.
+    pub fn check_version(&self, since: ClusterVersion) -> Result<(), Refusal> {
+        let now = self.core.version;
+        if now >= since {
+            return Ok(());
+        }
+        Err(Refusal::conflict(format!(
+            "this operation needs cluster version {since}, but the cluster is at version {now}; the version is raised \
+             automatically once every controller runs a release that supports it"
+        )).with_code(ErrorCode::ClusterVersion, []))
+    }
+}
