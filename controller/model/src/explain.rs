@@ -21,11 +21,11 @@ use uuid::Uuid;
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, ImageDetail, InstanceDetail, Object, OffCause, VolumeDetail};
-use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::stored_failures::VOLUME_LOST;
 use crate::core::transition::overdue;
 use crate::core::tx::resume_phase;
+use crate::iam::roles::explain_assignment;
 use crate::placement::VerdictCache;
 pub(crate) use overlap::explain_overlap;
 
@@ -75,31 +75,6 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
         }
         _ => backup::explain_schedule(state, object).or_else(|| explain_assignment(state, object)),
     }
-}
-
-/// Explains an assignment that names missing roles. That is allowed, but grants nothing until they exist, and is reported nowhere
-/// else.
-fn explain_assignment(state: &State, object: &Object) -> Option<Explanation> {
-    let Spec::RoleAssignment(assignment) = &object.spec else { return None };
-    let missing: Vec<&str> = assignment
-        .roles
-        .iter()
-        .map(String::as_str)
-        .filter(|role| !state.has_role(object.urn.tenant(), role))
-        .collect();
-    let names = missing.join(", ");
-    let message = match missing.len() {
-        0 => return None,
-        1 => format!(
-            "Role {names} does not exist, so it grants no permissions until it is created. To see the existing roles, run: \
-             rempart list roles"
-        ),
-        _ => format!(
-            "Roles {names} do not exist, so they grant no permissions until they are created. To see the existing roles, run: \
-             rempart list roles"
-        ),
-    };
-    Some(Explanation::new("RoleMissing", message.clone(), message))
 }
 
 fn explain_instance(

@@ -2,17 +2,13 @@
 
 mod backup;
 pub(crate) mod catalogue;
-mod identity;
 mod image;
 mod instance;
 mod migration;
 pub(crate) mod network;
 pub(crate) mod nic;
-mod role;
 pub(crate) mod routes;
 pub(crate) mod security;
 mod snapshot;
 pub(crate) mod ssh_keys;
-mod tenant;
 mod volume;
-mod workspace;

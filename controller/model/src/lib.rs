@@ -19,12 +19,12 @@ mod failover;
 mod fixture;
 mod fleet_network;
 mod guest_hardware;
+mod iam;
 mod invariants;
 mod kinds;
 mod limits;
 mod migration;
 mod orphans;
-mod permissions;
 pub mod placement;
 mod pools;
 mod restored;
@@ -97,13 +97,13 @@ pub use desired::{
 pub use explain::explain;
 pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
 pub use fleet_network::{CheckPeer, is_public};
+pub use iam::permissions::{Visibility, system_roles};
 pub use kinds::ssh_keys::check_ssh_keys;
 pub use migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
     preview_drain, preview_migration,
 };
 pub use orphans::orphans;
-pub use permissions::{Visibility, system_roles};
 pub use restored::{ResumeBlockers, is_epoch_of_a_move};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use view::{

@@ -26,7 +26,7 @@ const USER_FACING: &[&str] = &[
     "controller/model/src/apply/instance.rs",
     "controller/model/src/apply/power.rs",
     "controller/model/src/apply/put.rs",
-    "controller/model/src/apply/permissions.rs",
+    "controller/model/src/iam/escalation.rs",
     "controller/model/src/apply/snapshots.rs",
     "controller/model/src/apply/unlock.rs",
     "controller/model/src/apply/vni.rs",

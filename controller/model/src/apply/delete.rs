@@ -3,7 +3,6 @@
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
 use super::instance::Mobility as _;
-use super::permissions::check_no_system_role;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::DeleteCommand;
 use crate::core::conflicts::Operation;
@@ -11,6 +10,7 @@ use crate::core::object::{Detail, Object};
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::tx::{Deletion, Tx, check_version};
 use crate::core::version::ClusterVersion;
+use crate::iam::escalation::check_no_system_role;
 
 impl Deletion for Tx {
     fn delete_resource(&mut self, urn: Urn) -> Outcome {

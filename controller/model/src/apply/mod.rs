@@ -31,7 +31,6 @@ mod maintenance;
 mod migrations;
 mod offline;
 mod orphans;
-mod permissions;
 mod place;
 mod power;
 mod put;

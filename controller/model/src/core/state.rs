@@ -250,15 +250,6 @@ impl State {
         self.objects.get(urn)
     }
 
-    /// The resource a path names, looking in the shared catalogue for kinds that alias it.
-    pub fn get_visible(&self, urn: &Urn) -> Option<&Arc<Object>> {
-        match urn.kind() {
-            kind if kind.info().catalogue => self.find_sku(urn),
-            Kind::Role => self.find_role(urn),
-            _ => self.get(urn),
-        }
-    }
-
     /// Returns a SKU by any of its spellings, from the tenant's catalogue or else the shared one.
     pub(crate) fn find_sku(&self, urn: &Urn) -> Option<&Arc<Object>> {
         self.objects.get(self.catalogue.find(urn)?)

@@ -3,11 +3,13 @@
 use rempart_api::Provider;
 use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
 
+use super::permissions::MAX_PATTERNS;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
 use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_count, check_text, max_subject_length};
+use crate::core::spec::{Spec, SpecRules, check_count, check_text, max_subject_length};
 use crate::core::state::State;
 use crate::core::state::permissions::{Permissions, VerbSet, is_pattern, provider_of, tenant_providers};
-use crate::permissions::MAX_PATTERNS;
 
 const MAX_PERMISSIONS: usize = 256;
 const MAX_RESOURCES: usize = 256;
@@ -95,6 +97,31 @@ fn check_scope(state: &State, faults: &mut Vec<FieldError>, pointer: &str, scope
             }
         }
     }
+}
+
+/// Explains an assignment that names missing roles. That is allowed, but grants nothing until they exist, and is reported nowhere
+/// else.
+pub(crate) fn explain_assignment(state: &State, object: &Object) -> Option<Explanation> {
+    let Spec::RoleAssignment(assignment) = &object.spec else { return None };
+    let missing: Vec<&str> = assignment
+        .roles
+        .iter()
+        .map(String::as_str)
+        .filter(|role| !state.has_role(object.urn.tenant(), role))
+        .collect();
+    let names = missing.join(", ");
+    let message = match missing.len() {
+        0 => return None,
+        1 => format!(
+            "Role {names} does not exist, so it grants no permissions until it is created. To see the existing roles, run: \
+             rempart list roles"
+        ),
+        _ => format!(
+            "Roles {names} do not exist, so they grant no permissions until they are created. To see the existing roles, run: \
+             rempart list roles"
+        ),
+    };
+    Some(Explanation::new("RoleMissing", message.clone(), message))
 }
 
 #[cfg(test)]

@@ -219,6 +219,15 @@ impl State {
             _ => false,
         }
     }
+
+    /// The resource a path names, looking in the shared catalogue for kinds that alias it.
+    pub fn get_visible(&self, urn: &Urn) -> Option<&Arc<Object>> {
+        match urn.kind() {
+            kind if kind.info().catalogue => self.find_sku(urn),
+            Kind::Role => self.find_role(urn),
+            _ => self.get(urn),
+        }
+    }
 }
 
 /// The subject of a service account's tokens.

@@ -8,6 +8,7 @@ use rempart_api::tenancy::TenantSpec;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::permissions::{ALL_SUBJECTS, SYSTEM_PREFIX, WORKSPACE_ADMIN};
 use crate::core::command::PutCommand;
 use crate::core::object::Object;
 use crate::core::ownership::creators_assignment;
@@ -17,10 +18,9 @@ use crate::core::spec::{LinkStrength, Spec};
 use crate::core::state::SHARED_TENANT;
 use crate::core::state::permissions::{Permissions, VerbSet};
 use crate::core::tx::{CREATED_PHASES, Tx};
-use crate::permissions::{ALL_SUBJECTS, SYSTEM_PREFIX, WORKSPACE_ADMIN};
 
 /// Refuses writes to system roles, which are the same in every tenant.
-pub(super) fn check_no_system_role(urn: &Urn) -> Result<(), Refusal> {
+pub(crate) fn check_no_system_role(urn: &Urn) -> Result<(), Refusal> {
     if urn.kind() == Kind::Role && urn.name().starts_with(SYSTEM_PREFIX) {
         return Err(Refusal::forbidden(format!(
             "{urn}: role names that start with {SYSTEM_PREFIX} are reserved for built-in roles; choose another name"
@@ -49,7 +49,7 @@ fn check_own_tenant(tenant: &str, assignment: &RoleAssignmentSpec) -> Result<(),
 impl Tx {
     /// Authorises the permissions that a PUT grants and the resources that it uses, beyond the object it writes. Runs before any
     /// check that could reveal whether a resource exists.
-    pub(super) fn check_permissions(
+    pub(crate) fn check_permissions(
         &self,
         put: &PutCommand,
         old: Option<&Object>,
@@ -119,7 +119,7 @@ impl Tx {
 
     /// Makes the creator of a workspace its admin, as SECA requires, unless the creator already has those permissions. The
     /// assignment is visible, can be removed by owners, and is deleted with the workspace.
-    pub(super) fn assign_creator(&mut self, workspace: &Object) {
+    pub(crate) fn assign_creator(&mut self, workspace: &Object) {
         // Only for entries with a request id: older entries created no assignment, and must replay to the same state.
         if self.request_id().is_none() || workspace.urn.tenant() == SHARED_TENANT {
             return;
