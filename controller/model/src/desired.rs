@@ -1,7 +1,5 @@
 //! The desired state of a host: the part of `State` that is compiled for its agent.
 
-mod network;
-
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -18,11 +16,6 @@ use crate::core::object::{
 use crate::core::planted::planted;
 use crate::core::spec::Spec;
 use crate::core::state::State;
-pub(crate) use network::GuestRoutes;
-pub use network::{
-    DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic, trace,
-    trace_to_public_address,
-};
 
 /// An object as its host should have it.
 #[derive(Debug, Clone, PartialEq, Eq)]

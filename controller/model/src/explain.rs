@@ -9,8 +9,6 @@ pub(crate) mod deadline;
 mod host;
 mod locked;
 mod migration;
-mod network;
-mod overlap;
 mod snapshot;
 mod waiting;
 
@@ -26,8 +24,8 @@ use crate::core::stored_failures::VOLUME_LOST;
 use crate::core::transition::overdue;
 use crate::core::tx::resume_phase;
 use crate::iam::roles::explain_assignment;
+use crate::network::overlap::explain_overlap;
 use crate::placement::VerdictCache;
-pub(crate) use overlap::explain_overlap;
 
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
 /// objects.
@@ -36,7 +34,7 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))
         .or_else(explain_dangling)
-        .or_else(|| network::explain(state, object))
+        .or_else(|| crate::network::explain::explain(state, object))
         .or_else(|| explain_overlap(state, object));
     match overdue(state, object) {
         Some(overdue) => Some(deadline::explain(object, overdue, why)),

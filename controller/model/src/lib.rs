@@ -17,13 +17,13 @@ mod explain;
 mod failover;
 #[cfg(test)]
 mod fixture;
-mod fleet_network;
 mod guest_hardware;
 mod iam;
 mod invariants;
 mod kinds;
 mod limits;
 mod migration;
+mod network;
 mod orphans;
 pub mod placement;
 mod pools;
@@ -91,18 +91,21 @@ pub use backups::{
 };
 pub use composite::reconcile;
 pub use desired::{
-    DesiredGroup, DesiredInstance, DesiredNetwork, DesiredNic, DesiredObject, DesiredRule, DesiredSnapshot,
-    DesiredSubnet, DesiredVolume, LocalNic, Peers, RemoteNic, ResourceOrigin, trace, trace_to_public_address,
+    DesiredInstance, DesiredNic, DesiredObject, DesiredSnapshot, DesiredVolume, ResourceOrigin,
 };
 pub use explain::explain;
 pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
-pub use fleet_network::{CheckPeer, is_public};
 pub use iam::permissions::{Visibility, system_roles};
 pub use kinds::ssh_keys::check_ssh_keys;
 pub use migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
     preview_drain, preview_migration,
 };
+pub use network::desired::{
+    DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
+};
+pub use network::policy::{CheckPeer, is_public};
+pub use network::trace::{trace, trace_to_public_address};
 pub use orphans::orphans;
 pub use restored::{ResumeBlockers, is_epoch_of_a_move};
 pub use standing::{Audience, limit_seconds, scaled, standing};

@@ -1,7 +1,6 @@
 //! A stored object as the API shows it.
 
 mod dependents;
-mod network;
 
 use std::borrow::Cow;
 
@@ -226,7 +225,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
         }
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
         (_, Detail::Backup(backup)) => add_backup_status(backup, set),
-        _ => network::add_own(object, set),
+        _ => crate::network::status::add_own(object, set),
     }
     StatusView { shared: Some(shared), members }
 }
@@ -270,7 +269,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
                 members.insert("drainEvents".to_owned(), json!(events));
             }
         }
-        _ => network::add_around(state, object, &mut members),
+        _ => crate::network::status::add_around(state, object, &mut members),
     }
     RelatedStatus::Members(members)
 }

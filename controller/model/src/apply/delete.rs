@@ -6,7 +6,7 @@ use super::instance::Mobility as _;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::DeleteCommand;
 use crate::core::conflicts::Operation;
-use crate::core::object::{Detail, Object};
+use crate::core::object::Detail;
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::tx::{Deletion, Tx, check_version};
 use crate::core::version::ClusterVersion;
@@ -19,7 +19,7 @@ impl Deletion for Tx {
 }
 
 impl Tx {
-    pub(super) fn delete(&mut self, delete: &DeleteCommand) -> Outcome {
+    pub(crate) fn delete(&mut self, delete: &DeleteCommand) -> Outcome {
         check_no_system_role(&delete.urn)?;
         let old = self.expect(&delete.urn)?;
         if old.is_deleting() {
@@ -147,24 +147,6 @@ impl Tx {
              their removal",
             noun(instances, "instance"),
             noun(volumes, "volume")
-        )))
-    }
-
-    /// Refuses to delete a gateway through which public addresses are reached, since their instances would become unreachable.
-    /// Otherwise a route may lose its gateway.
-    fn check_gateway_unused(&self, gateway: &Object) -> Result<(), Refusal> {
-        if self.state.core.version < ClusterVersion::WITH_NETWORKS {
-            return Ok(());
-        }
-        let users = self.state.public_nics_behind(&gateway.urn);
-        let mut users = users.map(|nic| nic.urn.to_string()).peekable();
-        if users.peek().is_none() {
-            return Ok(());
-        }
-        Err(Refusal::conflict(format!(
-            "{} routes the public IPs of {}; detach those public IPs first, or route them through another gateway",
-            gateway.urn,
-            list_names(users)
         )))
     }
 }

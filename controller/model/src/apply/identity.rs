@@ -14,16 +14,15 @@ use uuid::Uuid;
 
 use crate::core::command::PutCommand;
 use crate::core::object::instance::is_on;
-use crate::core::object::{Detail, HardwareDisk, ImportedIdentity, Mac, Object};
+use crate::core::object::{Detail, HardwareDisk, ImportedIdentity, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::IMMUTABLE;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
+use crate::network::nics::mac;
 
 /// Bits of a uid that form the serial.
 const SERIAL_BITS: u32 = 80;
-/// The MAC address of every subnet's router.
-const ROUTER_MAC: u64 = 0x0200_5e00_0001;
 /// The base64 encoding of the first bytes of a gzip file.
 const GZIP_MAGIC: &str = "H4sI";
 
@@ -121,19 +120,6 @@ fn firmware(text: &str) -> Option<BootMode> {
         "BIOS" => Some(BootMode::Bios),
         _ => None,
     }
-}
-
-/// Parses a MAC address that a guest may have. libvirt reserves those that begin with `fe` for tap devices.
-fn mac(text: &str) -> Option<Mac> {
-    let number = u64::from_str_radix(&text.get(..17)?.replace(':', ""), 16).ok()?;
-    let first = number >> 40;
-    let is_usable = first & 1 == 0 && first != 0xfe && ![0, ROUTER_MAC].contains(&number);
-    Some(Mac(number)).filter(|mac| is_usable && mac.to_string() == text)
-}
-
-/// Returns the MAC address that a new NIC asks for.
-pub(super) fn requested_mac(nic: &Object) -> Option<Mac> {
-    mac(nic.extensions.get(MAC_ADDRESS)?)
 }
 
 /// Returns the uid of a new resource: the minted one, or its random end followed by the requested serial.

@@ -5,12 +5,10 @@
 //! parts are copy-on-write. To limit that cost, `apply` shares only with readers, once per run, and admission skips updates that the
 //! command never reads ([`Command::rereads`]).
 
-mod addresses;
 mod adopt;
 mod backup_targets;
 mod backups;
 mod batch;
-mod blocks;
 mod bmc;
 mod capture;
 mod check;
@@ -20,10 +18,8 @@ mod devices;
 mod evacuate;
 mod expire;
 mod fence;
-mod fleet_network;
 mod generations;
 mod guards;
-mod host_addresses;
 mod hosts;
 mod identity;
 mod instance;
@@ -38,12 +34,10 @@ mod region;
 mod replicas;
 mod report;
 mod revert;
-mod routed_addresses;
 mod snapshots;
 mod tokens;
 mod unlock;
 mod upgrade;
-mod vni;
 mod wind_down;
 
 use rempart_api::Kind;

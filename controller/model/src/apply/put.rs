@@ -37,7 +37,7 @@ impl Tx {
         Err(Refusal::new(RefusalClass::PreconditionFailed, detail).with_code(code, [found_urn.clone()]))
     }
 
-    pub(super) fn put(&mut self, put: &PutCommand) -> Outcome {
+    pub(crate) fn put(&mut self, put: &PutCommand) -> Outcome {
         self.put_as_part(put, None)
     }
 

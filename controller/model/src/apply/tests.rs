@@ -1,6 +1,5 @@
 //! Tests of individual commands.
 
-mod addresses;
 mod adopt;
 mod backup_generations;
 mod backups;
@@ -8,12 +7,10 @@ mod create;
 mod deletion;
 mod fleet;
 mod hardware;
-mod host_addresses;
 mod hosts;
 mod identity;
 mod instance;
 mod lifecycle;
-mod networks;
 mod power;
 mod references;
 mod region;

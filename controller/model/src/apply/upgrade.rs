@@ -9,7 +9,7 @@ use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 impl Tx {
-    pub(super) fn upgrade(&mut self, command: &UpgradeCommand) -> Outcome {
+    pub(crate) fn upgrade(&mut self, command: &UpgradeCommand) -> Outcome {
         let now = self.state.core.version;
         if command.version <= now {
             return Ok(Answer::Done);

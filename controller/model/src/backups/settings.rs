@@ -18,8 +18,8 @@ use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
 use crate::core::version::ClusterVersion;
-use crate::kinds::routes::target_of;
-use crate::kinds::security::PEERS;
+use crate::network::routes::target_of;
+use crate::network::security_groups::PEERS;
 
 /// Limit of the rules and metadata in one backup, in bytes of JSON. Every controller keeps them in memory.
 const BUDGET_BYTES: usize = 96 << 10;

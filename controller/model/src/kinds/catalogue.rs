@@ -2,14 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::compute::InstanceSkuSpec;
 use rempart_api::fleet::{HostSpec, Overcommit};
-use rempart_api::network::{IpVersion, NetworkSkuSpec};
 use rempart_api::region::RegionSpec;
 use rempart_api::storage::StorageSkuSpec;
 
-use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{CpuModel, Detail};
 use crate::core::refusal::FieldError;
 use crate::core::spec::{SpecRules, check_count, check_range, check_same, check_text, secret};
@@ -50,13 +47,6 @@ impl SpecRules for StorageSkuSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);
         check_range(faults, "/spec/minVolumeSize", self.min_volume_size.into(), 1, u32::MAX.into());
-    }
-}
-
-impl SpecRules for NetworkSkuSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);
-        check_range(faults, "/spec/packets", self.packets, 1, 200_000_000_000);
     }
 }
 
@@ -129,38 +119,4 @@ fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
             "must be 64 hexadecimal digits, with or without colons",
         ));
     }
-}
-
-impl SpecRules for AddressPoolSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        check_count(faults, "/spec/blocks", self.blocks.len(), 1, 64);
-        let mut before: Vec<CidrBlock> = Vec::new();
-        for (position, text) in self.blocks.iter().enumerate().take(64) {
-            let why = match CidrBlock::parse_any(text) {
-                Err(why) => why,
-                Ok(block) if !is_host_range(block) => {
-                    format!("{block} contains unassignable addresses (0.0.0.0, loopback or multicast)")
-                }
-                Ok(block) => match before.iter().find(|other| other.overlaps(&block)) {
-                    Some(other) => format!("{block} overlaps with {other} in the same address pool"),
-                    None => {
-                        before.push(block);
-                        continue;
-                    }
-                },
-            };
-            faults.push(FieldError::new(format!("/spec/blocks/{position}"), why));
-        }
-    }
-}
-
-/// Returns whether a block has only assignable unicast addresses: not "this network", loopback, multicast or the reserved range
-/// above it.
-pub(crate) fn is_host_range(block: CidrBlock) -> bool {
-    let range = match block.version {
-        IpVersion::V4 => 0x0100_0000..=0xdfff_ffff,
-        IpVersion::V6 => 2..=(0xff << 120) - 1,
-    };
-    let loopback = CidrBlock::new(IpVersion::V4, 127 << 24, 8);
-    range.contains(&block.first) && range.contains(&block.last()) && !block.overlaps(&loopback)
 }

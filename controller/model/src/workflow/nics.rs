@@ -16,7 +16,7 @@ use crate::core::object::Object;
 use crate::core::ownership;
 use crate::core::refusal::Refusal;
 use crate::core::spec::{Spec, zone_of};
-use crate::explain::explain_overlap;
+use crate::network::overlap::explain_overlap;
 
 impl Planner<'_> {
     pub(super) fn attach_nic(&mut self, urn: &Urn, request: &AttachNic) -> Result<(), Refusal> {

@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::core::object::SavedGroup;
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::state::permissions::VerbSet;
-use crate::kinds::security::MAX_RULES;
+use crate::network::security_groups::MAX_RULES;
 use crate::workflow::Planner;
 use crate::workflow::lookup::workspace_of;
 

@@ -6,8 +6,8 @@ use rempart_api::Urn;
 
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::number_of;
-use crate::desired::network::PlacedNic;
-use crate::fleet_network::is_public;
+use crate::network::desired::PlacedNic;
+use crate::network::policy::is_public;
 
 impl Tracer<'_> {
     /// Ends a connection to a private address or to a server of the installation, unless it is to the API.

@@ -5,18 +5,18 @@ use std::cell::LazyCell;
 use rempart_api::network::{Cidr, IpVersion, NetworkSpec, Route, SubnetSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
+use super::routes::target_of;
+use super::rules::{PRIVATE, UNIQUE_LOCAL, pointer_of};
 use crate::core::cidr_block::{CidrBlock, VERSIONS, address_of, block_of, blocks_of_spec, pool_blocks};
 use crate::core::object::{BlocksDetail, Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::claims::{ClaimSpace, all_blocks, effective_cidrs};
 use crate::core::tx::Tx;
-use crate::kinds::network::{PRIVATE, UNIQUE_LOCAL, pointer_of};
-use crate::kinds::routes::target_of;
 
 impl Tx {
     /// Assigns a network its blocks. An automatically allocated block is kept while the spec still requests it.
-    pub(super) fn admit_network(
+    pub(crate) fn admit_network(
         &self,
         object: &mut Object,
         new: &NetworkSpec,
@@ -158,7 +158,7 @@ impl Tx {
     }
 
     /// Assigns a new subnet its blocks, inside its network's and disjoint from other subnets.
-    pub(super) fn admit_subnet(
+    pub(crate) fn admit_subnet(
         &self,
         object: &mut Object,
         new: &SubnetSpec,
@@ -254,7 +254,7 @@ impl Tx {
     }
 
     /// Checks that an address pool overlaps no other, and keeps every allocated address.
-    pub(super) fn check_pool(&self, object: &Object, old: Option<&Spec>) -> Result<(), Refusal> {
+    pub(crate) fn check_pool(&self, object: &Object, old: Option<&Spec>) -> Result<(), Refusal> {
         let new: Vec<CidrBlock> = blocks_of_pool(&object.spec);
         for (position, block) in new.iter().enumerate() {
             let space = ClaimSpace::Pools(block.version);
@@ -270,7 +270,7 @@ impl Tx {
     }
 
     /// Refuses to delete an address pool that has allocated addresses.
-    pub(super) fn check_pool_unused(&self, object: &Object) -> Result<(), Refusal> {
+    pub(crate) fn check_pool_unused(&self, object: &Object) -> Result<(), Refusal> {
         self.check_unallocated(object, blocks_of_pool(&object.spec).into_iter(), &[])
     }
 

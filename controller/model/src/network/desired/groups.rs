@@ -14,7 +14,7 @@ use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
 use crate::core::object::Object;
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
-use crate::kinds::security::PEERS;
+use crate::network::security_groups::PEERS;
 
 /// A security group on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +61,7 @@ pub enum Peers {
 impl State {
     /// Returns the groups of the local NICs `here` with their rules, and the groups that those rules reference with only their
     /// members.
-    pub(super) fn groups(
+    pub(in crate::network) fn groups(
         &self,
         local: &[&PlacedNic<'_>],
         members: &[PlacedNic<'_>],
@@ -205,7 +205,7 @@ fn ranges(ports: &Ports) -> Vec<(u16, u16)> {
     range.into_iter().chain(single).collect()
 }
 
-pub(super) fn single_address(address: IpAddr) -> CidrBlock {
+pub(crate) fn single_address(address: IpAddr) -> CidrBlock {
     let (version, number) = number_of(address);
     CidrBlock::new(version, number, if version == IpVersion::V4 { 32 } else { 128 })
 }

@@ -9,7 +9,7 @@ use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::{Name, State};
 use crate::core::tx::ObjectChange;
-use crate::fleet_network::is_smtp_allowed;
+use crate::network::policy::is_smtp_allowed;
 
 impl State {
     /// Returns the affected hosts, each with a network whose desired state may have changed there. `self` is the state after the

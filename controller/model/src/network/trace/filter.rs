@@ -8,7 +8,7 @@ use rempart_api::trace::Connection;
 
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::{CidrBlock, number_of};
-use crate::desired::network::{DesiredGroup, DesiredRule, Peers, PlacedNic, network_of};
+use crate::network::desired::{DesiredGroup, DesiredRule, Peers, PlacedNic, network_of};
 
 const ICMP: u32 = 1;
 const TCP: u32 = 6;

@@ -18,7 +18,7 @@ use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 impl Tx {
-    pub(super) fn host_addresses(&mut self, command: &HostAddressesCommand) -> Outcome {
+    pub(crate) fn host_addresses(&mut self, command: &HostAddressesCommand) -> Outcome {
         if self.state.knows_addresses(command) {
             return Ok(Answer::Done);
         }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::Kind;
-use rempart_api::network::{NicSpec, PublicIpSpec};
+use rempart_api::network::{NetworkSkuSpec, NicSpec, PublicIpSpec};
+use rempart_api::portability::MAC_ADDRESS;
 
 use crate::core::cidr_block::{number_of, parse_address};
-use crate::core::object::Detail;
+use crate::core::object::{Detail, Mac, Object};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules};
+use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules, check_range};
 use crate::core::state::State;
 
 /// Maximum number of addresses per NIC.
@@ -87,6 +88,29 @@ impl SpecRules for PublicIpSpec {
             faults.push(FieldError::new("/spec/version", IMMUTABLE));
         }
     }
+}
+
+/// The MAC address of every subnet's router.
+const ROUTER_MAC: u64 = 0x0200_5e00_0001;
+
+impl SpecRules for NetworkSkuSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);
+        check_range(faults, "/spec/packets", self.packets, 1, 200_000_000_000);
+    }
+}
+
+/// Parses a MAC address that a guest may have. libvirt reserves those that begin with `fe` for tap devices.
+pub(crate) fn mac(text: &str) -> Option<Mac> {
+    let number = u64::from_str_radix(&text.get(..17)?.replace(':', ""), 16).ok()?;
+    let first = number >> 40;
+    let is_usable = first & 1 == 0 && first != 0xfe && ![0, ROUTER_MAC].contains(&number);
+    Some(Mac(number)).filter(|mac| is_usable && mac.to_string() == text)
+}
+
+/// Returns the MAC address that a new NIC asks for.
+pub(super) fn requested_mac(nic: &Object) -> Option<Mac> {
+    mac(nic.extensions.get(MAC_ADDRESS)?)
 }
 
 #[cfg(test)]

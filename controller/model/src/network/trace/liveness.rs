@@ -11,7 +11,7 @@ use super::blocked;
 use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
-use crate::desired::network::GuestRoutes;
+use crate::network::desired::GuestRoutes;
 
 /// Returns why the guest of `object` does not exchange packets with `peer`, or why that is unknown.
 ///

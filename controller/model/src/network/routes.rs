@@ -6,10 +6,13 @@ use rempart_api::network::{Route, RouteTableSpec};
 use rempart_api::{Kind, Reference};
 
 use crate::core::cidr_block::{CidrBlock, number_of};
-use crate::core::refusal::FieldError;
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
 use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules, check_count};
 use crate::core::state::State;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 
 /// The kinds that a route may target, besides an address.
 const TARGETS: [Kind; 2] = [Kind::InternetGateway, Kind::Instance];
@@ -71,6 +74,26 @@ impl SpecRules for RouteTableSpec {
         let targets = targets
             .map(|(position, route)| (format!("/spec/routes/{position}/targetRef"), &route.target_ref));
         literals_among(targets, &TARGETS)
+    }
+}
+
+impl Tx {
+    /// Refuses to delete a gateway through which public addresses are reached, since their instances would become unreachable.
+    /// Otherwise a route may lose its gateway.
+    pub(crate) fn check_gateway_unused(&self, gateway: &Object) -> Result<(), Refusal> {
+        if self.state.core.version < ClusterVersion::WITH_NETWORKS {
+            return Ok(());
+        }
+        let users = self.state.public_nics_behind(&gateway.urn);
+        let mut users = users.map(|nic| nic.urn.to_string()).peekable();
+        if users.peek().is_none() {
+            return Ok(());
+        }
+        Err(Refusal::conflict(format!(
+            "{} routes the public IPs of {}; detach those public IPs first, or route them through another gateway",
+            gateway.urn,
+            list_names(users)
+        )))
     }
 }
 

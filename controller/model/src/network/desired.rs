@@ -4,9 +4,8 @@
 //! membership follows from references (subnet <- NIC <- instance) and placements.
 
 mod affected_hosts;
-mod groups;
+pub(crate) mod groups;
 mod guest_routes;
-mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,15 +15,14 @@ use rempart_api::fleet::HostNetwork;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::routes::target_of;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{Detail, Mac, NicDetail, Object};
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
-use crate::kinds::routes::target_of;
 pub use groups::{DesiredGroup, DesiredRule, Peers};
 pub(crate) use guest_routes::GuestRoutes;
-pub use trace::{trace, trace_to_public_address};
 
 /// The desired state of a network on one host. Blocks are in CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,14 +93,14 @@ pub struct LocalNic {
 }
 
 /// A NIC whose instance is placed.
-struct PlacedNic<'a> {
-    nic: &'a Arc<Object>,
-    detail: &'a NicDetail,
-    instance: &'a Arc<Object>,
-    host: &'a str,
+pub(super) struct PlacedNic<'a> {
+    pub(super) nic: &'a Arc<Object>,
+    pub(super) detail: &'a NicDetail,
+    pub(super) instance: &'a Arc<Object>,
+    pub(super) host: &'a str,
     /// The target of the instance's migration.
-    incoming: Option<&'a str>,
-    groups: BTreeSet<Urn>,
+    pub(super) incoming: Option<&'a str>,
+    pub(super) groups: BTreeSet<Urn>,
 }
 
 impl State {
@@ -159,7 +157,7 @@ impl State {
     }
 
     /// Returns the MTU of guests on a host that carries networks. With it, a tunnel packet fits the underlay.
-    pub(super) fn guest_mtu(&self, host: &str) -> Option<u32> {
+    pub(crate) fn guest_mtu(&self, host: &str) -> Option<u32> {
         // The headers are Ethernet, VXLAN, UDP, and IPv4 or IPv6.
         let overhead = if self.network_settings(host)?.tunnel_address.is_ipv4() { 50 } else { 70 };
         Some(self.network_policy().underlay_mtu.saturating_sub(overhead))
@@ -187,7 +185,7 @@ impl State {
         self.targets(instance, Kind::Nic).filter_map(|nic| network_of(self.get(&nic)?)).collect()
     }
 
-    fn members(&self, network: &Urn) -> Vec<PlacedNic<'_>> {
+    pub(super) fn members(&self, network: &Urn) -> Vec<PlacedNic<'_>> {
         let subnets = self.collection(&collection_in(network, Kind::Subnet));
         let nics = subnets.flat_map(|subnet| self.referrers(&subnet.urn));
         let member = |nic| {
@@ -208,7 +206,7 @@ impl State {
         self.get(&self.resolve(&spec.route_table_ref, Kind::RouteTable, &subnet.urn).ok()?)
     }
 
-    fn subnet(&self, subnet: &Object) -> DesiredSubnet {
+    pub(super) fn subnet(&self, subnet: &Object) -> DesiredSubnet {
         let routes = match self.route_table(subnet).map(|table| (&table.urn, &table.spec)) {
             Some((urn, Spec::RouteTable(table))) => {
                 let route = |route: &rempart_api::network::Route| {
@@ -311,7 +309,7 @@ impl State {
 }
 
 /// Returns the URN at which a network's collection of `kind` starts.
-fn collection_in(network: &Urn, kind: Kind) -> Urn {
+pub(super) fn collection_in(network: &Urn, kind: Kind) -> Urn {
     Urn::in_network(kind, network.tenant(), network.workspace(), network.name(), "")
 }
 

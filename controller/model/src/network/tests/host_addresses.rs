@@ -3,9 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use rempart_api::fleet::HostNetwork;
+use rempart_api::fleet::{HostNetwork, HostReport};
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
 
-use super::*;
+use crate::core::answer::Outcome;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 fn addresses(last_octets: &[u8]) -> BTreeSet<IpAddr> {
     last_octets.iter().map(|last| IpAddr::from([192, 0, 2, *last])).collect()

@@ -4,15 +4,15 @@ use rempart_api::network::{RouteTableSpec, SecurityGroupSpec};
 use rempart_api::{Kind, Phase, Reference, Status, Timestamp};
 use serde_json::{Map, Value, json};
 
+use super::routes::target_of;
+use super::security_groups::MAX_RULES;
 use crate::core::object::{Detail, Object};
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
-use crate::kinds::routes::target_of;
-use crate::kinds::security::MAX_RULES;
 
 /// Adds the status fields that depend only on `object`.
-pub(super) fn add_own(object: &Object, mut set: impl FnMut(&str, Value)) {
+pub(crate) fn add_own(object: &Object, mut set: impl FnMut(&str, Value)) {
     match (&object.spec, &object.detail) {
         (Spec::Network(_), detail) => {
             let blocks = effective_cidrs(&object.spec, detail);
@@ -32,7 +32,7 @@ pub(super) fn add_own(object: &Object, mut set: impl FnMut(&str, Value)) {
 }
 
 /// Adds the status fields that depend on other objects.
-pub(super) fn add_around(state: &State, object: &Object, members: &mut Map<String, Value>) {
+pub(crate) fn add_around(state: &State, object: &Object, members: &mut Map<String, Value>) {
     let mut set = |member: &str, value: Value| _ = members.insert(member.to_owned(), value);
     match (&object.spec, &object.detail) {
         (Spec::Subnet(spec), _) => {

@@ -12,6 +12,7 @@ use crate::core::command::{Command, HostAction, UpgradeCommand};
 use crate::core::refusal::RefusalClass;
 use crate::core::version::ClusterVersion;
 use crate::fixture::*;
+use crate::network::trace::{trace, trace_to_public_address};
 
 fn carries(host: u8) -> HostReport {
     let network = HostNetwork { tunnel_address: [192, 168, 70, host].into(), outside: true };

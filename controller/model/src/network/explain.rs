@@ -2,14 +2,14 @@
 
 use rempart_api::{Kind, Phase};
 
+use super::desired::GuestRoutes;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
-use crate::desired::GuestRoutes;
 
 /// Explains an active instance's connectivity problem; `None` if it has none or has no NIC.
-pub(super) fn explain(state: &State, object: &Object) -> Option<Explanation> {
+pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     let (Spec::Instance(_), Detail::Instance(instance)) = (&object.spec, &object.detail) else { return None };
     let nics: Vec<_> = state.targets(object, Kind::Nic).filter_map(|nic| state.get(&nic)).collect();
     if object.status.state != Phase::Active || nics.is_empty() {

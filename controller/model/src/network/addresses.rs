@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use rempart_api::network::{IpVersion, NicSpec, PublicIpSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
 
+use super::nics::requested_addresses;
+use super::routes::target_of;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address, pool_blocks};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
@@ -15,8 +17,6 @@ use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec};
 use crate::core::state::claims::ClaimSpace;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
-use crate::kinds::nic::requested_addresses;
-use crate::kinds::routes::target_of;
 
 /// First generated MAC address: locally administered, unicast.
 const MAC_FIRST: u64 = 0x02 << 40;
@@ -27,7 +27,7 @@ const RESERVED: u128 = 2;
 
 impl Tx {
     /// Assigns a NIC its addresses and MAC. Existing addresses are kept while the spec still requests them.
-    pub(super) fn admit_nic(&self, object: &mut Object, new: &NicSpec) -> Result<(), Refusal> {
+    pub(crate) fn admit_nic(&self, object: &mut Object, new: &NicSpec) -> Result<(), Refusal> {
         let before = match &object.detail {
             Detail::Nic(nic) => Some((**nic).clone()),
             _ => None,
@@ -88,7 +88,7 @@ impl Tx {
             }
         }
         let network = subnet.urn.parent().unwrap_or_else(|| subnet.urn.clone());
-        let (mac, mac_requested) = match (&before, super::identity::requested_mac(object)) {
+        let (mac, mac_requested) = match (&before, super::nics::requested_mac(object)) {
             (Some(nic), _) => (nic.mac, nic.mac_requested),
             (None, Some(mac)) => (self.check_mac_is_free(mac, &network)?, true),
             (None, None) => (self.free_mac(object.uid.as_u128(), &network)?, false),
@@ -176,7 +176,7 @@ impl Tx {
     }
 
     /// Assigns a public IP its address from one of the operator's address pools.
-    pub(super) fn admit_public_ip(&self, object: &mut Object, new: &PublicIpSpec) -> Result<(), Refusal> {
+    pub(crate) fn admit_public_ip(&self, object: &mut Object, new: &PublicIpSpec) -> Result<(), Refusal> {
         let held = match &object.detail {
             Detail::PublicIp(detail) => Some(detail.address),
             _ => None,
@@ -268,7 +268,7 @@ impl Tx {
 
     /// Validates a route table against its network: no destination equals a block of the network, and every target address is inside
     /// the network.
-    pub(super) fn check_routes(&self, object: &Object) -> Result<(), Refusal> {
+    pub(crate) fn check_routes(&self, object: &Object) -> Result<(), Refusal> {
         let Spec::RouteTable(table) = &object.spec else { return Ok(()) };
         let blocks = self.parent_network(object)?.blocks();
         let mut faults = Vec::new();
@@ -291,7 +291,7 @@ impl Tx {
     }
 
     /// Checks that an instance and its NICs are in the same zone.
-    pub(super) fn check_nics(&self, object: &Object) -> Result<(), Refusal> {
+    pub(crate) fn check_nics(&self, object: &Object) -> Result<(), Refusal> {
         let Spec::Instance(instance) = &object.spec else { return Ok(()) };
         let nics = object.spec.links().into_iter().filter(|link| link.kind == Kind::Nic);
         let mut faults = Vec::new();

@@ -14,7 +14,7 @@ use crate::core::tx::Tx;
 
 impl Tx {
     /// Returns a free address for a new public IP on the host that suits it best.
-    pub(super) fn address_of_best_host(
+    pub(crate) fn address_of_best_host(
         &self,
         public_ip: &Object,
         version: IpVersion,
@@ -56,7 +56,7 @@ impl Tx {
     }
 
     /// Refuses to give a placed instance, or its NIC, an address that is routed to another host. `object` is not written yet.
-    pub(super) fn check_routed_addresses(&self, object: &Object) -> Result<(), Refusal> {
+    pub(crate) fn check_routed_addresses(&self, object: &Object) -> Result<(), Refusal> {
         let state = &self.state;
         let instance = match object.urn.kind() {
             Kind::Instance => state.get(&object.urn),

@@ -3,18 +3,20 @@
 //! Invariant: while guests use their hosts' uplinks, the servers are closed to them. Guests then send from the addresses of hosts,
 //! which other hosts trust.
 
+mod apply;
 mod check;
 mod routed;
+mod routed_addresses;
 
 use std::net::IpAddr;
 
 use rempart_api::fleet_network::{FleetNetwork, HostAccess, NetworkPolicy, SMTP, SMTP_ALLOWED};
 use rempart_api::{Kind, Timestamp, Urn};
 
+use super::rules::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL};
 use crate::core::command::network::{HostUplink, ServerAddresses};
 use crate::core::object::Object;
 use crate::core::state::State;
-use crate::kinds::network::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL};
 pub use check::CheckPeer;
 
 /// Returns whether an address is outside the ranges that are always closed to guests.

@@ -14,7 +14,7 @@ use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 impl Tx {
-    pub(super) fn fleet_network(&mut self, command: &NetworkCommand) -> Outcome {
+    pub(crate) fn fleet_network(&mut self, command: &NetworkCommand) -> Outcome {
         match command {
             NetworkCommand::Initialise(policy) => _ = self.network_state().policy.get_or_insert(*policy),
             NetworkCommand::Change(change) => {
@@ -37,7 +37,7 @@ impl Tx {
     }
 
     /// Checks the value of the extension [`SMTP`], and returns whether the resource supports it.
-    pub(super) fn check_smtp_value(&self, put: &PutCommand, faults: &mut Vec<FieldError>) -> bool {
+    pub(crate) fn check_smtp_value(&self, put: &PutCommand, faults: &mut Vec<FieldError>) -> bool {
         let is_supported =
             put.urn.kind() == Kind::Tenant && self.state.core.version >= ClusterVersion::WITH_NETWORK_POLICY;
         if is_supported

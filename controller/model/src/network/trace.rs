@@ -13,13 +13,13 @@ use rempart_api::network::Direction;
 use rempart_api::trace::{Connection, Trace, TraceStep};
 use rempart_api::{Kind, Urn};
 
-use super::groups::single_address;
-use super::{GuestRoutes, PlacedNic, collection_in, network_of};
+use super::address_pools::is_host_range;
+use super::desired::groups::single_address;
+use super::desired::{GuestRoutes, PlacedNic, collection_in, network_of};
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
-use crate::kinds::catalogue::is_host_range;
 use filter::Traffic;
 
 /// Traces a connection from `instance`, or to it if the connection is inbound.

@@ -1,6 +1,10 @@
 //! Networks and their children: blocks, references, deletion.
 
-use super::*;
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 fn cidr(world: &World, urn: &Urn) -> Value {
     world.status(urn)["cidr"].clone()

@@ -1,6 +1,12 @@
 //! NIC, MAC and public addresses: each has one owner, is stable for its lifetime, and is released afterwards.
 
-use super::*;
+use rempart_api::{Kind, Urn};
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 const NIC: Kind = Kind::Nic;
 const PUBLIC: Kind = Kind::PublicIp;

@@ -1,0 +1,20 @@
+//! Tenant networks: their blocks, addresses, routes and security groups, and the installation's network policy.
+
+mod address_pools;
+mod addresses;
+mod blocks;
+pub(crate) mod desired;
+pub(crate) mod explain;
+mod host_addresses;
+pub(crate) mod nics;
+pub(crate) mod overlap;
+pub(crate) mod policy;
+pub(crate) mod routes;
+mod rules;
+pub(crate) mod security_groups;
+pub(crate) mod status;
+pub(crate) mod trace;
+mod vni;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,3 @@
+mod addresses;
+mod host_addresses;
+mod networks;
