@@ -1,21 +1,15 @@
 //! The desired state of a host: the part of `State` that is compiled for its agent.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use rempart_api::compute::InstanceSpec;
-use rempart_api::fleet::VolumePool;
-use rempart_api::storage::{BlobFormat, BlobSpec, BlockStorageSpec, BootMode, VolumeLimits};
-use rempart_api::{Reference, Urn};
 use uuid::Uuid;
 
-use crate::core::object::{
-    CopiedFrom, DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object, SnapshotState,
-    SnapshotVolume, VolumeDetail,
-};
+use crate::core::object::{DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
 use crate::core::planted::planted;
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::storage::volumes::desired::{DesiredVolume, ResourceOrigin};
 
 /// An object as its host should have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,75 +19,6 @@ pub enum DesiredObject {
     Volume(DesiredVolume),
     /// An instance.
     Instance(Box<DesiredInstance>),
-}
-
-/// A volume as its host should have it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DesiredVolume {
-    /// Uid of the volume; names the file.
-    pub uid: Uuid,
-    /// Generation a report must name to count as having realised this.
-    pub generation: u64,
-    /// Epoch of the placement.
-    pub epoch: u64,
-    /// False if the host must remove it.
-    pub present: bool,
-    /// Size the guest sees, in bytes.
-    pub size_bytes: u64,
-    /// The initial content; `None` means blank.
-    pub content: Option<Arc<BlobSpec>>,
-    /// If `content` is a LUKS container: the format of the image in it.
-    pub encrypted_content: Option<BlobFormat>,
-    /// The image it is to be copied to.
-    pub capture: Option<Uuid>,
-    /// The volume's snapshots.
-    pub snapshots: Vec<DesiredSnapshot>,
-    /// A restore that is to be done once: its id, and the snapshot.
-    pub restore: Option<(Uuid, Uuid)>,
-    /// The snapshot that it is cloned from.
-    pub copied_from: Option<CopiedFrom>,
-    /// The volume is restored from a backup.
-    pub from_backup: bool,
-    /// Whether the data is encrypted.
-    pub encrypted: bool,
-    /// Set if the tenant holds the key: the public key that identifies it, empty until the key is first supplied.
-    pub customer_key: Option<String>,
-    /// I/O limits.
-    pub limits: Option<VolumeLimits>,
-    /// The volume's storage pool.
-    pub pool: Option<VolumePool>,
-    /// The request that last changed this; for logs.
-    pub request_id: Option<Uuid>,
-    /// Data for recreating the resource.
-    pub origin: ResourceOrigin,
-}
-
-/// A snapshot as the host of a volume should have it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DesiredSnapshot {
-    /// Uid of the snapshot.
-    pub uid: Uuid,
-    /// All volumes that the snapshot captures at the same instant.
-    pub volumes: Vec<Uuid>,
-    /// False if the host must remove it.
-    pub present: bool,
-    /// The snapshot was already taken. If it is missing, it is lost and must not be retaken.
-    pub taken: bool,
-    /// A running guest freezes its file systems for it.
-    pub quiesce: bool,
-}
-
-/// Resource data that the host does not need but stores, so that it can report it if the resource is lost.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ResourceOrigin {
-    /// The resource.
-    pub urn: Urn,
-    /// The resource's SKU.
-    pub sku: Reference,
-    /// For a volume: its source image.
-    pub image: Option<Reference>,
-    /// For a volume: its boot mode, if an image specified one.
-    pub boot: Option<BootMode>,
 }
 
 /// An instance as its host should have it. [`std::fmt::Debug`] does not show its user data.
@@ -190,44 +115,6 @@ impl State {
         }
     }
 
-    fn desired_volume(
-        &self,
-        object: &Object,
-        spec: &BlockStorageSpec,
-        volume: &VolumeDetail,
-        epoch: u64,
-    ) -> DesiredVolume {
-        DesiredVolume {
-            uid: object.uid,
-            generation: volume.work.generation(),
-            epoch,
-            present: !object.is_deleting() || self.is_needed(object),
-            size_bytes: u64::from(spec.size_gb) << 30,
-            content: volume.content.clone(),
-            encrypted_content: volume.encrypted_upload.as_ref().map(|upload| upload.plaintext.format),
-            capture: volume.capture.as_ref().map(|capture| capture.image),
-            snapshots: self
-                .snapshots_of(&object.urn)
-                .map(|(snapshot, _)| desired_snapshot(snapshot))
-                .collect(),
-            restore: self.snapshots_of(&object.urn).find_map(|(snapshot, member)| restore(snapshot, member)),
-            copied_from: volume.copied_from,
-            from_backup: volume.restored_from().is_some(),
-            encrypted: volume.encrypted,
-            customer_key: volume.customer_key.as_ref().map(|key| key.recipient.clone()),
-            limits: self.volume_limits(object),
-            // A pooled volume that its host lacked after a restore may be in use on another host.
-            pool: object.pool().filter(|_| !volume.gone).cloned(),
-            request_id: volume.work.request_id(),
-            origin: ResourceOrigin {
-                urn: object.urn.clone(),
-                sku: spec.sku_ref.clone(),
-                image: spec.source_image_ref.as_deref().cloned(),
-                boot: volume.boot,
-            },
-        }
-    }
-
     fn desired_instance(
         &self,
         object: &Object,
@@ -279,35 +166,6 @@ impl State {
         };
         hardware.nics.iter().filter_map(nic).collect()
     }
-
-    /// Returns whether a deleted volume must stay: it still has a user, which is being deleted too, or a pending capture.
-    pub(crate) fn is_needed(&self, volume: &Object) -> bool {
-        let copied = matches!(&volume.detail, Detail::Volume(volume) if volume.capture.is_some());
-        copied || self.referrers(&volume.urn).next().is_some()
-    }
-}
-
-fn desired_snapshot(snapshot: &Object) -> DesiredSnapshot {
-    let (taken, is_over) = match &snapshot.detail {
-        Detail::Snapshot(detail) => (detail.is_taken(), false),
-        // Once the backup is stored, the volume's snapshot is no longer needed.
-        Detail::Backup(detail) => (detail.taken_at.is_some(), detail.is_stored()),
-        _ => (false, false),
-    };
-    DesiredSnapshot {
-        uid: snapshot.uid,
-        volumes: snapshot.snapshot_volumes().iter().map(|member| member.uid).collect(),
-        present: !snapshot.is_deleting() && !is_over,
-        taken,
-        quiesce: matches!(&snapshot.spec, Spec::Snapshot(spec) if spec.quiesce)
-            || matches!(&snapshot.spec, Spec::Backup(spec) if spec.quiesce),
-    }
-}
-
-fn restore(snapshot: &Object, member: &SnapshotVolume) -> Option<(Uuid, Uuid)> {
-    let Detail::Snapshot(detail) = &snapshot.detail else { return None };
-    let id = detail.restore.filter(|_| member.state == SnapshotState::Restoring)?;
-    (!snapshot.is_deleting()).then_some((id, snapshot.uid))
 }
 
 #[cfg(test)]

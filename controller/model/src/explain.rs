@@ -2,30 +2,27 @@
 //!
 //! Computed from `State` on demand, so an explanation is never stale and costs no log entry.
 
-mod backup;
 mod conflict;
 mod dangling;
 pub(crate) mod deadline;
 mod host;
-mod locked;
 mod migration;
-mod snapshot;
 mod waiting;
 
 use rempart_api::Phase;
 use rempart_api::compute::PowerState;
-use uuid::Uuid;
 
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::core::object::instance::is_on;
-use crate::core::object::{Detail, ImageDetail, InstanceDetail, Object, OffCause, VolumeDetail};
+use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
 use crate::core::state::State;
-use crate::core::stored_failures::VOLUME_LOST;
 use crate::core::transition::overdue;
 use crate::core::tx::resume_phase;
 use crate::iam::roles::explain_assignment;
 use crate::network::overlap::explain_overlap;
 use crate::placement::VerdictCache;
+use crate::storage::images::capture::explain_image;
+use crate::storage::volumes::explain::{explain_volume, waiting_for_guest_message};
+use crate::storage::volumes::locked;
 
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
 /// objects.
@@ -52,9 +49,11 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
         Detail::Volume(volume) => explain_volume(state, object, volume, explain_move),
         Detail::Host(host) => host::explain(state, object, host),
         Detail::Migration(detail) => migration::explain(state, detail),
-        Detail::Snapshot(detail) => snapshot::explain(state, object, detail),
-        Detail::Backup(detail) => backup::explain(state, object, detail),
-        Detail::BackupTarget(detail) if !object.is_deleting() => backup::explain_target(detail),
+        Detail::Snapshot(detail) => crate::storage::snapshots::explain::explain(state, object, detail),
+        Detail::Backup(detail) => crate::storage::backups::explain::explain(state, object, detail),
+        Detail::BackupTarget(detail) if !object.is_deleting() => {
+            crate::storage::backups::explain::explain_target(detail)
+        }
         Detail::Image(image) if image.source.is_some() => explain_image(state, object.uid, image),
         Detail::PublicIp(public) if !object.is_deleting() && state.is_infrastructure(public.address) => {
             let message = "This address is reserved for the provider network and may not work. Replace it with a new public IP.";
@@ -71,7 +70,8 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
             let message = format!("Waiting for {left} contained resources to be deleted.");
             Some(Explanation::new("ChildrenRemain", message.clone(), message))
         }
-        _ => backup::explain_schedule(state, object).or_else(|| explain_assignment(state, object)),
+        _ => crate::storage::backups::explain::explain_schedule(state, object)
+            .or_else(|| explain_assignment(state, object)),
     }
 }
 
@@ -159,76 +159,6 @@ fn explain_instance(
             _ => None,
         },
     }
-}
-
-fn waiting_for_guest_message(volumes: &str) -> String {
-    format!(
-        "Waiting for the guest to release {volumes}. The hot-unplug request is repeated until it does, because a guest that is \
-         still booting misses it. If this takes too long, unmount the volume in the guest, or stop the instance."
-    )
-}
-
-fn explain_volume(
-    state: &State,
-    object: &Object,
-    volume: &VolumeDetail,
-    explain_move: impl FnOnce() -> Option<Explanation>,
-) -> Option<Explanation> {
-    let placement = volume.work.placement()?;
-    if let Some(failure) = volume.work.observed().obstacle() {
-        let suffix = if volume.gone { "" } else { RETRY_SUFFIX };
-        return Some(explain_failure(&placement.host, failure, suffix));
-    }
-    if let Some(migrating) = explain_move() {
-        return Some(migrating);
-    }
-    if !object.is_deleting() {
-        if let Some(user) = state.referrers(&object.urn).find(|user| user.is_letting_go(&object.urn)) {
-            let message = format!("{} The instance is {}.", waiting_for_guest_message("it"), user.urn);
-            return Some(Explanation::new("WaitsForGuest", message.clone(), message));
-        }
-        let from = volume.realised_size_gb?;
-        return explain_host_problem(state, &placement.host).or_else(|| {
-            let message = format!("The volume is being resized; its current size is {from} GB.");
-            Some(Explanation::new(
-                "Growing",
-                message.clone(),
-                format!("{message} On host {}.", placement.host),
-            ))
-        });
-    }
-    if let Some(user) = state.referrers(&object.urn).next() {
-        let message = format!("Deletion is waiting for {} to be deleted.", user.urn);
-        return Some(Explanation::new("InUse", message.clone(), message));
-    }
-    if let Some(image) = volume.capture.as_ref().and_then(|capture| state.by_uid(capture.image)) {
-        let message = format!("The volume will be deleted after it has been copied to {}.", image.urn);
-        return Some(Explanation::new("InUse", message.clone(), message));
-    }
-    explain_host_problem(state, &placement.host).or_else(|| {
-        let message = "The volume's data is being deleted.";
-        Some(Explanation::new("Removing", message, format!("{message} On host {}.", placement.host)))
-    })
-}
-
-fn explain_image(state: &State, uid: Uuid, image: &ImageDetail) -> Option<Explanation> {
-    let Some((volume, capture)) = state.copied_to(uid, image) else {
-        let message = "The data of the source volume was missing when the installation was restored from a backup. This image \
-            cannot be completed; delete it.";
-        return Some(Explanation::new(VOLUME_LOST, message, message));
-    };
-    let host = &volume.placement()?.host;
-    if let Some(problem) = explain_host_problem(state, host) {
-        return Some(problem);
-    }
-    if let Some(failure) = &capture.failure {
-        return Some(explain_failure(host, failure, RETRY_SUFFIX));
-    }
-    let message = match state.referrers(&volume.urn).find(|user| is_on(user)) {
-        Some(user) => format!("{} will be copied once {} is stopped.", volume.urn, user.urn),
-        None => format!("{} is being copied.", volume.urn),
-    };
-    Some(Explanation::new("Copying", message.clone(), format!("{message} On host {host}.")))
 }
 
 /// The agent's failure reasons for a guest that is paused by its storage.

@@ -26,12 +26,12 @@ use rempart_api::fleet::HostPool;
 use rempart_api::{Kind, Timestamp};
 use uuid::Uuid;
 
-use crate::backups::workspace_backups;
 use crate::core::object::{BlocklistEntry, Detail, Fence, HostDetail, Object};
 use crate::core::planted::planted;
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
 use crate::core::version::ClusterVersion;
+use crate::storage::backups::workspace_backups;
 pub use capacity::failover_capacity;
 pub use evacuation::evacuation_order;
 pub(crate) use evacuation::{Evacuation, has_local_data};

@@ -8,11 +8,9 @@
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
 
 mod apply;
-mod backups;
 mod composite;
 mod core;
 mod desired;
-mod encryption;
 mod explain;
 mod failover;
 #[cfg(test)]
@@ -21,14 +19,13 @@ mod guest_hardware;
 mod iam;
 mod invariants;
 mod kinds;
-mod limits;
 mod migration;
 mod network;
 mod orphans;
 pub mod placement;
-mod pools;
 mod restored;
 mod standing;
+mod storage;
 mod view;
 pub mod workflow;
 
@@ -83,16 +80,8 @@ pub use self::core::transition::{
 pub use self::core::tx::ObjectChange;
 pub use self::core::version::ClusterVersion;
 pub use apply::ApplyResult;
-pub use backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
-pub use backups::targets::{is_forgotten, needs_scan, targets_to_probe};
-pub use backups::{
-    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_to_reverify, check_time_zone, scheduled,
-    volumes_without_backup, workspace_backups,
-};
 pub use composite::reconcile;
-pub use desired::{
-    DesiredInstance, DesiredNic, DesiredObject, DesiredSnapshot, DesiredVolume, ResourceOrigin,
-};
+pub use desired::{DesiredInstance, DesiredNic, DesiredObject};
 pub use explain::explain;
 pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
 pub use iam::permissions::{Visibility, system_roles};
@@ -109,6 +98,14 @@ pub use network::trace::{trace, trace_to_public_address};
 pub use orphans::orphans;
 pub use restored::{ResumeBlockers, is_epoch_of_a_move};
 pub use standing::{Audience, limit_seconds, scaled, standing};
+pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
+pub use storage::backups::targets::{is_forgotten, needs_scan, targets_to_probe};
+pub use storage::backups::{
+    BackupTask, ScheduledAction, VOLUME_GROWN, backup_task, backups_to_reverify, check_time_zone, scheduled,
+    volumes_without_backup, workspace_backups,
+};
+pub use storage::snapshots::desired::DesiredSnapshot;
+pub use storage::volumes::desired::{DesiredVolume, ResourceOrigin};
 pub use view::{
     SpecView, StatusView, View, ViewContext, ViewOptions, host_status, view, view_context, view_in,
 };

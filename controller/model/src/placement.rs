@@ -7,7 +7,6 @@
 mod architecture;
 mod connectivity;
 mod gathering;
-mod space;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,9 +22,9 @@ use crate::core::object::{Detail, Object};
 use crate::core::planted::planted;
 use crate::core::spec::Spec;
 use crate::core::state::{Name, State};
+use crate::storage::volumes::space::SpaceRequest;
 pub use architecture::check_architecture;
 use architecture::is_foreign;
-pub(crate) use space::SpaceRequest;
 
 /// Everything about an instance that decides where it fits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

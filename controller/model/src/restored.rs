@@ -13,11 +13,11 @@ use std::sync::Arc;
 use rempart_api::migration::{MigrationOutcome, MigrationPhase};
 use rempart_api::{Kind, Phase, Timestamp};
 
-use crate::backups::targets::invalidate;
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::state::State;
 use crate::core::state::restore::{EPOCHS_PER_INCARNATION, LocationConflict, RestoreState, base};
 use crate::core::version::ClusterVersion;
+use crate::storage::backups::targets::invalidate;
 
 /// Maximum number of conflicts, and of unknown objects, that are recorded individually.
 pub(crate) const MAX_LISTED: usize = 100;

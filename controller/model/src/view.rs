@@ -4,22 +4,24 @@ mod dependents;
 
 use std::borrow::Cow;
 
-use rempart_api::backup::{BackedUpVolume, BackupBucketSpec};
+use rempart_api::backup::BackupBucketSpec;
 use rempart_api::fleet::{HostResources, HostStatus};
-use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use crate::backups::Outlook;
 use crate::composite;
 use crate::core::capacity::HostOffer;
-use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object, SnapshotDetail, VolumeDetail};
+use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::explain::explain;
 use crate::placement::VerdictCache;
+use crate::storage::backups::Outlook;
+use crate::storage::backups::explain::add_backup_status;
+use crate::storage::snapshots::explain::add_snapshot_status;
+use crate::storage::volumes::explain::add_volume_status;
 
 /// Per-request options for rendering resources.
 #[derive(Debug, Clone, Copy)]
@@ -313,62 +315,6 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         failover: crate::failover::failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })
-}
-
-fn add_volume_status(
-    object: &Object,
-    spec: &BlockStorageSpec,
-    volume: &VolumeDetail,
-    mut set: impl FnMut(&str, Value),
-) {
-    set("sizeGB", json!(volume.realised_size_gb.unwrap_or(spec.size_gb)));
-    set("serial", json!(HardwareDisk { volume: object.uid, slot: 0 }.serial()));
-    if let Some(at) = volume.backed_up_at() {
-        set("backedUpAt", json!(at));
-    }
-    if volume.customer_key.is_some() {
-        set("customerKey", json!(true));
-    }
-    if volume.locked {
-        set("locked", json!(true));
-    }
-    if volume.encrypted {
-        set("encrypted", json!(true));
-    }
-}
-
-fn add_snapshot_status(snapshot: &SnapshotDetail, mut set: impl FnMut(&str, Value)) {
-    if let Some(at) = snapshot.taken_at {
-        set("takenAt", json!(at));
-    }
-    let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
-    set("volumes", json!(volumes.collect::<Vec<_>>()));
-    set("sizeGB", json!(snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>()));
-}
-
-fn add_backup_status(backup: &BackupDetail, mut set: impl FnMut(&str, Value)) {
-    if let Some(at) = backup.taken_at {
-        set("takenAt", json!(at));
-    }
-    if let Some(at) = backup.verified_at.filter(|_| !backup.broken) {
-        set("verifiedAt", json!(at));
-    }
-    if let Some(bytes) = backup.stored_bytes {
-        set("storedMB", json!(bytes.div_ceil(1 << 20)));
-    }
-    set("sizeGB", json!(backup.size_gb()));
-    set("skuRef", json!(backup.first.sku));
-    set("target", json!(backup.target));
-    set("volumeUid", json!(backup.first.volume_uid));
-    let volumes = backup.disks().map(|disk| BackedUpVolume {
-        name: disk.volume.name().to_owned(),
-        size_gb: disk.size_gb,
-        sku_ref: disk.sku.clone(),
-    });
-    set("volumes", json!(volumes.collect::<Vec<_>>()));
-    if let Some(instance) = &backup.instance {
-        set("instance", json!(instance));
-    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use crate::core::spec::{IMMUTABLE, IMMUTABLE_WHILE_ON, Link, LinkStrength, Mutab
 use crate::core::state::{SHARED_TENANT, canonical_tenant};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
-use crate::{encryption, limits, pools};
+use crate::storage::volumes::{encryption, limits, pools};
 
 impl Tx {
     /// Validates the body. Reports all validation errors in one refusal, and conflicts with the current state only if there are

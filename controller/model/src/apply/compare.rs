@@ -21,11 +21,11 @@ use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
-use crate::core::object::{Detail, Object, VolumeDetail};
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::restore::{InventoryComparison, LocationConflict, RestoreState, UnknownObject};
-use crate::core::stored_failures::{NOT_RECOVERED, lost_volume_failure};
+use crate::core::stored_failures::lost_volume_failure;
 use crate::core::tx::Tx;
 use crate::restored::MAX_LISTED;
 
@@ -391,21 +391,6 @@ impl Tx {
             change(Arc::make_mut(restored));
         }
     }
-}
-
-/// Refuses operations on a volume whose data was missing when the cluster was restored.
-pub(super) fn check_data_exists(urn: &Urn, volume: &VolumeDetail) -> Result<(), Refusal> {
-    if volume.work.observed().failure.as_ref().is_some_and(|failure| failure.reason == NOT_RECOVERED) {
-        return Err(Refusal::conflict(format!(
-            "the data of {urn} was lost with its host; delete and recreate the volume"
-        )));
-    }
-    if volume.gone {
-        return Err(Refusal::conflict(format!(
-            "the data of {urn} was missing when the installation was restored from a backup; delete and recreate the volume"
-        )));
-    }
-    Ok(())
 }
 
 impl InventoryKind {

@@ -13,7 +13,6 @@ use thin_vec::ThinVec;
 use uuid::Uuid;
 
 use super::instance::Mobility as _;
-use crate::core::capacity::requirements::PlacementRule;
 use crate::core::conflicts::Operation;
 use crate::core::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};
 use crate::core::planted::planted;
@@ -21,7 +20,7 @@ use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
-use crate::placement::SpaceRequest;
+use crate::storage::volumes::space::SpaceRequest;
 
 impl Tx {
     /// Checks that the host of a placed instance has space for its newly attached volumes.
@@ -36,17 +35,6 @@ impl Tx {
             space.gb(),
             object.urn
         )))
-    }
-
-    /// Returns whether `host` has the space. Refuses outright if it has no access to a required storage pool.
-    pub(super) fn has_space(&self, space: &SpaceRequest, host: &str) -> Result<bool, Refusal> {
-        match space.check_on(&self.state, host) {
-            Err(PlacementRule::Pool) => Err(Refusal::conflict(
-                "the storage behind the volume's SKU is not accessible from the required host; choose another SKU, or contact \
-                 the operator",
-            )),
-            checked => Ok(checked.is_ok()),
-        }
     }
 
     /// Binds every volume the instance names to `host`, and gives each volume and NIC its slot.
@@ -152,20 +140,6 @@ impl Tx {
         self.assign_volume(&mut bound, host);
         self.write(bound);
         Ok(())
-    }
-
-    /// Binds a volume to `host`, and to the storage pool that the host has under the pool's name.
-    pub(super) fn assign_volume(&self, volume: &mut Object, host: &str) {
-        let Detail::Volume(detail) = &mut volume.detail else { return };
-        let mut epoch = self.state.first_epoch();
-        if let Some(before) = detail.work.placement() {
-            epoch = epoch.max(before.epoch + 1);
-            detail.work.change(volume.resource_version);
-        }
-        detail.work.bind(self.state.shared_name(host), epoch);
-        if let Some(pool) = &mut detail.pool {
-            pool.id = pool.id.or_else(|| self.state.pool_of(host, &pool.name));
-        }
     }
 }
 

@@ -9,13 +9,13 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::fence::stale_step;
-use crate::backups::workspace_backups;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::object::{Detail, Object, ObservedState};
 use crate::core::refusal::Refusal;
 use crate::core::stored_failures::unrecovered_volume_failure;
 use crate::core::tx::{Deletion as _, Tx};
 use crate::failover::{Evacuation, RecoveryUndo, has_local_data};
+use crate::storage::backups::workspace_backups;
 
 /// The rise of an epoch in a failover. The epoch in between evicts the stale copy, and may have been a migration's target epoch.
 const EPOCH_STEP: u64 = 2;

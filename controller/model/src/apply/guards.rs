@@ -3,13 +3,12 @@
 //!
 //! Only requests pass these guards. The deletion of a whole tenant does not, so no tenant can prevent it.
 
-use rempart_api::backup::ScheduleSpec;
 use rempart_api::protection::{self, DELETION_PROTECTION, ON};
 use rempart_api::{ErrorCode, Kind, Urn};
 
 use crate::core::answer::Outcome;
 use crate::core::command::{Command, DeleteCommand, PutCommand};
-use crate::core::object::{Detail, Object, ScheduleDetail};
+use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -46,26 +45,6 @@ impl Tx {
         let value = put.extensions.get(DELETION_PROTECTION).filter(|_| self.can_be_protected(put.urn.kind()));
         if value.is_some_and(|value| value != ON && value != "off") {
             faults.push(FieldError::extension(DELETION_PROTECTION, "must be on or off"));
-        }
-    }
-
-    /// Starts a schedule's grace period if the change from `old` to `new` can release backups. Which ones it releases depends on the
-    /// time zone database, so `apply` must not compute them.
-    pub(super) fn start_grace_period(&self, detail: &mut Detail, new: &ScheduleSpec, old: &ScheduleSpec) {
-        let periods = |spec: &ScheduleSpec| {
-            [spec.keep_daily, spec.keep_weekly, spec.keep_monthly].map(Option::unwrap_or_default)
-        };
-        let is_shorter =
-            new.keep < old.keep || periods(new).into_iter().zip(periods(old)).any(|(new, old)| new < old);
-        let shifts_periods = new.time_zone != old.time_zone && periods(old) != [0; 3];
-        // A source that was not selected when the retention was shortened still has all its backups.
-        let may_resume_a_series = matches!(detail, Detail::BackupSchedule(_))
-            && (new.all_instances, &new.instance_refs, &new.block_storage_refs)
-                != (old.all_instances, &old.instance_refs, &old.block_storage_refs);
-        if self.state.core.version >= ClusterVersion::WITH_RETENTION_GRACE
-            && (is_shorter || shifts_periods || may_resume_a_series)
-        {
-            *detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: self.now });
         }
     }
 

@@ -17,7 +17,7 @@ use crate::core::spec::Spec;
 use crate::core::tx::{Tx, check_version};
 
 impl Tx {
-    pub(super) fn instance_action(&mut self, command: &InstanceCommand) -> Outcome {
+    pub(crate) fn instance_action(&mut self, command: &InstanceCommand) -> Outcome {
         check_version(&*self.expect(&command.urn)?, command.if_unmodified_since)?;
         let object = self.live_instance(&command.urn)?;
         let Detail::Instance(instance) = &object.detail else { return Ok(Answer::Accepted) };

@@ -22,7 +22,6 @@ use crate::core::transition::{Step, current_step};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 use crate::migration::{GuestOutage, MigrationPlan, MigrationStep};
-use crate::placement::SpaceRequest;
 
 /// Number of finished migrations that are kept. Unit tests need a minute to reach the real number.
 const MAX_FINISHED: usize = if cfg!(test) { 50 } else { 500 };
@@ -107,22 +106,6 @@ impl Tx {
         }));
         object.status.enter(Phase::Creating, self.now);
         Ok(self.write(object))
-    }
-
-    /// Checks that the target of their migration has space for these volumes to grow, each by the given number of GB.
-    pub(super) fn check_space_on_target<'a>(
-        &self,
-        growth: impl IntoIterator<Item = (&'a Object, u32)>,
-    ) -> Result<(), Refusal> {
-        let (mut first, mut space) = (None, SpaceRequest::default());
-        for (volume, more_gb) in growth {
-            let Some(incoming) = volume.incoming() else { continue };
-            first.get_or_insert((&volume.urn, &incoming.placement.host));
-            space.add(incoming.pool.as_ref(), more_gb);
-        }
-        first.map_or(Ok(()), |(volume, target)| {
-            space.check_on(&self.state, target).map_err(|_| Refusal::migrating(volume))
-        })
     }
 
     fn cancel_migration(&mut self, urn: &Urn) -> Outcome {

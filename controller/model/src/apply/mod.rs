@@ -6,11 +6,8 @@
 //! command never reads ([`Command::rereads`]).
 
 mod adopt;
-mod backup_targets;
-mod backups;
 mod batch;
 mod bmc;
-mod capture;
 mod check;
 mod compare;
 mod delete;
@@ -18,7 +15,6 @@ mod devices;
 mod evacuate;
 mod expire;
 mod fence;
-mod generations;
 mod guards;
 mod hosts;
 mod identity;
@@ -33,10 +29,7 @@ mod put;
 mod region;
 mod replicas;
 mod report;
-mod revert;
-mod snapshots;
 mod tokens;
-mod unlock;
 mod upgrade;
 mod wind_down;
 

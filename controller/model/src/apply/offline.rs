@@ -26,7 +26,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::tx::{Deletion as _, Tx};
 use crate::core::version::ClusterVersion;
-use crate::placement::SpaceRequest;
+use crate::storage::volumes::space::SpaceRequest;
 
 impl Tx {
     /// Returns the size of the SKU that an instance is to get.

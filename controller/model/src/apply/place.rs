@@ -81,7 +81,7 @@ impl Tx {
         Ok(Answer::Done)
     }
 
-    pub(super) fn bind(
+    pub(crate) fn bind(
         &mut self,
         object: &mut Object,
         host: &str,

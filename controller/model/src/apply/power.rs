@@ -13,7 +13,7 @@ use crate::core::refusal::Refusal;
 use crate::core::tx::{Tx, check_version, resume_phase};
 
 impl Tx {
-    pub(super) fn power(&mut self, command: &PowerCommand) -> Outcome {
+    pub(crate) fn power(&mut self, command: &PowerCommand) -> Outcome {
         let object = (*self.expect(&command.urn)?).clone();
         check_version(&object, command.if_unmodified_since)?;
         let state = object.status.state;

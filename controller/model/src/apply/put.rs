@@ -2,21 +2,17 @@
 
 use std::sync::Arc;
 
-use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{ErrorCode, Kind, Phase, Status};
 
-use super::backups::keep_secret;
-use super::compare::check_data_exists;
 use super::identity::{adopt_identity, new_uid};
 use crate::core::answer::{Answer, Outcome};
-use crate::core::command::{FillCommand, PutCommand};
-use crate::core::conflicts::Operation;
+use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Layout, Object, Owner, SparseMap};
-use crate::core::refusal::{FieldError, Refusal, RefusalClass};
-use crate::core::spec::{Spec, check_digest};
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::spec::Spec;
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::{Tx, check_version, resume_phase};
-use crate::placement::SpaceRequest;
+use crate::storage::backups::apply::keep_secret;
 
 impl Tx {
     /// Handles a create-only PUT. Conflicts with anything that a GET would find, since a SKU has several names.
@@ -227,124 +223,5 @@ impl Tx {
         }
         object.status.enter(Phase::Active, self.now);
         Ok(self.write(object))
-    }
-
-    fn admit_volume(
-        &mut self,
-        object: &mut Object,
-        new: &BlockStorageSpec,
-        old: Option<&Spec>,
-    ) -> Result<(), Refusal> {
-        let image = match &new.source_image_ref {
-            Some(reference) if old.is_none() => {
-                let urn = self.state.resolve(reference, Kind::Image, &object.urn);
-                urn.ok().and_then(|urn| self.state.get(&urn).cloned())
-            }
-            _ => None,
-        };
-        if let Some(Spec::BlockStorage(old)) = old
-            && new.size_gb > old.size_gb
-        {
-            self.check_space_on_target([(&*object, new.size_gb - old.size_gb)])?;
-            let is_boot_volume = self.booting_from_volume(&object.urn).is_some();
-            let operation =
-                if is_boot_volume { Operation::GrowBootVolume } else { Operation::GrowDataVolume };
-            self.state.check_conflicts(operation, object)?;
-        }
-        let Detail::Volume(detail) = &mut object.detail else { return Ok(()) };
-        if let Some(image) = image
-            && let (Spec::Image(spec), Detail::Image(image_detail)) = (&image.spec, &image.detail)
-        {
-            if image_detail.source.is_some() {
-                let why = format!("{} is not ready; try again when it is active", image.urn);
-                return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
-            }
-            let needed_gb =
-                image_detail.content.as_ref().map_or(u64::from(image_detail.size_gb), |content| {
-                    content.virtual_size_bytes.div_ceil(1 << 30)
-                });
-            if u64::from(new.size_gb) < needed_gb {
-                let why = format!("the image requires at least {needed_gb} GB; got {} GB", new.size_gb);
-                return Err(Refusal::invalid(vec![FieldError::new("/spec/sizeGB", why)]));
-            }
-            detail.content.clone_from(&image_detail.content);
-            detail.boot = Some(spec.boot.unwrap_or_default());
-        }
-        if let Some(Spec::BlockStorage(old)) = old
-            && old.size_gb != new.size_gb
-        {
-            let more_gb = new.size_gb - old.size_gb;
-            if let Some(placement) = detail.work.placement()
-                && !self.has_space(&SpaceRequest::of(detail.pool.as_deref(), more_gb), &placement.host)?
-            {
-                let why = format!(
-                    "not enough free space for another {more_gb} GB where {} is stored; choose a smaller size",
-                    object.urn
-                );
-                return Err(Refusal::conflict_at("/spec/sizeGB", why));
-            }
-            check_data_exists(&object.urn, detail)?;
-            detail.work.change(object.resource_version);
-            if detail.work.is_provisioned() {
-                detail.realised_size_gb.get_or_insert(old.size_gb);
-            }
-        }
-        Ok(())
-    }
-
-    /// Sets the content of a blank, unused volume at the end of an upload.
-    pub(super) fn fill(&mut self, fill: &FillCommand) -> Outcome {
-        let mut object = (*self.expect(&fill.urn)?).clone();
-        if object.is_deleting() {
-            return Err(Refusal::conflict(format!("{} is being deleted", fill.urn)));
-        }
-        let Spec::BlockStorage(spec) = &object.spec else {
-            return Err(Refusal::conflict(format!("{} is not a volume", fill.urn)));
-        };
-        let content = fill.encrypted.as_ref().map_or(&fill.content, |upload| &upload.plaintext);
-        let mut faults = Vec::new();
-        check_digest(&mut faults, "/sha256", &content.sha256);
-        if content.size_bytes == 0 {
-            faults.push(FieldError::new("/sizeBytes", "must not be 0"));
-        }
-        if content.virtual_size_bytes == 0 || content.virtual_size_bytes > u64::from(spec.size_gb) << 30 {
-            let why = format!(
-                "must be between 1 byte and the volume's size of {} GB; got {} bytes",
-                spec.size_gb, content.virtual_size_bytes
-            );
-            faults.push(FieldError::new("/virtualSizeBytes", why));
-        }
-        if !faults.is_empty() {
-            return Err(Refusal::invalid(faults));
-        }
-        let in_use = self.state.referrers(&fill.urn).next().is_some();
-        let has_source = spec.source_image_ref.is_some();
-        // Changes only the copy, which is written only if the command is accepted.
-        object.count_request(self.now);
-        let Detail::Volume(detail) = &mut object.detail else { return Ok(Answer::Accepted) };
-        if detail.content.as_deref() == Some(&fill.content) {
-            return Ok(Answer::Accepted);
-        }
-        // The volume was replaced during the upload, so its key does not open the container.
-        let is_replaced =
-            fill.encrypted.as_ref().is_some_and(|upload| upload.volume != object.uid || !detail.encrypted);
-        if is_replaced
-            || has_source
-            || detail.content.is_some()
-            || detail.work.placement().is_some()
-            || in_use
-        {
-            return Err(Refusal::conflict(format!(
-                "{} already has content or is referenced by another resource; only a new, blank volume accepts an upload",
-                fill.urn
-            )));
-        }
-        detail.content = Some(Arc::new(fill.content.clone()));
-        detail.encrypted_upload.clone_from(&fill.encrypted);
-        detail.work.change(object.resource_version);
-        object.status.enter(Phase::Updating, self.now);
-        object.status.enter(Phase::Active, self.now);
-        self.write(object);
-        Ok(Answer::Accepted)
     }
 }

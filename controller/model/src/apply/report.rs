@@ -7,7 +7,7 @@ use rempart_api::Phase;
 use rempart_api::compute::PowerState;
 
 use crate::core::answer::{Answer, Outcome};
-use crate::core::command::{InstanceReport, ObjectReport, ReportCommand, VolumeReport};
+use crate::core::command::{InstanceReport, ObjectReport, ReportCommand};
 use crate::core::object::instance::{is_converged, is_settled};
 use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
 use crate::core::planted::planted;
@@ -48,63 +48,6 @@ impl Tx {
             }
         }
         Ok(Answer::Done)
-    }
-
-    fn volume_report(&mut self, host: &str, report: &VolumeReport) {
-        let Some(before) = self.bound(report.uid, host, report.epoch) else { return };
-        // While it is needed, a deleted volume is desired present: its absence is then a failure, not the end.
-        let may_go = before.is_deleting() && !self.state.is_needed(&before);
-        let mut object = (*before).clone();
-        let Detail::Volume(volume) = &mut object.detail else { return };
-        let current = report.generation == volume.work.generation() || planted("generation-ignored");
-        if !current {
-            return;
-        }
-        let observed = self.observed_state(&volume.work, volume.work.generation(), report.failure.as_ref());
-        let absent = !report.present && report.failure.is_none();
-        if absent && !may_go {
-            return;
-        }
-        let capture_changed = volume.capture.as_mut().is_some_and(|capture| {
-            let differs = capture.failure != report.capture_failure;
-            capture.failure.clone_from(&report.capture_failure);
-            differs
-        });
-        let lock_changed = std::mem::replace(&mut volume.locked, report.locked) != report.locked;
-        if absent {
-            volume.work.unbind();
-            let urn = object.urn.clone();
-            self.write(object);
-            self.finish_deletion(&urn);
-        } else if capture_changed || lock_changed || *volume.work.observed() != observed {
-            volume.work.report(observed);
-            if report.present && report.failure.is_none() {
-                // The host must learn that the volume exists before any other host can take it over.
-                if let Some(pool) = volume.pool.as_mut().filter(|pool| !pool.made) {
-                    pool.made = true;
-                    volume.work.change(before.resource_version);
-                }
-                // The volume is a full copy, so the controllers and the host can delete the container.
-                if volume.encrypted_upload.take().is_some() {
-                    volume.content = None;
-                    volume.work.change(before.resource_version);
-                }
-                self.finish_resize(&mut object);
-            }
-            self.write(object);
-        }
-        if let Some(snapshots) = &report.snapshots {
-            self.observe_snapshots(&before.urn, snapshots);
-        }
-    }
-
-    /// Ends a volume's pending growth, because it reached its size or its data is lost. No-op for other objects.
-    pub(super) fn finish_resize(&self, object: &mut Object) {
-        let Detail::Volume(volume) = &mut object.detail else { return };
-        if volume.realised_size_gb.take().is_some() && !object.is_deleting() {
-            self.resume(object);
-            object.status.enter(Phase::Active, self.now);
-        }
     }
 
     fn instance_report(&mut self, before: &Object, report: &InstanceReport) {

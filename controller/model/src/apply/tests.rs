@@ -1,8 +1,6 @@
 //! Tests of individual commands.
 
 mod adopt;
-mod backup_generations;
-mod backups;
 mod create;
 mod deletion;
 mod fleet;
@@ -16,14 +14,11 @@ mod references;
 mod region;
 mod replicas;
 mod reports;
-mod revert;
-mod snapshots;
-mod storage;
 mod tokens;
 mod upgrade;
 mod window;
 
-use rempart_api::fleet::{Acceleration, HostReport, HypervisorHealth};
+use rempart_api::fleet::{HostReport, HypervisorHealth};
 use rempart_api::{Kind, Timestamp, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;

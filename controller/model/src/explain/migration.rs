@@ -76,7 +76,7 @@ pub(super) fn explain_member(state: &State, object: &Object) -> Option<Explanati
         "The instance will be moved to a host with capacity for its new size, and resized there."
     };
     let subject = state.by_uid(spec.resource.parse().ok()?)?;
-    if let Some(locked) = super::locked::explain_obstacle(subject) {
+    if let Some(locked) = crate::storage::volumes::locked::explain_obstacle(subject) {
         return Some(locked);
     }
     let awaiting = |message: &str, detail: String| {

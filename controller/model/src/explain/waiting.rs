@@ -69,7 +69,7 @@ fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> 
             return Explanation::new("NoHost", message.clone(), message);
         }
         GatherStep::Blocked { volume, why } => {
-            if let Some(locked) = super::locked::explain_obstacle(volume) {
+            if let Some(locked) = crate::storage::volumes::locked::explain_obstacle(volume) {
                 return locked;
             }
             let message = format!(

@@ -3,12 +3,12 @@
 use rempart_api::failover::FailoverPriority;
 use rempart_api::{Kind, Timestamp, Urn};
 
-use crate::backups::workspace_backups;
 use crate::core::command::FailoverStep;
 use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, Object, RestoredFrom};
 use crate::core::state::State;
 use crate::migration::{MigrationPlan, subjects};
+use crate::storage::backups::workspace_backups;
 
 /// An instance with its volumes, or an unattached volume, that is to leave its fenced host.
 pub(crate) struct Evacuation<'a> {

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use rempart_api::compute::InstanceSkuSpec;
 use rempart_api::fleet::{HostSpec, Overcommit};
 use rempart_api::region::RegionSpec;
-use rempart_api::storage::StorageSkuSpec;
 
 use crate::core::object::{CpuModel, Detail};
 use crate::core::refusal::FieldError;
@@ -40,13 +39,6 @@ impl SpecRules for InstanceSkuSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
         check_range(faults, "/spec/ram", self.ram.into(), 1, 65_536);
-    }
-}
-
-impl SpecRules for StorageSkuSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);
-        check_range(faults, "/spec/minVolumeSize", self.min_volume_size.into(), 1, u32::MAX.into());
     }
 }
 

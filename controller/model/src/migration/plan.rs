@@ -16,7 +16,8 @@ use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::state::State;
-use crate::placement::{self, SpaceRequest};
+use crate::placement;
+use crate::storage::volumes::space::SpaceRequest;
 
 const STALE_COPY: &str =
     "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";

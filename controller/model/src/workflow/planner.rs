@@ -12,7 +12,6 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::PlanContext;
-use crate::backups::{GRACE_DAYS, Outlook};
 use crate::core::command::{
     BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand,
 };
@@ -24,6 +23,7 @@ use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::kinds::ssh_keys::check_ssh_keys;
 use crate::placement;
+use crate::storage::backups::{GRACE_DAYS, Outlook};
 
 /// A batch under construction.
 #[derive(Clone)]

@@ -1,0 +1,142 @@
+//! The status fields of a backup, and the explanations of backups, backup targets and schedules.
+
+use rempart_api::Kind;
+use rempart_api::backup::BackedUpVolume;
+use serde_json::{Value, json};
+
+use super::schedule::{Outlook, overdue_volumes};
+use super::{BackupTask, backup_task};
+use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
+use crate::core::refusal::list_names;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+
+const LEAVE_FILES: &str = " To leave the backup's files in place, delete the backup bucket.";
+
+pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> Option<Explanation> {
+    let task = backup_task(state, object);
+    let volume = state.by_uid(backup.first.volume_uid).and_then(|volume| volume.placement());
+    let host = volume.map_or("", |placement| &*placement.host);
+    let has_target = state.get(&backup.target_urn()).is_some();
+    if let Some(failure) = backup.failure.as_ref().filter(|_| has_target) {
+        let can_be_left = object.is_deleting() && backup.bucket.is_some();
+        return Some(explain_failure(host, failure, if can_be_left { LEAVE_FILES } else { RETRY_SUFFIX }));
+    }
+    let (reason, message) = match task {
+        _ if !has_target && !object.is_deleting() => (
+            "TargetGone",
+            "The backup target or bucket was deleted. The backup cannot be used until it is recreated.",
+        ),
+        _ if backup.broken && !object.is_deleting() => (
+            "BackupDamaged",
+            "Parts of this backup are missing or corrupt in the backup repository. Create another backup now: it uploads the \
+             data that it shares with this one again.",
+        ),
+        Some((BackupTask::Check, _)) => {
+            ("BeingVerified", "The backup is stored and is being read back to verify its integrity.")
+        }
+        Some((BackupTask::Store, _)) => {
+            ("BeingStored", "The volume's data is being copied; the guest keeps running.")
+        }
+        _ if object.is_deleting() => ("Removing", "The backup is being deleted from the backup repository."),
+        _ if backup.is_stored() => return None,
+        _ if backup.kept.is_empty() => (
+            "VolumeGone",
+            "The volume was deleted before it was copied. This backup cannot be completed; delete it.",
+        ),
+        _ => ("BeingTaken", "A snapshot of the volume is being taken; the guest keeps running."),
+    };
+    let problem = if backup.is_stored() { None } else { explain_host_problem(state, host) };
+    problem.or_else(|| {
+        let more = format!(
+            "{message} Target {}, volume {} on host {host:?}.",
+            backup.target, backup.first.volume_uid
+        );
+        Some(Explanation::new(reason, message, more))
+    })
+}
+
+/// Explains a target or bucket that is untested, failing, or holds backups without a resource.
+pub(crate) fn explain_target(target: &TargetDetail) -> Option<Explanation> {
+    if let Some(failure) = &target.failure {
+        let operator = format!("{} {}", failure.message, failure.detail);
+        return Some(Explanation::new(&failure.reason, &failure.message, operator.trim_end()));
+    }
+    let (reason, message) = match target.unlisted {
+        _ if !target.probed => ("NotProbed", "No host has tested this backup target yet.".to_owned()),
+        Some(count @ 1..) => (
+            "UnlistedBackups",
+            format!(
+                "This target contains {count} backups of workspaces or volumes that are unknown to the restored installation. \
+                 They are kept; use rempart-restore to list and restore them."
+            ),
+        ),
+        _ => return None,
+    };
+    Some(Explanation::new(reason, message.clone(), message))
+}
+
+/// Explains a schedule whose volumes lack a recent backup, or that lists a source that does not exist. The backups show why they are
+/// late, unless none could be created.
+pub(crate) fn explain_schedule(state: &State, object: &Object) -> Option<Explanation> {
+    let Spec::BackupSchedule(spec) = &object.spec else { return None };
+    let behind = overdue_volumes(state, object, spec);
+    let Some(first) = behind.first() else {
+        return explain_grace_period(state, object).or_else(|| explain_missing_source(state, object));
+    };
+    let more =
+        if behind.len() > 1 { format!(" and {} more volumes", behind.len() - 1) } else { String::new() };
+    let message = format!(
+        "No verified backup of {first}{more} within the last two intervals of {} hours. Check the status of the backups; if \
+         none were created, the storage quota may be exhausted.",
+        spec.every_hours
+    );
+    Some(Explanation::new("BackupsMissing", message.clone(), message))
+}
+
+fn explain_grace_period(state: &State, schedule: &Object) -> Option<Explanation> {
+    // The outlook scans the workspace's backups, and most schedules were never shortened.
+    let Detail::BackupSchedule(_) = schedule.detail else { return None };
+    let outlook = Outlook::of(state, schedule);
+    let day: String = outlook.grace_end?.to_string().chars().take(10).collect();
+    let names = list_names(outlook.released.iter().map(|backup| backup.name().to_owned()));
+    let message = format!(
+        "The retention was shortened. Unless you extend it again, these backups are deleted on {day} (UTC): {names}."
+    );
+    Some(Explanation::new("RetentionShortened", message.clone(), message))
+}
+
+fn explain_missing_source(state: &State, schedule: &Object) -> Option<Explanation> {
+    let mut sources =
+        state.targets(schedule, Kind::Instance).chain(state.targets(schedule, Kind::BlockStorage));
+    let missing = sources.find(|source| state.get(source).is_none())?;
+    let message =
+        format!("The schedule lists {missing}, which does not exist. Replace or remove that entry.");
+    Some(Explanation::new("SourceMissing", message.clone(), message))
+}
+
+pub(crate) fn add_backup_status(backup: &BackupDetail, mut set: impl FnMut(&str, Value)) {
+    if let Some(at) = backup.taken_at {
+        set("takenAt", json!(at));
+    }
+    if let Some(at) = backup.verified_at.filter(|_| !backup.broken) {
+        set("verifiedAt", json!(at));
+    }
+    if let Some(bytes) = backup.stored_bytes {
+        set("storedMB", json!(bytes.div_ceil(1 << 20)));
+    }
+    set("sizeGB", json!(backup.size_gb()));
+    set("skuRef", json!(backup.first.sku));
+    set("target", json!(backup.target));
+    set("volumeUid", json!(backup.first.volume_uid));
+    let volumes = backup.disks().map(|disk| BackedUpVolume {
+        name: disk.volume.name().to_owned(),
+        size_gb: disk.size_gb,
+        sku_ref: disk.sku.clone(),
+    });
+    set("volumes", json!(volumes.collect::<Vec<_>>()));
+    if let Some(instance) = &backup.instance {
+        set("instance", json!(instance));
+    }
+}

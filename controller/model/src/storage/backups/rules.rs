@@ -1,0 +1,187 @@
+//! Rules for backups and their destinations: operators' targets and tenants' buckets.
+
+use rempart_api::backup::{BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
+use rempart_api::{Kind, Reference};
+
+use crate::core::object::Detail;
+use crate::core::refusal::FieldError;
+use crate::core::spec::{
+    Link, LinkStrength, SpecRules, check_count, check_range, check_same, check_text, secret,
+};
+use crate::core::state::State;
+use crate::storage::snapshots::rules::links_to_source;
+
+impl SpecRules for BackupTargetSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_text(faults, "/spec/place", &self.place, 255);
+        let is_bucket = self.place.starts_with("s3://");
+        if !is_bucket && !self.place.starts_with('/') {
+            let why = "must be s3://BUCKET/PREFIX, or the absolute path of a directory that is mounted on every host";
+            faults.push(FieldError::new("/spec/place", why));
+        }
+        if self.place.strip_prefix("s3://").is_some_and(|rest| !has_valid_bucket(rest)) {
+            let why = "must be s3://BUCKET/PREFIX, with a bucket name of 3 to 63 lower-case letters, digits, hyphens and dots";
+            faults.push(FieldError::new("/spec/place", why));
+        }
+        if self.place.split('/').any(|part| part == "..") || self.place.chars().any(char::is_control) {
+            faults.push(FieldError::new("/spec/place", "must not contain .. or control characters"));
+        }
+        for (pointer, text) in [("/spec/region", &self.region), ("/spec/accessKeyId", &self.access_key_id)] {
+            if let Some(text) = text {
+                check_text(faults, pointer, text, 255);
+            }
+        }
+        if let Some(endpoint) = &self.endpoint {
+            check_text(faults, "/spec/endpoint", endpoint, 255);
+            if !endpoint.starts_with("https://") && !endpoint.starts_with("http://") {
+                faults.push(FieldError::new("/spec/endpoint", "must start with https:// or http://"));
+            }
+        }
+        if let Some(text) = &self.secret_access_key {
+            secret::check_stored(faults, "/spec/secretAccessKey", text);
+        }
+        let missing = "is required: a bucket needs both an access key ID and a secret access key, and hosts use no other credentials";
+        for (pointer, is_set) in [
+            ("/spec/accessKeyId", self.access_key_id.is_some()),
+            ("/spec/secretAccessKey", self.secret_access_key.is_some()),
+        ] {
+            match (is_bucket, is_set) {
+                (true, false) => faults.push(FieldError::new(pointer, missing)),
+                (false, true) => {
+                    faults.push(FieldError::new(pointer, "applies only to a bucket, not to a directory"))
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/place", &old.place, &self.place);
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
+    }
+}
+
+/// Returns whether `BUCKET/PREFIX` begins with a valid S3 bucket name.
+fn has_valid_bucket(location: &str) -> bool {
+    let name = location.split_once('/').map_or(location, |(name, _)| name);
+    let is_label = |label: &str| !label.is_empty() && !label.starts_with('-') && !label.ends_with('-');
+    name.split('.').all(is_label)
+        && (3..=63).contains(&name.len())
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
+}
+
+/// The address that the endpoint resolves to is checked by hosts, at each connection.
+impl SpecRules for BackupBucketSpec {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        if !self.place.starts_with("s3://") {
+            return faults.push(FieldError::new("/spec/place", "must be s3://BUCKET/PREFIX"));
+        }
+        let mut target = self.target();
+        // The secret may be omitted to keep the stored one.
+        target.secret_access_key.get_or_insert_default();
+        target.check(state, faults);
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/place", &old.place, &self.place);
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
+    }
+}
+
+fn check_one_destination(faults: &mut Vec<FieldError>, target: Option<&String>, bucket: Option<&Reference>) {
+    if target.is_some() && bucket.is_some() {
+        faults.push(FieldError::new("/spec", "must specify either a target or a bucket, not both"));
+    }
+}
+
+fn link_to_bucket(bucket: &Reference) -> Link<'_> {
+    Link::new("/spec/bucketRef", bucket, Kind::BackupBucket, LinkStrength::AtPut)
+}
+
+impl SpecRules for BackupSpec {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        self.snapshot().check(state, faults);
+        check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/target", &old.target, &self.target);
+        check_same(faults, "/spec/schedule", &old.schedule, &self.schedule);
+        check_same(faults, "/spec/quiesce", &old.quiesce, &self.quiesce);
+    }
+
+    fn links(&self) -> Vec<Link<'_>> {
+        let mut links = links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref());
+        links.extend(self.bucket_ref.as_ref().map(|bucket| link_to_bucket(bucket).fixed()));
+        links
+    }
+}
+
+/// Checks only the syntax of the time zone: the zone database differs between releases, so admission checks that the zone exists.
+fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
+    if spec.at.is_some() {
+        if spec.minute_of_day().is_none() {
+            faults.push(FieldError::new(
+                "/spec/at",
+                "must be a time of day from 00:00 to 23:59, such as 02:30",
+            ));
+        }
+        let hours = spec.every_hours;
+        if !hours.is_multiple_of(24) && !24_u32.is_multiple_of(hours) {
+            let why = format!(
+                "must be 1, 2, 3, 4, 6, 8, 12 or a multiple of 24 when a time of day is set; got {hours}"
+            );
+            faults.push(FieldError::new("/spec/everyHours", why));
+        }
+    }
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"/_+-".contains(&byte);
+    let is_name = |zone: &str| (1..=64).contains(&zone.len()) && zone.bytes().all(is_allowed);
+    if !spec.time_zone.as_deref().is_none_or(is_name) {
+        faults
+            .push(FieldError::new("/spec/timeZone", "must be an IANA time zone name, such as Europe/Paris"));
+    }
+    for (pointer, count) in [
+        ("/spec/keepDaily", spec.keep_daily),
+        ("/spec/keepWeekly", spec.keep_weekly),
+        ("/spec/keepMonthly", spec.keep_monthly),
+    ] {
+        check_range(faults, pointer, count.unwrap_or(0).into(), 0, 1000);
+    }
+}
+
+impl SpecRules for ScheduleSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());
+        check_range(faults, "/spec/everyHours", self.every_hours.into(), 1, 8760);
+        check_range(faults, "/spec/keep", self.keep.into(), 1, 1000);
+        check_count(faults, "/spec/blockStorageRefs", self.block_storage_refs.len(), 0, 64);
+        check_count(faults, "/spec/instanceRefs", self.instance_refs.len(), 0, 64);
+        if self.all_instances && !self.instance_refs.is_empty() {
+            faults.push(FieldError::new(
+                "/spec/instanceRefs",
+                "cannot be combined with allInstances; omit one of them",
+            ));
+        }
+        check_calendar(self, faults);
+    }
+
+    fn links(&self) -> Vec<Link<'_>> {
+        let lists = [
+            ("blockStorageRefs", &self.block_storage_refs, Kind::BlockStorage),
+            ("instanceRefs", &self.instance_refs, Kind::Instance),
+        ];
+        let sources = lists.into_iter().flat_map(|(field, list, kind)| {
+            let link = move |(position, source)| {
+                Link::new(format!("/spec/{field}/{position}"), source, kind, LinkStrength::Copied)
+            };
+            list.iter().take(64).enumerate().map(link)
+        });
+        sources.chain(self.bucket_ref.as_ref().map(link_to_bucket)).collect()
+    }
+}

@@ -1,0 +1,95 @@
+//! Finds the volumes and instances that a schedule covers, and its series of backups of each.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rempart_api::backup::ScheduleSpec;
+use rempart_api::{Kind, Urn};
+use uuid::Uuid;
+
+use crate::core::object::{BackupDetail, Detail, Object};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::storage::backups::workspace_backups;
+
+/// Returns the volumes with data that the schedule backs up on their own.
+pub(super) fn volumes<'a>(
+    state: &'a State,
+    schedule: &Object,
+    spec: &ScheduleSpec,
+) -> impl Iterator<Item = &'a Object> {
+    let all = spec.block_storage_refs.is_empty() && spec.instance_refs.is_empty() && !spec.all_instances;
+    selected(state, schedule, Kind::BlockStorage, all).into_iter().filter(
+        |volume| matches!(&volume.detail, Detail::Volume(detail) if detail.work.is_provisioned() && !detail.gone),
+    )
+}
+
+/// Returns the schedule's instances that a host has created.
+pub(super) fn instances<'a>(
+    state: &'a State,
+    schedule: &Object,
+    spec: &ScheduleSpec,
+) -> impl Iterator<Item = &'a Object> {
+    selected(state, schedule, Kind::Instance, spec.all_instances).into_iter().filter(
+        |instance| matches!(&instance.detail, Detail::Instance(detail) if detail.work.is_provisioned()),
+    )
+}
+
+/// Returns all resources of a kind in the schedule's workspace, or those that it refers to. Omits those that are being deleted.
+fn selected<'a>(state: &'a State, schedule: &Object, kind: Kind, all: bool) -> Vec<&'a Object> {
+    let mut objects: Vec<&Object> = if all {
+        state.collection(&schedule.urn.sibling(kind, "")).map(|object| &**object).collect()
+    } else {
+        let listed: BTreeSet<Urn> = state.targets(schedule, kind).collect();
+        listed.iter().filter_map(|urn| state.get(urn)).map(|object| &**object).collect()
+    };
+    objects.retain(|object| !object.is_deleting());
+    objects
+}
+
+/// The source of a series. An instance is not identified by its volumes, so its series continues when it is rebuilt.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum SeriesSource {
+    Instance(Urn),
+    Volume(Uuid),
+}
+
+type Series<'a> = Vec<(&'a Object, &'a BackupDetail)>;
+
+/// The scheduled backups of a workspace by schedule name and source, newest first.
+pub(super) struct SeriesIndex<'a>(BTreeMap<&'a str, BTreeMap<SeriesSource, Series<'a>>>);
+
+impl<'a> SeriesIndex<'a> {
+    /// Indexes the workspace of `urn` in one pass over its backups.
+    pub(super) fn new(state: &'a State, urn: &Urn) -> SeriesIndex<'a> {
+        let mut index = SeriesIndex(BTreeMap::new());
+        for (backup, detail) in workspace_backups(state, urn).filter(|(backup, _)| !backup.is_deleting()) {
+            let Spec::Backup(spec) = &backup.spec else { continue };
+            let Some(schedule) = spec.schedule.as_deref() else { continue };
+            let instance = state.targets(backup, Kind::Instance).next();
+            let source =
+                instance.map_or(SeriesSource::Volume(detail.first.volume_uid), SeriesSource::Instance);
+            index.0.entry(schedule).or_default().entry(source).or_default().push((backup, detail));
+        }
+        for series in index.0.values_mut().flat_map(BTreeMap::values_mut) {
+            series.sort_by_key(|(backup, _)| Reverse(backup.created_at));
+        }
+        index
+    }
+
+    /// Returns the schedule's backups of a volume or instance. Excludes those of an earlier schedule or source with the same name.
+    pub(super) fn series(&self, schedule: &Object, source: &Object) -> Series<'a> {
+        let is_instance = source.urn.kind() == Kind::Instance;
+        let key = if is_instance {
+            SeriesSource::Instance(source.urn.clone())
+        } else {
+            SeriesSource::Volume(source.uid)
+        };
+        let series = self.0.get(schedule.urn.name()).and_then(|sources| sources.get(&key));
+        let is_own = |(backup, detail): &(&Object, &BackupDetail)| {
+            backup.was_created_for(detail.schedule_uid, schedule)
+                && (!is_instance || backup.was_created_for(detail.instance_uid, source))
+        };
+        series.into_iter().flatten().copied().filter(is_own).collect()
+    }
+}

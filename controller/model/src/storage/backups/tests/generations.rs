@@ -1,0 +1,201 @@
+//! Backups of format 2: generations, verification, probes of targets, and a restored control plane.
+
+use rempart_api::{Kind, Timestamp};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::lifecycle::{backup, of_volume, running, target, task};
+use crate::core::command::*;
+use crate::core::command::{BackupCommand, BackupEvent, ResumeCommand};
+use crate::core::object::{BackupDetail, Detail};
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
+use crate::{
+    BackupRecord, BackupTask, FoundBackup, ProbedTarget, StoredGeneration, backups_to_reverify,
+    inherited_verification, needs_scan, retention, targets_to_probe,
+};
+
+const DAY_MS: i64 = 24 * 3_600_000;
+
+fn upgraded() -> World {
+    let mut world = running();
+    world.upgrade(4);
+    world
+}
+
+fn detail(world: &World, name: &str) -> BackupDetail {
+    let Detail::Backup(detail) = &world.get(&backup(name)).detail else { panic!() };
+    (**detail).clone()
+}
+
+fn begin(world: &mut World, name: &str) {
+    world.created(&backup(name), of_volume("data"));
+    world.report("h1");
+}
+
+/// The report of a host that has stored the backup's current generation.
+fn stored(world: &World, name: &str, size_gb: u32) -> BackupEvent {
+    let generation = detail(world, name).generation.unwrap();
+    BackupEvent::StoredGeneration(StoredGeneration {
+        generation,
+        bytes: 1,
+        sizes_gb: vec![size_gb],
+        found_damage: false,
+    })
+}
+
+fn store(world: &mut World, name: &str) {
+    begin(world, name);
+    world.back_up(&backup(name), stored(world, name, 1));
+    world.report("h1");
+}
+
+fn store_and_verify(world: &mut World, name: &str) {
+    store(world, name);
+    world.back_up(&backup(name), BackupEvent::CheckedIncrement);
+    assert!(is_verified(world, name));
+}
+
+fn is_verified(world: &World, name: &str) -> bool {
+    world.status(&backup(name))["verifiedAt"].is_string()
+}
+
+#[test]
+fn a_backup_has_the_size_of_its_snapshot() {
+    let mut world = upgraded();
+    world.created(&backup("b"), of_volume("data"));
+    world.updated(&volume("data"), volume_spec(2));
+    world.report("h1");
+    world.back_up(&backup("b"), stored(&world, "b", 2));
+    assert_eq!(world.status(&backup("b"))["sizeGB"], 2);
+    let mut put = world.put_command(&volume("new"), volume_spec(1));
+    put.extensions.insert(rempart_api::backup::RESTORED_FROM.to_owned(), "b".to_owned());
+    refused(world.apply(Command::Put(Box::new(put))), RefusalClass::Invalid, "at least 2 GB");
+}
+
+#[test]
+fn deleting_the_base_restarts_an_unfinished_backup() {
+    let mut world = upgraded();
+    store(&mut world, "a");
+    store(&mut world, "b");
+    begin(&mut world, "c");
+    let (late, first) = (stored(&world, "c", 1), detail(&world, "c"));
+    assert_eq!(first.first.base, Some(world.get(&backup("b")).uid));
+    world.deleted(&backup("b"));
+    world.back_up(&backup("c"), late);
+    let [a, b, c] = ["a", "b", "c"].map(|name| detail(&world, name));
+    assert_eq!((c.stored_bytes, c.first.base), (None, Some(world.get(&backup("a")).uid)));
+    let classes = retention(&world.state, &backup("b"), &b, b.first.volume_uid);
+    let [a, b, first, c] = [a, b, first, c].map(|detail| detail.generation.unwrap());
+    assert_eq!((classes.live, classes.protected, classes.garbage), (vec![a], vec![c], vec![b, first]));
+}
+
+#[test]
+fn inherited_chunks_are_read_weekly_even_if_no_backup_is_a_week_old() {
+    let mut world = upgraded();
+    store_and_verify(&mut world, "d0");
+    for day in 1..=7 {
+        world.clock += DAY_MS;
+        store_and_verify(&mut world, &format!("d{day}"));
+        world.deleted(&backup(&format!("d{}", day - 1)));
+        world.back_up(&backup(&format!("d{}", day - 1)), BackupEvent::Removed);
+        assert_eq!(backups_to_reverify(&world.state).len(), usize::from(day == 7));
+    }
+    assert_eq!(inherited_verification(&world.state, &detail(&world, "d7")), None);
+    world.back_up(&backup("d7"), BackupEvent::Checked(true));
+    assert_eq!(task(&world, "d7"), None);
+}
+
+#[test]
+fn an_increment_does_not_verify_a_backup_whose_base_is_damaged() {
+    let mut world = upgraded();
+    store_and_verify(&mut world, "a");
+    store(&mut world, "b");
+    world.back_up(&backup("a"), BackupEvent::Checked(false));
+    world.back_up(&backup("b"), BackupEvent::CheckedIncrement);
+    assert!(!is_verified(&world, "a") && !is_verified(&world, "b"));
+    assert_eq!(task(&world, "b"), Some((BackupTask::Check, Some("h1"))));
+}
+
+#[test]
+fn format_1_is_written_before_the_upgrade_and_by_older_agents() {
+    let mut world = running();
+    begin(&mut world, "b");
+    assert_eq!(detail(&world, "b").generation, None);
+    let (host, uid) = ("h1".into(), world.get(&backup("b")).uid);
+    world
+        .apply(Command::Backup(BackupCommand { host, backup: uid, event: BackupEvent::CheckedIncrement }))
+        .unwrap_err();
+    world.upgrade(4);
+    world.back_up(&backup("b"), BackupEvent::Failed(failure("VolumeGrown").unwrap()));
+    assert!(detail(&world, "b").generation.is_some());
+    world.back_up(&backup("b"), BackupEvent::Stored(1));
+    assert_eq!(detail(&world, "b").generation, None);
+    begin(&mut world, "c");
+    assert_eq!(detail(&world, "c").first.base, None, "the formats share no chunks");
+}
+
+#[test]
+fn a_target_is_probed_when_it_is_saved_and_while_it_fails() {
+    let due = |world: &World| targets_to_probe(&world.state, Kind::BackupTarget).count();
+    let probed = |version, failure| BackupEvent::Probed(ProbedTarget { version, failure, unlisted: None });
+    let mut world = running();
+    assert_eq!(due(&world), 0);
+    world.upgrade(4);
+    assert_eq!(due(&world), 1);
+    world.back_up(&target(), probed(1, failure("BackupTargetUnavailable")));
+    assert_eq!((world.status(&target())["state"].as_str(), due(&world)), (Some("error"), 1));
+    assert_eq!(world.explanation(&target()).unwrap().reason, "BackupTargetUnavailable");
+    world.updated(&target(), json!({ "place": "/mnt/backups", "sameDisk": true }));
+    world.back_up(&target(), probed(1, failure("BackupTargetUnavailable")));
+    assert_eq!(world.explanation(&target()).unwrap().reason, "NotProbed");
+    world.back_up(&target(), probed(2, None));
+    assert_eq!((world.status(&target())["state"].as_str(), due(&world)), (Some("active"), 0));
+    assert_eq!(world.explanation(&target()), None);
+}
+
+#[test]
+fn a_restored_cluster_verifies_its_backups_again_and_lists_forgotten_ones() {
+    let mut world = upgraded();
+    store_and_verify(&mut world, "old");
+    let saved = world.state.clone();
+    store_and_verify(&mut world, "new");
+    let (new, spec) = (detail(&world, "new"), serde_json::from_value(of_volume("data")).unwrap());
+    let found = FoundBackup {
+        uid: Uuid::from_u128(0xf01),
+        workspace: world.get(&workspace("w1")).uid,
+        taken_at: new.taken_at.unwrap(),
+        sizes_gb: [(new.first.volume_uid, 3)].into(),
+        generation: new.generation,
+        record: Some(BackupRecord { urn: backup("new"), spec, detail: new }),
+    };
+    world.restore(&saved);
+    world.apply(Command::Resume(ResumeCommand { without: vec!["h1".into()] })).unwrap();
+    assert!(!is_verified(&world, "old") && needs_scan(&world.state, world.get(&target())));
+    assert_eq!(world.status(&volume("data"))["backedUpAt"], Value::Null);
+    assert_eq!(inherited_verification(&world.state, &detail(&world, "old")), None);
+
+    let taken_at = Timestamp::from_unix_ms(START + 1);
+    let format_1 = FoundBackup {
+        uid: Uuid::from_u128(0xf02),
+        taken_at,
+        generation: None,
+        record: None,
+        ..found.clone()
+    };
+    for found in [&found, &format_1, &found, &format_1] {
+        world.back_up(&target(), BackupEvent::Found(Box::new(found.clone())));
+    }
+    let names: Vec<_> = world.state.of_kind(Kind::Backup).map(|backup| backup.urn.name()).collect();
+    assert_eq!(names, ["data-recovered-00000f02", "new", "old"]);
+    assert!(!is_verified(&world, "new") && world.status(&backup("new"))["sizeGB"] == 3);
+    assert_eq!(task(&world, "new").unwrap().0, BackupTask::Check);
+
+    let event = BackupEvent::Found(Box::new(FoundBackup { workspace: Uuid::nil(), ..found }));
+    let command = BackupCommand { host: "h1".into(), backup: world.get(&target()).uid, event };
+    refused(world.apply(Command::Backup(command)), RefusalClass::Conflict, "unknown");
+    world.back_up(&backup("old"), BackupEvent::Checked(true));
+    begin(&mut world, "next");
+    assert!(detail(&world, "next").generation.is_some());
+    assert_eq!(detail(&world, "next").first.base, None, "deletes from before the restore may be in flight");
+}

@@ -1,0 +1,36 @@
+//! The status fields of a snapshot, and the explanation of its pending work.
+
+use rempart_api::Reference;
+use serde_json::{Value, json};
+
+use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
+use crate::core::object::{Object, SnapshotDetail};
+use crate::core::state::State;
+
+pub(crate) fn explain(state: &State, object: &Object, snapshot: &SnapshotDetail) -> Option<Explanation> {
+    let volume_placement = snapshot.volumes.first().and_then(|member| state.by_uid(member.uid)?.placement());
+    let host = volume_placement.map_or("", |placement| &*placement.host);
+    if let Some(failure) = &snapshot.failure {
+        return Some(explain_failure(host, failure, RETRY_SUFFIX));
+    }
+    let (reason, message) = match (object.is_deleting(), snapshot.is_taken(), snapshot.restore) {
+        (true, ..) => ("Removing", "The snapshot is being removed from its volumes."),
+        (false, false, _) => ("BeingTaken", "The snapshot is being taken; the guest keeps running."),
+        (false, true, Some(_)) => (
+            "Restoring",
+            "The volumes are being restored from this snapshot. An instance started in the meantime waits for the restore to finish.",
+        ),
+        (false, true, None) => return None,
+    };
+    explain_host_problem(state, host)
+        .or_else(|| Some(Explanation::new(reason, message, format!("{message} On host {host}."))))
+}
+
+pub(crate) fn add_snapshot_status(snapshot: &SnapshotDetail, mut set: impl FnMut(&str, Value)) {
+    if let Some(at) = snapshot.taken_at {
+        set("takenAt", json!(at));
+    }
+    let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
+    set("volumes", json!(volumes.collect::<Vec<_>>()));
+    set("sizeGB", json!(snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>()));
+}

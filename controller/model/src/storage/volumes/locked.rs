@@ -1,0 +1,38 @@
+//! Explains a locked volume on every resource that needs its key, before any operation has failed for lack of it.
+
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::state::State;
+
+/// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
+const REPLACED: [&str; 7] = [
+    "AwaitingMigration",
+    "BeingTaken",
+    "BeingStored",
+    "Restoring",
+    "TakesEffectAtNextStart",
+    "AsksForNoAddress",
+    "UserDataNotRead",
+];
+
+/// Returns the request for a key that `object` needs, unless its `own` explanation matters more.
+pub(crate) fn explain(state: &State, object: &Object, own: Option<Explanation>) -> Option<Explanation> {
+    if own.as_ref().is_some_and(|own| !REPLACED.contains(&own.reason.as_str())) {
+        return own;
+    }
+    state.locked_volume(object).map(request_key).or(own)
+}
+
+/// Returns the request for a volume's key, if work on that volume waits for it.
+pub(crate) fn explain_obstacle(volume: &Object) -> Option<Explanation> {
+    volume.work()?.observed().obstacle()?.awaits_key().then(|| request_key(volume))
+}
+
+fn request_key(volume: &Object) -> Explanation {
+    let name = volume.urn.name();
+    let message = format!(
+        "Volume {name} is locked. A running guest keeps its access, but starts, snapshots, backups and moves to another host need \
+         your key. Unlock it: rempart volume unlock {name} --key-file FILE"
+    );
+    Explanation::new("VolumeLocked", message.clone(), message)
+}
