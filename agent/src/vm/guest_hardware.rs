@@ -1,6 +1,6 @@
 //! Parses the machine types, CPU models and CPU flags that libvirt offers to guests on this host. Pure.
 //!
-//! The controllers choose from those that all hosts of a zone offer (`controller/model/src/guest_hardware.rs`).
+//! The controllers choose from those that all hosts of a zone offer (`controller/model/src/compute/hardware.rs`).
 
 use serde::{Deserialize, Serialize};
 

@@ -9,19 +9,16 @@ mod host;
 mod migration;
 mod waiting;
 
-use rempart_api::Phase;
-use rempart_api::compute::PowerState;
-
-use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
+use crate::compute::explain::explain_instance;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::transition::overdue;
-use crate::core::tx::resume_phase;
 use crate::iam::roles::explain_assignment;
 use crate::network::overlap::explain_overlap;
 use crate::placement::VerdictCache;
 use crate::storage::images::capture::explain_image;
-use crate::storage::volumes::explain::{explain_volume, waiting_for_guest_message};
+use crate::storage::volumes::explain::explain_volume;
 use crate::storage::volumes::locked;
 
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
@@ -74,95 +71,6 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
             .or_else(|| explain_assignment(state, object)),
     }
 }
-
-fn explain_instance(
-    state: &State,
-    object: &Object,
-    instance: &InstanceDetail,
-    explain_move: impl FnOnce() -> Option<Explanation>,
-) -> Option<Explanation> {
-    let placement = instance.work.placement()?;
-    if let Some(problem) = explain_host_problem(state, &placement.host) {
-        return Some(problem);
-    }
-    if let Some(failure) = instance.work.observed().obstacle() {
-        if let Some(volume) = state.lost_volume_of(object).filter(|_| !object.is_deleting()) {
-            let message = format!(
-                "The data of volume {} is lost. Detach it, or rebuild the instance if it is the boot volume.",
-                volume.urn.name()
-            );
-            return Some(Explanation::new(&failure.reason, message.clone(), message));
-        }
-        // This failure's own message already gives the next step.
-        let suffix = if PAUSED.contains(&failure.reason.as_str()) { "" } else { RETRY_SUFFIX };
-        return Some(explain_failure(&placement.host, failure, suffix));
-    }
-    if let Some(migrating) = explain_move() {
-        return Some(migrating);
-    }
-    let step = |reason, message: &str| {
-        Some(Explanation::new(reason, message, format!("{message} On host {}.", placement.host)))
-    };
-    // After a timeout failure, the interrupted work continues.
-    let at_work = match object.status.state {
-        Phase::Error => resume_phase(&object.status),
-        state => state,
-    };
-    match at_work {
-        Phase::Creating => step("Preparing", "The instance and its volumes are being provisioned."),
-        Phase::Deleting => step("Removing", "The instance is being powered off and removed."),
-        Phase::Updating if instance.pending.is_some() => step(
-            "StoppingForChange",
-            "The guest is shutting down to be resized, rebuilt or restored. It will be powered off if it has not shut down within 30 seconds.",
-        ),
-        Phase::Updating if instance.power.on && instance.power_state == PowerState::Off => {
-            step("Starting", "The instance is starting.")
-        }
-        Phase::Updating if !instance.power.on && instance.power_state == PowerState::On => step(
-            "Stopping",
-            "The guest is shutting down. It will be powered off if it has not shut down within 30 seconds.",
-        ),
-        Phase::Updating if !instance.leaving.is_empty() => {
-            let volumes: Vec<_> = instance.leaving.iter().map(|disk| disk.volume.to_string()).collect();
-            step("WaitsForGuest", &waiting_for_guest_message(&volumes.join(", ")))
-        }
-        Phase::Updating => step("Changing", "The change is being applied."),
-        Phase::Active if instance.power.on && instance.power_state == PowerState::Off => step(
-            "Returning",
-            "The guest should be running but is off, usually because its host rebooted. The host restarts it automatically \
-             after a reboot. If it stays off, restart the instance.",
-        ),
-        Phase::Active if instance.changed_while_on => step(
-            "TakesEffectAtNextStart",
-            "The volumes, network interfaces or instance-id changed while the guest was running. The change takes effect at the \
-             next start: restart the instance, or stop and start it, when convenient.",
-        ),
-        Phase::Active if instance.silent => step(
-            "AsksForNoAddress",
-            "The guest has not requested an address by DHCP since it started. Guests configure their network at first boot, so \
-             if the NIC was added later, reinitialize and restart the instance. This also runs its user data again and \
-             generates new SSH host keys.",
-        ),
-        Phase::Active if instance.seed_unread => step(
-            "UserDataNotRead",
-            "The user data or SSH keys changed after the first boot, and the guest reads them only then. To apply them, \
-             reinitialize and restart the instance, or rebuild it.",
-        ),
-        _ => match instance.off_cause {
-            Some(OffCause::Guest) if instance.power_state == PowerState::Off => {
-                step("GuestShutdown", "The guest shut itself down. Start the instance to run it again.")
-            }
-            Some(OffCause::Crashed) if instance.power_state == PowerState::Off => step(
-                "GuestCrashed",
-                "The guest or its hypervisor process crashed, and the instance is off. Start the instance to run it again.",
-            ),
-            _ => None,
-        },
-    }
-}
-
-/// The agent's failure reasons for a guest that is paused by its storage.
-const PAUSED: [&str; 2] = ["PausedForDiskSpace", "PausedByStorage"];
 
 #[cfg(test)]
 mod tests;

@@ -9,13 +9,13 @@
 
 mod apply;
 mod composite;
+mod compute;
 mod core;
 mod desired;
 mod explain;
 mod failover;
 #[cfg(test)]
 mod fixture;
-mod guest_hardware;
 mod iam;
 mod invariants;
 mod kinds;
@@ -81,11 +81,12 @@ pub use self::core::tx::ObjectChange;
 pub use self::core::version::ClusterVersion;
 pub use apply::ApplyResult;
 pub use composite::reconcile;
-pub use desired::{DesiredInstance, DesiredNic, DesiredObject};
+pub use compute::desired::{DesiredInstance, DesiredNic};
+pub use compute::ssh_keys::check_ssh_keys;
+pub use desired::DesiredObject;
 pub use explain::explain;
 pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
 pub use iam::permissions::{Visibility, system_roles};
-pub use kinds::ssh_keys::check_ssh_keys;
 pub use migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
     preview_drain, preview_migration,

@@ -31,10 +31,10 @@ const PINS: &[PinnedPhrase] = &[
     ("{} is bound to host {bound}, and {host} has it", "controller/model/src/apply/compare.rs", STORED),
     ("{host} has {}: its SKU or boot volume has gone", "controller/model/src/apply/compare.rs", STORED),
     // A restored control plane stores these refusals as the reason of a conflict.
-    ("a {} of the instance has gone", "controller/model/src/apply/devices.rs", STORED),
+    ("a {} of the instance has gone", "controller/model/src/compute/devices.rs", STORED),
     (
         "is detached only while the instance is off; stop it first",
-        "controller/model/src/apply/devices.rs",
+        "controller/model/src/compute/devices.rs",
         STORED,
     ),
     (

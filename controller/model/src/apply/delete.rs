@@ -1,8 +1,8 @@
-//! DELETE, and the final removal of deleted objects.
+//! DELETE: checks that nothing needs the resource, and marks it. `Tx::finish_deletion` removes it.
 
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
-use super::instance::Mobility as _;
+use crate::compute::Mobility as _;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::DeleteCommand;
 use crate::core::conflicts::Operation;

@@ -1,5 +1,4 @@
-//! Guards against requests that would destroy or alter a resource by mistake: deletion protection, the grace period of a
-//! shorter retention, and the parts of managed services.
+//! Guards against requests that would delete a protected resource, or alter a part of a managed service.
 //!
 //! Only requests pass these guards. The deletion of a whole tenant does not, so no tenant can prevent it.
 
@@ -8,7 +7,6 @@ use rempart_api::{ErrorCode, Kind, Urn};
 
 use crate::core::answer::Outcome;
 use crate::core::command::{Command, DeleteCommand, PutCommand};
-use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -19,22 +17,6 @@ impl Tx {
             object.check_not_protected()?;
         }
         self.delete(delete)
-    }
-
-    /// Returns whether `instance` is protected, and that extends to its boot volume.
-    pub(super) fn protects_boot_volume(&self, instance: &Object) -> bool {
-        instance.is_protected() && self.state.core.version >= ClusterVersion::WITH_PROTECTED_BOOT_VOLUMES
-    }
-
-    /// Refuses to give a protected instance another boot volume, after which the old one could be deleted. The stored protection
-    /// counts, because a client that does not know the extension drops it in the same request.
-    pub(super) fn check_boot_volume_stays(&self, updated: &Object) -> Result<(), Refusal> {
-        let Some(stored) = self.state.get(&updated.urn).filter(|stored| self.protects_boot_volume(stored))
-        else {
-            return Ok(());
-        };
-        let boot_volume = |instance| self.state.targets(instance, Kind::BlockStorage).next();
-        if boot_volume(updated) == boot_volume(stored) { Ok(()) } else { stored.check_not_protected() }
     }
 
     pub(super) fn can_be_protected(&self, kind: Kind) -> bool {

@@ -6,10 +6,9 @@ use rempart_api::migration::{DrainFallback, MigrationCause, MigrationOutcome, Mi
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use super::instance::Mobility;
 use super::migrations::history_event;
+use crate::compute::Mobility;
 use crate::core::conflicts::{Decision, Operation};
-use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
 use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
@@ -107,27 +106,6 @@ impl Tx {
                 let _ = self.set_power((*object).clone(), true, false);
             }
         }
-    }
-
-    /// Carries out a tenant's start or restart. A drained host starts no further guest, because it may be rebooted at any moment.
-    pub(super) fn start_unless_drained(&mut self, object: Object, restart: bool) -> Result<(), Refusal> {
-        if !is_on(&object) && self.stays_on_drained_host(&object) {
-            return Err(Refusal::conflict(format!(
-                "{} cannot start while its host is under maintenance; try again later",
-                object.urn
-            )));
-        }
-        self.set_power(object, true, restart)
-    }
-
-    /// Returns whether the end of a drain would start this instance.
-    pub(super) fn is_stopped_by_drain(&self, object: &Object) -> bool {
-        let Detail::Instance(instance) = &object.detail else { return false };
-        let mut drains = self.state.of_kind(Kind::Host).filter_map(|host| match &host.detail {
-            Detail::Host(host) => host.drain.as_deref(),
-            _ => None,
-        });
-        drains.any(|drain| drain.stopped.get(&object.uid) == Some(&instance.power.generation))
     }
 
     pub(super) fn shut_down_for_drain(&mut self, uid: Uuid, reason: Option<&String>) -> Result<(), Refusal> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rempart_api::{ErrorCode, Kind, Phase, Status};
 
-use super::identity::{adopt_identity, new_uid};
+use crate::compute::identity::{adopt_identity, new_uid};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Layout, Object, Owner, SparseMap};

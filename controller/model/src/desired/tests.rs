@@ -3,6 +3,7 @@ use serde_json::json;
 
 use super::*;
 use crate::core::command::{Command, DeleteCommand, PowerAction, PowerCommand, PutCommand};
+use crate::core::object::DesiredPower;
 use crate::fixture::*;
 
 fn desired_volume(world: &World, name: &str) -> DesiredVolume {

@@ -25,13 +25,6 @@ pub(crate) struct RecoveryUndo<'a> {
 }
 
 impl State {
-    /// Returns a volume of an instance whose data no host is asked to provide.
-    pub(crate) fn lost_volume_of<'a>(&'a self, instance: &'a Object) -> Option<&'a Object> {
-        self.volumes_moving_with(instance)
-            .into_iter()
-            .find(|volume| matches!(&volume.detail, Detail::Volume(detail) if detail.gone))
-    }
-
     /// Returns the complete file that `host` still has of a volume that is lost, or was restored from a backup elsewhere.
     pub(crate) fn file_left_behind(&self, volume: &Object, host: &str) -> Option<&LastVolume> {
         let Detail::Volume(detail) = &volume.detail else { return None };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::compute::InstanceSkuSpec;
 use rempart_api::fleet::{HostSpec, Overcommit};
 use rempart_api::region::RegionSpec;
 
@@ -32,13 +31,6 @@ impl SpecRules for RegionSpec {
                 ));
             }
         }
-    }
-}
-
-impl SpecRules for InstanceSkuSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
-        check_range(faults, "/spec/ram", self.ram.into(), 1, 65_536);
     }
 }
 

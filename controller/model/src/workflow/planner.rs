@@ -12,6 +12,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::PlanContext;
+use crate::compute::ssh_keys::check_ssh_keys;
 use crate::core::command::{
     BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand,
 };
@@ -21,7 +22,6 @@ use crate::core::refusal::{FieldError, Refusal, RefusalClass};
 use crate::core::spec::{Spec, check_references};
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
-use crate::kinds::ssh_keys::check_ssh_keys;
 use crate::placement;
 use crate::storage::backups::{GRACE_DAYS, Outlook};
 

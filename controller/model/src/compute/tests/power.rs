@@ -1,7 +1,12 @@
 //! Start, stop, restart, and guest-initiated shutdown.
 
-use super::*;
+use rempart_api::Urn;
+use serde_json::json;
+
+use crate::core::command::*;
 use crate::core::object::OffCause;
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
 

@@ -1,6 +1,11 @@
 //! Acceptance of host reports, and the effects of failures.
 
-use super::*;
+use rempart_api::Urn;
+use serde_json::json;
+use uuid::Uuid;
+
+use crate::core::command::*;
+use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
 

@@ -3,9 +3,16 @@
 use rempart_api::action::InstanceAction;
 use rempart_api::portability::{FIRMWARE, INSTANCE_ID, MAC_ADDRESS, SERIAL, UEFI_VARIABLES};
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode, ENCRYPTION};
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+use uuid::Uuid;
 
-use super::*;
 use crate::EncryptedUpload;
+use crate::core::answer::Outcome;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::desired::DesiredObject;
+use crate::fixture::*;
 
 const OLD_SERIAL: &str = "7abc8def0123456789ab";
 

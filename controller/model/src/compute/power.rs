@@ -1,12 +1,13 @@
 //! Start, stop, restart.
 
-use rempart_api::Phase;
 use rempart_api::compute::PowerState;
+use rempart_api::{Kind, Phase};
 
-use super::instance::Mobility as _;
+use super::Mobility as _;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{PowerAction, PowerCommand};
 use crate::core::conflicts::Operation;
+use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object, Placement};
 use crate::core::planted::planted;
 use crate::core::refusal::Refusal;
@@ -48,7 +49,7 @@ impl Tx {
     }
 
     /// Asks an instance's host to turn it on or off, whatever it is doing.
-    pub(super) fn set_power(&mut self, mut object: Object, on: bool, restart: bool) -> Result<(), Refusal> {
+    pub(crate) fn set_power(&mut self, mut object: Object, on: bool, restart: bool) -> Result<(), Refusal> {
         object.count_request(self.now);
         if on {
             self.bind_nics(&mut object)?;
@@ -72,6 +73,27 @@ impl Tx {
         let urn = self.write(object).urn.clone();
         self.supersede_migration(power_operation(on), &urn, "the instance was started or stopped");
         Ok(())
+    }
+
+    /// Carries out a tenant's start or restart. A drained host starts no further guest, because it may be rebooted at any moment.
+    pub(super) fn start_unless_drained(&mut self, object: Object, restart: bool) -> Result<(), Refusal> {
+        if !is_on(&object) && self.stays_on_drained_host(&object) {
+            return Err(Refusal::conflict(format!(
+                "{} cannot start while its host is under maintenance; try again later",
+                object.urn
+            )));
+        }
+        self.set_power(object, true, restart)
+    }
+
+    /// Returns whether the end of a drain would start this instance.
+    pub(crate) fn is_stopped_by_drain(&self, object: &Object) -> bool {
+        let Detail::Instance(instance) = &object.detail else { return false };
+        let mut drains = self.state.of_kind(Kind::Host).filter_map(|host| match &host.detail {
+            Detail::Host(host) => host.drain.as_deref(),
+            _ => None,
+        });
+        drains.any(|drain| drain.stopped.get(&object.uid) == Some(&instance.power.generation))
     }
 }
 

@@ -6,12 +6,15 @@
 //! An agent that predates capability reports is assumed to support the hardware that guests got at the time. Hosts that were never
 //! seen or are revoked are ignored.
 
-use rempart_api::Kind;
+use rempart_api::compute::PowerState;
 use rempart_api::fleet::{Acceleration, GuestHardware, HostReport};
+use rempart_api::{Kind, Urn};
 
-use crate::core::object::{CpuFeatures, CpuModel, Detail, MachineType};
+use crate::core::object::{CpuFeatures, CpuModel, Detail, MachineType, Object};
+use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
 /// A guest's virtual hardware, apart from its size.
@@ -127,5 +130,44 @@ impl State {
                 .unwrap_or(CpuFeatures::NONE);
         }
         base
+    }
+}
+
+impl Tx {
+    /// Returns the hardware that `instance` would get on `host` now.
+    pub(crate) fn hardware_on(&self, instance: &Object, host: &str) -> BaseHardware {
+        let zone = match &instance.spec {
+            Spec::Instance(spec) => spec.zone.as_str(),
+            _ => "",
+        };
+        let report = match self.state.get(&Urn::global(Kind::Host, host)).map(|host| &host.detail) {
+            Some(Detail::Host(host)) => Some(&host.report),
+            _ => None,
+        };
+        self.state.newest_hardware(zone, report)
+    }
+
+    /// Gives an instance that is off the machine type and the CPU that a new one would get. Its devices keep their slots.
+    pub(super) fn upgrade_hardware(&mut self, mut object: Object) -> Result<(), Refusal> {
+        let Some(host) = object.placement().map(|placement| placement.host.clone()) else {
+            return Err(Refusal::conflict(format!("{} has no virtual hardware yet", object.urn)));
+        };
+        let base = self.hardware_on(&object, &host);
+        let Detail::Instance(instance) = &mut object.detail else { return Ok(()) };
+        if instance.power.on || instance.power_state == PowerState::On {
+            let name = &object.urn;
+            return Err(Refusal::conflict(format!(
+                "{name} is running; stop it first, upgrade its hardware, then start it again"
+            )));
+        }
+        let Some(hardware) = &mut instance.hardware else { return Ok(()) };
+        let BaseHardware { machine, cpu_model, cpu_features } = base;
+        if (hardware.machine, hardware.cpu_model, hardware.cpu_features) == (machine, cpu_model, cpu_features)
+        {
+            return Ok(());
+        }
+        (hardware.machine, hardware.cpu_model, hardware.cpu_features) = (machine, cpu_model, cpu_features);
+        self.advance_generation(object);
+        Ok(())
     }
 }

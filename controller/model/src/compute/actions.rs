@@ -4,7 +4,6 @@ use std::num::NonZeroU16;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::compute::PowerState;
-use rempart_api::migration::MigrationCause;
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 
 use crate::core::answer::{Answer, Outcome};
@@ -61,7 +60,7 @@ impl Tx {
     }
 
     /// Returns a copy of an instance that is not being deleted.
-    pub(super) fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
+    pub(crate) fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
         let object = self.expect(urn)?;
         if urn.kind() != Kind::Instance {
             return Err(Refusal::conflict(format!("{urn} is not an instance")));
@@ -91,17 +90,4 @@ impl Tx {
         self.advance_generation(object);
         Ok(())
     }
-}
-
-/// The questions and notices that instances have for migrations and drains. The fleet implements it, because moving an instance
-/// needs this feature in turn.
-pub(crate) trait Mobility {
-    /// Returns whether `object` could be migrated now: to `host`, or else to any.
-    fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool;
-
-    /// Returns whether `object` is on a drained host, and not about to leave it.
-    fn stays_on_drained_host(&self, object: &Object) -> bool;
-
-    /// Ends the migration of `urn`, if the table of conflicts lets `operation` supersede it.
-    fn supersede_migration(&mut self, operation: Operation, urn: &Urn, reason: &str);
 }

@@ -1,9 +1,15 @@
 //! Machine types and CPUs: the choice for new guests, and upgrades of older ones.
 
 use rempart_api::action::InstanceAction;
-use rempart_api::fleet::GuestHardware;
+use rempart_api::fleet::{GuestHardware, HostReport};
+use rempart_api::{Kind, Urn};
+use serde_json::json;
 
-use super::*;
+use crate::core::answer::Answer;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
+use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
 

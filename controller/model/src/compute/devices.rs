@@ -12,7 +12,7 @@ use rempart_api::{Kind, Urn};
 use thin_vec::ThinVec;
 use uuid::Uuid;
 
-use super::instance::Mobility as _;
+use super::Mobility as _;
 use crate::core::conflicts::Operation;
 use crate::core::object::{DetachingDisk, Detail, Hardware, HardwareDisk, HardwareNic, Object};
 use crate::core::planted::planted;
@@ -38,7 +38,7 @@ impl Tx {
     }
 
     /// Binds every volume the instance names to `host`, and gives each volume and NIC its slot.
-    pub(super) fn bind_devices(&mut self, object: &mut Object, host: &str) -> Result<(), Refusal> {
+    pub(crate) fn bind_devices(&mut self, object: &mut Object, host: &str) -> Result<(), Refusal> {
         let Spec::Instance(_) = &object.spec else { return Ok(()) };
         let volumes = self.targets_of_kind(object, Kind::BlockStorage)?;
         let awaited = match &object.detail {

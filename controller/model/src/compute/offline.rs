@@ -16,7 +16,7 @@ use rempart_api::workflow::predecessors;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
-use super::instance::Mobility as _;
+use super::Mobility as _;
 use crate::core::conflicts::Operation;
 use crate::core::object::instance::is_on;
 use crate::core::object::{
@@ -41,7 +41,7 @@ impl Tx {
     }
 
     /// Changes an instance's SKU. If its host lacks the capacity, the instance is migrated first, with its guest still running.
-    pub(super) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
+    pub(crate) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
         let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
         self.state.check_conflicts(Operation::Resize, &object)?;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
@@ -80,7 +80,7 @@ impl Tx {
     }
 
     /// Resizes an instance on its current host, which has the capacity.
-    pub(super) fn resize_here(&mut self, mut object: Object, size: PendingSize) -> Result<(), Refusal> {
+    pub(crate) fn resize_here(&mut self, mut object: Object, size: PendingSize) -> Result<(), Refusal> {
         if let Detail::Instance(instance) = &mut object.detail
             && let (Some(_), Some(hardware)) = (instance.work.placement(), &mut instance.hardware)
         {
@@ -90,7 +90,7 @@ impl Tx {
         self.change_offline(object, |change| change.size = Some(size))
     }
 
-    pub(super) fn restore_in_place(
+    pub(crate) fn restore_in_place(
         &mut self,
         mut object: Object,
         new: &PendingBootVolume,
@@ -102,7 +102,7 @@ impl Tx {
         self.replace_volumes(Operation::RestoreInPlace, object, new.clone())
     }
 
-    pub(super) fn replace_volumes(
+    pub(crate) fn replace_volumes(
         &mut self,
         operation: Operation,
         object: Object,
@@ -192,7 +192,7 @@ impl Tx {
     }
 
     /// Makes the pending change of an instance whose guest is off, and starts it again if it is to run.
-    pub(super) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
+    pub(crate) fn finish_change(&mut self, mut object: Object) -> Result<(), Refusal> {
         let old_boot =
             self.state.linked(&object, Kind::BlockStorage).next().map(|old| (old.uid, is_pristine(old)));
         let mut delete_now = None;

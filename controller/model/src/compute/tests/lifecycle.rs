@@ -1,6 +1,12 @@
 //! Creation, replacement, versions and the exact condition histories.
 
-use super::*;
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+
+use crate::core::answer::Answer;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 #[test]
 fn hostless_resource_is_active_immediately() {

@@ -28,7 +28,7 @@ const GZIP_MAGIC: &str = "H4sI";
 
 impl Tx {
     /// Returns the identity extensions that a resource of this kind accepts.
-    pub(super) fn identity_extensions(&self, kind: Kind) -> &'static [&'static str] {
+    pub(crate) fn identity_extensions(&self, kind: Kind) -> &'static [&'static str] {
         match kind {
             _ if self.state.core.version < ClusterVersion::WITH_GUEST_IDENTITY => &[],
             Kind::BlockStorage => &[SERIAL, FIRMWARE],
@@ -38,7 +38,7 @@ impl Tx {
         }
     }
 
-    pub(super) fn check_guest_identity(
+    pub(crate) fn check_guest_identity(
         &self,
         put: &PutCommand,
         old: Option<&Object>,
@@ -55,7 +55,7 @@ impl Tx {
     }
 
     /// Refuses an instance that would have two disks with the same serial.
-    pub(super) fn check_serials(&self, object: &Object) -> Result<(), Refusal> {
+    pub(crate) fn check_serials(&self, object: &Object) -> Result<(), Refusal> {
         let Detail::Instance(instance) = &object.detail else { return Ok(()) };
         if self.state.core.version < ClusterVersion::WITH_GUEST_IDENTITY {
             return Ok(());
@@ -123,7 +123,7 @@ fn firmware(text: &str) -> Option<BootMode> {
 }
 
 /// Returns the uid of a new resource: the minted one, or its random end followed by the requested serial.
-pub(super) fn new_uid(put: &PutCommand) -> Uuid {
+pub(crate) fn new_uid(put: &PutCommand) -> Uuid {
     let serial = put.extensions.get(SERIAL).filter(|_| put.urn.kind() == Kind::BlockStorage);
     match serial.and_then(|serial| u128::from_str_radix(serial, 16).ok()) {
         Some(serial) => Uuid::from_u128(put.uid.as_u128() << SERIAL_BITS | serial),
@@ -132,7 +132,7 @@ pub(super) fn new_uid(put: &PutCommand) -> Uuid {
 }
 
 /// Records the checked identity extensions of a PUT in its object. The UEFI variables are too large to show in every list.
-pub(super) fn adopt_identity(object: &mut Object, put: &PutCommand, created: bool) {
+pub(crate) fn adopt_identity(object: &mut Object, put: &PutCommand, created: bool) {
     let extension = |name| put.extensions.get(name).filter(|_| created);
     match &mut object.detail {
         Detail::Volume(volume) if created => {

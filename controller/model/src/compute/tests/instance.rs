@@ -1,9 +1,15 @@
 //! Instance actions, which are accepted in any state.
 
-use rempart_api::Reference;
 use rempart_api::action::{InstanceAction, Resize};
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::json;
 
-use super::*;
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
+use crate::desired::DesiredObject;
+use crate::fixture::*;
 
 const VM: fn() -> Urn = || instance("vm");
 

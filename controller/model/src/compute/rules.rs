@@ -1,13 +1,13 @@
-//! Instances.
+//! Rules for instances and their SKUs.
 
 use rempart_api::Kind;
-use rempart_api::compute::{InstanceSpec, PowerState};
+use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
 use thin_vec::ThinVec;
 
 use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail};
 use crate::core::refusal::FieldError;
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{Link, LinkStrength, SpecRules, check_same, check_text, check_zone};
+use crate::core::spec::{Link, LinkStrength, SpecRules, check_range, check_same, check_text, check_zone};
 use crate::core::state::State;
 
 impl SpecRules for InstanceSpec {
@@ -103,5 +103,12 @@ impl SpecRules for InstanceSpec {
             pending: None,
             replaced: ThinVec::new(),
         }))
+    }
+}
+
+impl SpecRules for InstanceSkuSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
+        check_range(faults, "/spec/ram", self.ram.into(), 1, 65_536);
     }
 }

@@ -1,0 +1,136 @@
+//! The desired state of an instance, as compiled for its host's agent.
+
+use std::net::IpAddr;
+
+use rempart_api::compute::InstanceSpec;
+use uuid::Uuid;
+
+use crate::core::object::{DesiredPower, Detail, Hardware, HardwareNic, InstanceDetail, Mac, Object};
+use crate::core::planted::planted;
+use crate::core::state::State;
+use crate::storage::volumes::desired::ResourceOrigin;
+
+/// An instance as its host should have it. [`std::fmt::Debug`] does not show its user data.
+#[derive(Clone, PartialEq, Eq)]
+pub struct DesiredInstance {
+    /// Uid of the instance; names the domain.
+    pub uid: Uuid,
+    /// Generation a report must name to count as having realised this.
+    pub generation: u64,
+    /// Epoch of the placement.
+    pub epoch: u64,
+    /// False if the host must remove it.
+    pub present: bool,
+    /// Virtual hardware.
+    pub hardware: Hardware,
+    /// Network interfaces.
+    pub nics: Vec<DesiredNic>,
+    /// The cloud-init instance-id. When it changes, cloud-init repeats its first-boot setup.
+    pub instance_id: String,
+    /// Host name the guest is given.
+    pub hostname: String,
+    /// Public keys the guest is given.
+    pub ssh_keys: Vec<String>,
+    /// User data the guest is given.
+    pub user_data: String,
+    /// Power.
+    pub power: DesiredPower,
+    /// The request that last changed this; for logs.
+    pub request_id: Option<Uuid>,
+    /// Data for recreating the resource.
+    pub origin: ResourceOrigin,
+    /// Keep the existing seed, whose content only the host knows.
+    pub keep_seed: bool,
+    /// The encoded UEFI variable store that the guest starts with; empty for the firmware's default.
+    pub uefi_variables: String,
+    /// Whether a host that has booted must ask before starting the instance, which may have been restarted elsewhere.
+    pub fails_over: bool,
+}
+
+/// A network interface of a guest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredNic {
+    /// Uid of the NIC.
+    pub uid: Uuid,
+    /// MAC address.
+    pub mac: Mac,
+    /// PCIe root port.
+    pub slot: u32,
+    /// Uid of its network.
+    pub network: Uuid,
+    /// MTU advertised to the guest.
+    pub mtu: u32,
+    /// Whether it has an IPv4 address, and an IPv6 address.
+    pub versions: (bool, bool),
+}
+
+impl std::fmt::Debug for DesiredInstance {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DesiredInstance")
+            .field("uid", &self.uid)
+            .field("generation", &self.generation)
+            .field("epoch", &self.epoch)
+            .field("present", &self.present)
+            .field("hardware", &self.hardware)
+            .field("nics", &self.nics)
+            .field("instance_id", &self.instance_id)
+            .field("hostname", &self.hostname)
+            .field("power", &self.power)
+            .field("request_id", &self.request_id)
+            .finish_non_exhaustive()
+    }
+}
+
+impl State {
+    pub(crate) fn desired_instance(
+        &self,
+        object: &Object,
+        spec: &InstanceSpec,
+        instance: &InstanceDetail,
+        epoch: u64,
+        fails_over: bool,
+    ) -> Option<DesiredInstance> {
+        let mut hardware = instance.hardware.clone()?;
+        hardware.disks.retain(|disk| !instance.awaited_volumes().contains(&disk.volume));
+        Some(DesiredInstance {
+            uid: object.uid,
+            generation: instance.work.generation(),
+            epoch,
+            present: !object.is_deleting() || planted("never-told-to-go"),
+            nics: self.desired_nics(object, &hardware),
+            hardware,
+            instance_id: instance.instance_id(object.uid),
+            uefi_variables: instance.initial_uefi_variables().unwrap_or_default().to_owned(),
+            hostname: object.urn.name().to_owned(),
+            ssh_keys: spec.ssh_keys.iter().flatten().cloned().collect(),
+            user_data: spec.user_data.as_deref().unwrap_or_default().to_owned(),
+            power: instance.power.clone(),
+            request_id: instance.work.request_id(),
+            origin: ResourceOrigin {
+                urn: object.urn.clone(),
+                sku: spec.sku_ref.clone(),
+                image: None,
+                boot: None,
+            },
+            fails_over,
+            keep_seed: instance.adopted && spec.ssh_keys.is_none() && spec.user_data.is_none(),
+        })
+    }
+
+    /// Returns the instance's NICs; empty if its host carries no networks.
+    fn desired_nics(&self, instance: &Object, hardware: &Hardware) -> Vec<DesiredNic> {
+        let host = instance.placement().map(|placement| &*placement.host);
+        let Some(mtu) = host.and_then(|host| self.guest_mtu(host)) else {
+            return Vec::new();
+        };
+        let nic = |nic: &HardwareNic| {
+            let object = self.by_uid(nic.nic)?;
+            let Detail::Nic(detail) = &object.detail else { return None };
+            let network = self.get(&detail.subnet.parent()?)?.uid;
+            let versions =
+                (detail.addresses.iter().any(IpAddr::is_ipv4), detail.addresses.iter().any(IpAddr::is_ipv6));
+            Some(DesiredNic { uid: object.uid, mac: detail.mac, slot: nic.slot, network, mtu, versions })
+        };
+        hardware.nics.iter().filter_map(nic).collect()
+    }
+}

@@ -1,0 +1,6 @@
+mod hardware;
+mod identity;
+mod instance;
+mod lifecycle;
+mod power;
+mod reports;
