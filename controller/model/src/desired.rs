@@ -38,6 +38,13 @@ impl State {
             _ => None,
         }
     }
+
+    /// Returns the desired state of `object` on the target of its migration.
+    pub fn desired_on_target(&self, object: &Object) -> Option<DesiredObject> {
+        let mut arrived = object.clone();
+        arrived.take_incoming_placement()?;
+        self.desired(&arrived)
+    }
 }
 
 #[cfg(test)]

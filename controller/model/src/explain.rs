@@ -5,18 +5,15 @@
 mod conflict;
 mod dangling;
 pub(crate) mod deadline;
-mod host;
-mod migration;
-mod waiting;
 
 use crate::compute::explain::explain_instance;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::transition::overdue;
+use crate::fleet::placement::VerdictCache;
 use crate::iam::roles::explain_assignment;
 use crate::network::overlap::explain_overlap;
-use crate::placement::VerdictCache;
 use crate::storage::images::capture::explain_image;
 use crate::storage::volumes::explain::explain_volume;
 use crate::storage::volumes::locked;
@@ -37,15 +34,14 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
 }
 
 fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
-    let explain_move = || migration::explain_member(state, object);
+    let explain_move = || crate::fleet::migration::explain::explain_member(state, object);
     match &object.detail {
-        Detail::Instance(_) if object.placement().is_none() => {
-            (!object.is_deleting()).then(|| waiting::explain(state, object, verdicts))
-        }
+        Detail::Instance(_) if object.placement().is_none() => (!object.is_deleting())
+            .then(|| crate::fleet::placement::explain::explain(state, object, verdicts)),
         Detail::Instance(instance) => explain_instance(state, object, instance, explain_move),
         Detail::Volume(volume) => explain_volume(state, object, volume, explain_move),
-        Detail::Host(host) => host::explain(state, object, host),
-        Detail::Migration(detail) => migration::explain(state, detail),
+        Detail::Host(host) => crate::fleet::hosts::explain::explain(state, object, host),
+        Detail::Migration(detail) => crate::fleet::migration::explain::explain(state, detail),
         Detail::Snapshot(detail) => crate::storage::snapshots::explain::explain(state, object, detail),
         Detail::Backup(detail) => crate::storage::backups::explain::explain(state, object, detail),
         Detail::BackupTarget(detail) if !object.is_deleting() => {

@@ -11,7 +11,7 @@ use crate::core::object::{Detail, InstanceDetail, Object};
 use crate::core::spec::{Spec, zone_of};
 use crate::core::state::{State, WINDOW};
 use crate::core::transition::{Step, current_step, overdue};
-use crate::placement;
+use crate::fleet::placement;
 
 impl State {
     /// Panics when an invariant is broken. Tests call it after every entry.

@@ -13,16 +13,13 @@ mod compute;
 mod core;
 mod desired;
 mod explain;
-mod failover;
 #[cfg(test)]
 mod fixture;
+mod fleet;
 mod iam;
 mod invariants;
-mod kinds;
-mod migration;
 mod network;
-mod orphans;
-pub mod placement;
+mod preview;
 mod restored;
 mod standing;
 mod storage;
@@ -79,24 +76,25 @@ pub use self::core::transition::{
 };
 pub use self::core::tx::ObjectChange;
 pub use self::core::version::ClusterVersion;
+pub use self::fleet::placement;
 pub use apply::ApplyResult;
 pub use composite::reconcile;
 pub use compute::desired::{DesiredInstance, DesiredNic};
 pub use compute::ssh_keys::check_ssh_keys;
 pub use desired::DesiredObject;
 pub use explain::explain;
-pub use failover::{PowerOffCause, evacuation_order, failover_capacity};
-pub use iam::permissions::{Visibility, system_roles};
-pub use migration::{
+pub use fleet::failover::{PowerOffCause, evacuation_order, failover_capacity};
+pub use fleet::migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
-    preview_drain, preview_migration,
 };
+pub use fleet::orphans::orphans;
+pub use iam::permissions::{Visibility, system_roles};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
 };
 pub use network::policy::{CheckPeer, is_public};
 pub use network::trace::{trace, trace_to_public_address};
-pub use orphans::orphans;
+pub use preview::{preview_drain, preview_migration};
 pub use restored::{ResumeBlockers, is_epoch_of_a_move};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};

@@ -17,7 +17,7 @@ use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::explain::explain;
-use crate::placement::VerdictCache;
+use crate::fleet::placement::VerdictCache;
 use crate::storage::backups::Outlook;
 use crate::storage::backups::explain::add_backup_status;
 use crate::storage::snapshots::explain::add_snapshot_status;
@@ -192,7 +192,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
         shared.enter(phase, object.modified_at);
     }
     // The stored state follows the volume's operations only.
-    if let Some(since) = crate::orphans::lost_since(object).filter(|_| shared.state == Phase::Active) {
+    if let Some(since) = crate::fleet::orphans::lost_since(object).filter(|_| shared.state == Phase::Active) {
         shared.enter(Phase::Error, since);
     }
     shared.explain(context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.clone())));
@@ -266,7 +266,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
             if let Ok(Value::Object(own)) = serde_json::to_value(host_status(state, object)) {
                 members = own;
             }
-            let events = crate::migration::drain_events(state, object.urn.name());
+            let events = crate::fleet::migration::drain_events(state, object.urn.name());
             if !events.is_empty() {
                 members.insert("drainEvents".to_owned(), json!(events));
             }
@@ -311,8 +311,8 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         volumes: allocated.volumes,
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
-        drain: crate::migration::drain_status(state, object.urn.name()),
-        failover: crate::failover::failover_status(state, object.urn.name()),
+        drain: crate::fleet::migration::drain_status(state, object.urn.name()),
+        failover: crate::fleet::failover::failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })
 }

@@ -27,7 +27,7 @@ const PINS: &[PinnedPhrase] = &[
     (" has not released ", "controller/model/src/", PROVIDER),
     (" is being copied to ", "controller/model/src/", PROVIDER),
     ("was revoked", "controller/src/", "released agents match it"),
-    ("The host rebooted, which interrupted the guest.", "controller/model/src/apply/hosts.rs", STORED),
+    ("The host rebooted, which interrupted the guest.", "controller/model/src/fleet/hosts.rs", STORED),
     ("{} is bound to host {bound}, and {host} has it", "controller/model/src/apply/compare.rs", STORED),
     ("{host} has {}: its SKU or boot volume has gone", "controller/model/src/apply/compare.rs", STORED),
     // A restored control plane stores these refusals as the reason of a conflict.

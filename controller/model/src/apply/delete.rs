@@ -9,7 +9,6 @@ use crate::core::conflicts::Operation;
 use crate::core::object::Detail;
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::tx::{Deletion, Tx, check_version};
-use crate::core::version::ClusterVersion;
 use crate::iam::escalation::check_no_system_role;
 
 impl Deletion for Tx {
@@ -120,34 +119,6 @@ impl Tx {
             let some = self.state.collection(&first).take(100).filter(|child| !child.is_deleting());
             some.take(MAX_LISTED + 1).map(|child| child.urn.to_string()).collect::<Vec<_>>()
         })
-    }
-
-    /// Refuses to delete a host while any object is bound to it, even one that only awaits confirmation of its removal.
-    fn check_empty(&self, host: &str) -> Result<(), Refusal> {
-        let count = |kind| self.state.on_host(host).filter(|object| object.urn.kind() == kind).count();
-        let (instances, volumes) = (count(Kind::Instance), count(Kind::BlockStorage));
-        if instances + volumes == 0 {
-            return Ok(());
-        }
-        let noun = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
-        if self.state.core.version >= ClusterVersion::WITH_SAFE_DRAINS {
-            let next = match self.state.host_detail(host).is_some_and(|host| host.reachable) {
-                true => format!("move them to other hosts first: rempart host drain {host}"),
-                false => format!(
-                    "if the host will not come back, preview their recovery: rempart host recover {host} --dry-run"
-                ),
-            };
-            let (instances, volumes) = (noun(instances, "instance"), noun(volumes, "volume"));
-            return Err(Refusal::conflict(format!(
-                "host {host} still has {instances} and {volumes}; {next}"
-            )));
-        }
-        Err(Refusal::conflict(format!(
-            "host {host} still has {} and {}; cordon it, have them deleted, and delete the host once its agent has confirmed \
-             their removal",
-            noun(instances, "instance"),
-            noun(volumes, "volume")
-        )))
     }
 }
 

@@ -5,37 +5,32 @@
 //! parts are copy-on-write. To limit that cost, `apply` shares only with readers, once per run, and admission skips updates that the
 //! command never reads ([`Command::rereads`]).
 
-mod adopt;
 mod batch;
-mod bmc;
 mod check;
 mod compare;
 mod delete;
-mod evacuate;
 mod expire;
-mod fence;
 mod guards;
-mod hosts;
-mod maintenance;
-mod migrations;
-mod orphans;
-mod place;
 mod put;
 mod region;
 mod replicas;
 mod report;
-mod tokens;
 mod upgrade;
 mod wind_down;
 
-use rempart_api::Kind;
+use std::sync::Arc;
+
+use rempart_api::region::RegionSpec;
+use rempart_api::{Kind, Urn};
 
 use crate::core::answer::{Answer, Outcome, RecordedAnswer};
-use crate::core::command::{Command, ReportCommand};
+use crate::core::command::{Command, FoundCommand, MigrationCommand, ReportCommand};
 use crate::core::envelope::Envelope;
 use crate::core::planted::planted;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
 use crate::core::state::{State, WINDOW};
-use crate::core::tx::{ObjectChange, Tx};
+use crate::core::tx::{CREATED_PHASES, ObjectChange, Tx};
 
 /// The effects of applying an entry.
 #[derive(Debug, Clone)]
@@ -210,6 +205,58 @@ impl Tx {
             Command::Migration(command) => self.migration(command),
             Command::Failover(command) => self.failover(command),
         }
+    }
+
+    pub(super) fn found_cluster(&mut self, founding: &FoundCommand) -> Outcome {
+        if self.state.core.cluster_id.is_some() {
+            return Err(Refusal::conflict("the cluster is already initialised"));
+        }
+        let region = RegionSpec { available_zones: founding.zones.clone(), providers: Vec::new() };
+        let mut faults = Vec::new();
+        if let Err(error) = rempart_api::check_short_name(&founding.region) {
+            faults.push(FieldError::new("/region", error.to_string()));
+        }
+        let spec = Spec::from(region);
+        spec.check(&self.state, &mut faults);
+        if !faults.is_empty() {
+            return Err(Refusal::invalid(faults));
+        }
+        self.state.core.cluster_id = Some(founding.cluster_id);
+        self.state.core.incarnation = 1;
+        self.state.core.region = founding.region.as_str().into();
+        self.state.core.zones = Arc::new(founding.zones.clone());
+        let urn = Urn::global(Kind::Region, &founding.region);
+        let object = self.new_object(urn, founding.cluster_id, spec, &CREATED_PHASES);
+        self.write(object);
+        for entry in &founding.catalogue {
+            self.put(entry)?;
+        }
+        Ok(Answer::Done)
+    }
+
+    pub(super) fn migration(&mut self, command: &MigrationCommand) -> Outcome {
+        match command {
+            MigrationCommand::Create(put, cause) => {
+                self.migration_cause = *cause;
+                return self.create(put, None);
+            }
+            MigrationCommand::Advance(uid) => {
+                self.advance_migration(*uid);
+                self.resize_without_migration(*uid)?;
+            }
+            MigrationCommand::Cancel(urn) => return self.cancel_migration(urn),
+            MigrationCommand::Report { host, migrations } => {
+                if self.state.host_detail(host).is_none_or(|host| host.is_revoked()) {
+                    return Err(Refusal::conflict(format!(
+                        "host {host:?} was revoked; its reports are ignored"
+                    )));
+                }
+                migrations.iter().for_each(|report| self.migration_report(host, report));
+            }
+            MigrationCommand::ShutDown(uid) => self.shut_down_for_drain(*uid, None)?,
+            MigrationCommand::ShutDownBecause(uid, reason) => self.shut_down_for_drain(*uid, Some(reason))?,
+        }
+        Ok(Answer::Done)
     }
 }
 

@@ -134,7 +134,12 @@ impl Tx {
             (Spec::Host(spec), old) => {
                 // An omitted overcommit resets to the default.
                 Arc::make_mut(spec).overcommit.get_or_insert_default();
-                super::bmc::admit(Arc::make_mut(spec), &mut object.detail, old, self.state.core.version)?;
+                crate::fleet::failover::bmc::admit(
+                    Arc::make_mut(spec),
+                    &mut object.detail,
+                    old,
+                    self.state.core.version,
+                )?;
                 return Ok(self.admit_host(object));
             }
             (Spec::Network(new), old) => {

@@ -10,8 +10,8 @@ mod routed_addresses;
 
 use std::net::IpAddr;
 
-use rempart_api::fleet_network::{FleetNetwork, HostAccess, NetworkPolicy, SMTP, SMTP_ALLOWED};
-use rempart_api::{Kind, Timestamp, Urn};
+use rempart_api::fleet_network::{NetworkPolicy, SMTP, SMTP_ALLOWED};
+use rempart_api::{Kind, Urn};
 
 use super::rules::{NOT_ROUTED, PRIVATE, UNIQUE_LOCAL};
 use crate::core::command::network::{HostUplink, ServerAddresses};
@@ -63,32 +63,5 @@ impl State {
     /// Returns whether a host's report would change nothing. Reports of revoked and removed hosts are ignored.
     pub fn knows_uplink(&self, host: &str, uplink: &HostUplink) -> bool {
         self.host_detail(host).is_none_or(|host| host.is_revoked() || host.uplink == *uplink)
-    }
-
-    /// Returns the policy and its effect, for operators.
-    pub fn fleet_network(&self, now: Timestamp) -> FleetNetwork {
-        let (mut view, closed) = (FleetNetwork::default(), self.closed_servers());
-        (view.policy, view.closed_addresses, view.api_endpoints) =
-            (self.network_policy(), closed.public, closed.api);
-        let exempt = self.of_kind(Kind::Tenant).filter(|tenant| is_smtp_allowed(tenant));
-        view.smtp_tenants = exempt.map(|tenant| tenant.urn.name().to_owned()).collect();
-        let contested = self.contested_blocks();
-        for (name, host) in self.hosts().filter(|(_, host)| !host.is_revoked()) {
-            let access = match &host.report.network {
-                None => continue,
-                Some(network) if network.outside => "provider-interface",
-                Some(_) if host.uplink.forwards() => "host-uplink",
-                Some(_) => "none",
-            };
-            let mut own = HostAccess::default();
-            (own.name, own.access, own.problems) =
-                (name.to_owned(), access.to_owned(), host.uplink.problems.clone());
-            own.routed_blocks.clone_from(&host.uplink.routed_blocks);
-            own.problems.extend(self.routing_problem(host, &contested));
-            own.pinned_instances = self.pinned_instances(name, host);
-            self.add_check_result(&mut own, now);
-            view.hosts.push(own);
-        }
-        view
     }
 }

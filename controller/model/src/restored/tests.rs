@@ -10,7 +10,7 @@ use crate::core::object::{Detail, OffCause, VolumeDetail};
 use crate::core::transition::{Step, current_step};
 use crate::fixture::World;
 use crate::fixture::specs::{host_report, instance, instance_spec, volume, volume_spec, workspace};
-use crate::orphans::orphans;
+use crate::fleet::orphans::orphans;
 use crate::{Answer, Outcome, RefusalClass};
 
 /// A world that was restored from itself.

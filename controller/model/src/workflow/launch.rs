@@ -18,8 +18,8 @@ use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::migration::{GatherStep, gather_step};
-use crate::placement;
+use crate::fleet::migration::{GatherStep, gather_step};
+use crate::fleet::placement;
 
 /// A volume in a snapshot or backup.
 pub(super) struct SourceVolume {

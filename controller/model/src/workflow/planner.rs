@@ -22,7 +22,7 @@ use crate::core::refusal::{FieldError, Refusal, RefusalClass};
 use crate::core::spec::{Spec, check_references};
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
-use crate::placement;
+use crate::fleet::placement;
 use crate::storage::backups::{GRACE_DAYS, Outlook};
 
 /// A batch under construction.

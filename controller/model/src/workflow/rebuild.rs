@@ -18,7 +18,7 @@ use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::placement;
+use crate::fleet::placement;
 
 /// Number of names that always fit into an annotation.
 const MAX_PREDECESSORS: usize = 7;

@@ -67,7 +67,7 @@ impl State {
             .is_some_and(|round| round.started_at == result.round && round.pending.contains(host))
     }
 
-    pub(super) fn add_check_result(&self, view: &mut HostAccess, now: Timestamp) {
+    pub(crate) fn add_check_result(&self, view: &mut HostAccess, now: Timestamp) {
         let Some(result) = self.check_result(&view.name) else {
             let is_running = self.running_check(now).is_some_and(|round| round.pending.contains(&view.name));
             view.check = if is_running { CheckState::Running } else { CheckState::NotChecked };

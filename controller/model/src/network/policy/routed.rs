@@ -74,15 +74,6 @@ impl State {
             && !self.hosts().any(|(name, host)| !instance.is_on_host(name) && can_serve(host))
     }
 
-    pub(super) fn pinned_instances(&self, name: &str, host: &HostDetail) -> u64 {
-        if host.uplink.routed_blocks.is_empty() {
-            return 0;
-        }
-        self.on_host(name)
-            .filter(|object| self.qualifies_for_restart(object, host) && self.is_pinned(object))
-            .count() as u64
-    }
-
     /// Returns the hosts whose addresses suit a new public IP, best first: that of its instance, those that its hints allow, then the emptiest.
     pub(crate) fn hosts_for_address(&self, public_ip: &Object) -> Vec<&str> {
         let instance = public_ip.owner().and_then(|owner| self.get(&owner));
@@ -110,7 +101,7 @@ impl State {
     }
 
     /// Returns the blocks that overlap those of another reachable host.
-    pub(super) fn contested_blocks(&self) -> Vec<CidrBlock> {
+    pub(crate) fn contested_blocks(&self) -> Vec<CidrBlock> {
         let blocks: Vec<CidrBlock> = self
             .hosts()
             .filter(|(_, host)| host.reachable)
@@ -124,7 +115,7 @@ impl State {
     }
 
     /// Describes a setting that keeps the blocks of a host from working.
-    pub(super) fn routing_problem(&self, host: &HostDetail, contested: &[CidrBlock]) -> Option<String> {
+    pub(crate) fn routing_problem(&self, host: &HostDetail, contested: &[CidrBlock]) -> Option<String> {
         let first = host.uplink.blocks().next().filter(|_| host.reachable)?;
         if !self.network_policy().host_uplink {
             return Some(format!(

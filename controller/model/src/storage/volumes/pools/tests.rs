@@ -3,9 +3,10 @@ use rempart_api::fleet::{DiskUsage, HostPool, HostReport};
 use serde_json::json;
 
 use super::*;
+use crate::RefusalClass;
 use crate::core::command::{Command, HostAction};
 use crate::fixture::*;
-use crate::{RefusalClass, placement};
+use crate::fleet::placement;
 
 /// `h1` and `h2` share a pool of 10 GB; `h0` has another one of that name. `vm` is on `h1`, with `boot` in the pool.
 fn pooled() -> World {

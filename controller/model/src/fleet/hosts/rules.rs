@@ -1,0 +1,106 @@
+//! Rules for hosts and their BMCs.
+
+use std::collections::BTreeSet;
+
+use rempart_api::fleet::{HostSpec, Overcommit};
+use rempart_api::region::RegionSpec;
+
+use crate::core::object::{CpuModel, Detail};
+use crate::core::refusal::FieldError;
+use crate::core::spec::{SpecRules, check_count, check_range, check_same, check_text, secret};
+use crate::core::state::State;
+
+impl SpecRules for RegionSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);
+        for (position, zone) in self.available_zones.iter().enumerate() {
+            if let Err(error) = rempart_api::check_zone(zone) {
+                faults.push(FieldError::new(format!("/spec/availableZones/{position}"), error.to_string()));
+            }
+        }
+    }
+
+    // Duplicates are checked only on changes, because founding never checked them.
+    fn check_change(&self, _old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        let mut before = BTreeSet::new();
+        for (position, zone) in self.available_zones.iter().enumerate() {
+            if !before.insert(zone) {
+                faults.push(FieldError::new(
+                    format!("/spec/availableZones/{position}"),
+                    "is listed more than once",
+                ));
+            }
+        }
+    }
+}
+
+impl SpecRules for HostSpec {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        crate::core::spec::check_zone(state, faults, "/spec/zone", &self.zone);
+        check_bmc(self, faults);
+        if let Some(name) = &self.cpu_model
+            && CpuModel::of_name(name).is_none()
+        {
+            let names = CpuModel::NEWEST_FIRST.map(CpuModel::name).join(", ");
+            faults.push(FieldError::new(
+                "/spec/cpuModel",
+                format!("must be one of the supported CPU models: {names}"),
+            ));
+        }
+        if let Some(overcommit) = &self.overcommit {
+            let Overcommit { vcpu_percent, memory_percent, disk_percent } = *overcommit;
+            check_range(faults, "/spec/overcommit/vcpuPercent", vcpu_percent.into(), 10, 10_000);
+            check_range(faults, "/spec/overcommit/memoryPercent", memory_percent.into(), 10, 1000);
+            check_range(faults, "/spec/overcommit/diskPercent", disk_percent.into(), 10, 10_000);
+        }
+    }
+
+    fn check_change(&self, old: &Self, detail: &Detail, faults: &mut Vec<FieldError>) {
+        if matches!(detail, Detail::Host(host) if host.was_seen()) {
+            check_same(faults, "/spec/zone", &old.zone, &self.zone);
+        }
+    }
+
+    fn new_detail(&self) -> Detail {
+        Detail::Host(Box::default())
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.bmc_password.as_mut().map(|text| ("bmcPassword", text)).into_iter().collect()
+    }
+}
+
+fn check_bmc(host: &HostSpec, faults: &mut Vec<FieldError>) {
+    let HostSpec { bmc_url, bmc_username, bmc_password, bmc_certificate_sha256, .. } = host;
+    let Some(url) = bmc_url else {
+        if bmc_username.is_some() || bmc_password.is_some() || bmc_certificate_sha256.is_some() {
+            faults.push(FieldError::new("/spec/bmcUrl", "is required with any other setting of a BMC"));
+        }
+        return;
+    };
+    check_text(faults, "/spec/bmcUrl", url, 255);
+    let is_forbidden = |character: char| character.is_whitespace() || "@?#".contains(character);
+    if url.strip_prefix("https://").is_none_or(|rest| rest.is_empty() || rest.contains(is_forbidden)) {
+        faults.push(FieldError::new(
+            "/spec/bmcUrl",
+            "must be an HTTPS URL without credentials, query or fragment",
+        ));
+    }
+    match bmc_username {
+        Some(name) if !name.is_empty() => check_text(faults, "/spec/bmcUsername", name, 255),
+        _ => faults.push(FieldError::new("/spec/bmcUsername", "is required for a new BMC")),
+    }
+    if let Some(password) = bmc_password {
+        secret::check_stored(faults, "/spec/bmcPassword", password);
+    }
+    let is_fingerprint = |text: &String| {
+        let digits = text.replace(':', "");
+        text.len() < 96 && digits.len() == 64 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    };
+    if !bmc_certificate_sha256.iter().all(is_fingerprint) {
+        faults.push(FieldError::new(
+            "/spec/bmcCertificateSha256",
+            "must be 64 hexadecimal digits, with or without colons",
+        ));
+    }
+}

@@ -1,0 +1,409 @@
+//! Decides whether a resource can move, and where to. The leader chooses the target, and `apply` verifies it.
+//!
+//! The reasons name hosts, so they are for operators only.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use rempart_api::fleet::VolumePool;
+use rempart_api::migration::{LOCAL_DISK, MigrationCause, MigrationSpec};
+use rempart_api::{ErrorCode, Kind, Phase, Urn};
+use uuid::Uuid;
+
+use crate::core::capacity::requirements::{Connectivity, PlacementRule};
+use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
+use crate::core::object::instance::is_on;
+use crate::core::object::{Detail, HostDetail, Object};
+use crate::core::refusal::{FieldError, Refusal, list_names};
+use crate::core::state::State;
+use crate::fleet::placement;
+use crate::storage::volumes::space::SpaceRequest;
+
+const STALE_COPY: &str =
+    "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";
+
+/// A report with this many orphans may omit others.
+const MAX_LEFTOVERS: usize = 100;
+
+/// A resource that can leave its host.
+#[derive(Debug)]
+pub(crate) struct MigrationPlan<'a> {
+    state: &'a State,
+    /// The instance, or the volume that moves alone.
+    pub(crate) subject: &'a Object,
+    /// The volumes, each with its storage pool on the target. A new pool has no id yet.
+    pub(crate) volumes: Vec<(&'a Object, Option<VolumePool>)>,
+    pub(crate) source: &'a str,
+    pub(crate) live: bool,
+    /// The only acceptable target.
+    required_host: Option<String>,
+    /// `None` for a failover, which needs no transfer.
+    cause: Option<MigrationCause>,
+}
+
+/// Returns the target for an operator's migration.
+///
+/// # Errors
+/// The reason why the resource cannot move, or why each host cannot take it.
+pub fn choose_target(state: &State, spec: &MigrationSpec) -> Result<String, Refusal> {
+    let plan = MigrationPlan::new(state, spec, MigrationCause::Operator)?;
+    plan.choose().map_err(|why| cannot_move(plan.subject, &why))
+}
+
+/// Returns the request for the next migration that an instance waits for.
+pub(crate) fn awaited_change(instance: &Object) -> Option<(MigrationSpec, MigrationCause)> {
+    let Detail::Instance(detail) = &instance.detail else { return None };
+    let awaited = detail.awaited.as_ref().filter(|_| !instance.is_deleting())?;
+    let (uid, cause) = match awaited.volumes.first() {
+        Some(volume) => (*volume, MigrationCause::Attachment),
+        None => (instance.uid, MigrationCause::Resize),
+    };
+    Some((MigrationSpec { resource: uid.to_string(), ..MigrationSpec::default() }, cause))
+}
+
+fn cannot_move(subject: &Object, why: &str) -> Refusal {
+    Refusal::conflict(format!("{} cannot be migrated: {why}", subject.urn))
+        .with_code(ErrorCode::CannotMigrate, [subject.urn.clone()])
+}
+
+impl<'a> MigrationPlan<'a> {
+    /// Plans an operator's or the leader's request.
+    pub(crate) fn new(
+        state: &'a State,
+        spec: &MigrationSpec,
+        cause: MigrationCause,
+    ) -> Result<Self, Refusal> {
+        let by_name = || state.get(&spec.resource.parse::<Urn>().ok()?);
+        let named = Uuid::try_parse(&spec.resource).ok().and_then(|uid| state.by_uid(uid)).or_else(by_name);
+        let Some(named) = named.filter(|object| object.work().is_some()) else {
+            let why = "names no instance or volume; list them with: rempart fleet instances";
+            return Err(Refusal::invalid(vec![FieldError::new("/spec/resource", why)]));
+        };
+        Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, &why))
+    }
+
+    /// Plans the move of `named`, or returns the reason why it cannot leave its host.
+    pub(crate) fn of(
+        state: &'a State,
+        named: &'a Object,
+        spec: &MigrationSpec,
+        cause: MigrationCause,
+    ) -> Result<Self, String> {
+        let source = &*named.placement().ok_or("it is not on any host yet")?.host;
+        let user = state.referrers(&named.urn).find(|user| user.urn.kind() == Kind::Instance);
+        let user = user.and_then(|user| Some((&**user, &*user.placement()?.host)));
+        let (subject, required_host) = match user {
+            Some((instance, host)) if host == source => (instance, spec.host.clone()),
+            // The volume is attached already, and must follow its instance.
+            Some((_, host)) => (named, Some(host.to_owned())),
+            None => (named, spec.host.clone()),
+        };
+        let volumes: Vec<&Object> = match &subject.detail {
+            Detail::Instance(_) => {
+                let targets = state.strong_targets(subject).into_iter();
+                let volumes = targets.filter(|urn| urn.kind() == Kind::BlockStorage);
+                volumes.filter_map(|urn| state.get(&urn).map(|volume| &**volume)).collect()
+            }
+            _ => vec![subject],
+        };
+        check_source(state, source)?;
+        if is_on(subject) {
+            check_unlocked(state, subject)?;
+        }
+        let live = is_on(subject) && !spec.cold;
+        for member in std::iter::once(subject).chain(volumes.iter().copied()) {
+            check_member(state, member, live)?;
+        }
+        // Only those activities of its volumes remain that rule out the migration of a running instance.
+        if let Some(conflict) =
+            state.conflicts(operation_for(subject, live), subject, Decision::Refuse).next()
+        {
+            return Err(describe_conflict(state, conflict));
+        }
+        let pool_of = |volume: &'a Object| {
+            let requested =
+                spec.pool.as_deref().filter(|_| named.uid == subject.uid || named.uid == volume.uid);
+            Ok((volume, target_pool(state, volume, requested)?))
+        };
+        let volumes = volumes.into_iter().map(pool_of).collect::<Result<_, String>>()?;
+        Ok(MigrationPlan { state, subject, volumes, source, live, required_host, cause: Some(cause) })
+    }
+
+    /// Plans the new placement of a resource whose host `source` is fenced.
+    pub(crate) fn for_failover(
+        state: &'a State,
+        subject: &'a Object,
+        volumes: &[&'a Object],
+        source: &'a str,
+        required_host: Option<String>,
+    ) -> Self {
+        let volumes = volumes.iter().map(|volume| (*volume, volume.pool().cloned())).collect();
+        MigrationPlan { state, subject, volumes, source, live: false, required_host, cause: None }
+    }
+
+    /// Returns the suitable host with the most free memory, or the reasons of all hosts.
+    pub(crate) fn choose(&self) -> Result<String, String> {
+        self.choose_avoiding(&[])
+    }
+
+    /// Like [`Self::choose`], but prefers the hosts that occur least often among the targets of failed attempts.
+    pub(super) fn choose_avoiding(&self, failed: &[&str]) -> Result<String, String> {
+        if let Some(host) = &self.required_host {
+            return self
+                .check_target(host)
+                .map(|()| host.clone())
+                .map_err(|why| format!("host {host}: {why}"));
+        }
+        let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut best: Option<((Reverse<usize>, u64), &str)> = None;
+        for host in self.state.of_kind(Kind::Host).filter(|host| host.urn.name() != self.source) {
+            let name = host.urn.name();
+            match self.check_target(name) {
+                Err(why) => refusals.entry(why).or_default().push(name.to_owned()),
+                Ok(()) => {
+                    let failures = failed.iter().filter(|target| **target == name).count();
+                    let rank = (Reverse(failures), placement::free_memory_mib(self.state, host));
+                    best = best.filter(|(highest, _)| *highest >= rank).or(Some((rank, name)));
+                }
+            }
+        }
+        best.map(|(_, host)| host.to_owned()).ok_or_else(|| {
+            let reasons =
+                refusals.into_iter().map(|(why, hosts)| format!("{}: {why}", list_names(hosts.into_iter())));
+            match reasons.collect::<Vec<_>>().join("; ") {
+                none if none.is_empty() => "there is no other host".to_owned(),
+                reasons => format!("no host can take it ({reasons})"),
+            }
+        })
+    }
+
+    /// Checks a target that the leader proposed.
+    pub(crate) fn verify(&self, host: &str) -> Result<(), Refusal> {
+        if self.required_host.as_deref().is_some_and(|required| required != host) {
+            return Err(cannot_move(self.subject, "it has changed meanwhile; try again"));
+        }
+        self.check_target(host).map_err(|why| cannot_move(self.subject, &format!("host {host}: {why}")))
+    }
+
+    /// Returns the reason why `host` cannot take the resource.
+    pub(crate) fn check_target(&self, host: &str) -> Result<(), String> {
+        if self.volumes.iter().any(|(volume, _)| self.state.file_left_behind(volume, host).is_some()) {
+            return Err(STALE_COPY.to_owned());
+        }
+        self.check_host(host, |target| self.check_failover_target(target))
+    }
+
+    /// Does the same for a resource that is to use the files that it left on `host`.
+    pub(crate) fn check_return(&self, host: &str) -> Result<(), String> {
+        self.check_host(host, |_| Ok(()))
+    }
+
+    /// Returns the reason why no host can take the resource. Unlike [`Self::choose`], it stops at the first host that can.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        let has_target = self.required_host.is_none()
+            && self.state.hosts().any(|(host, _)| self.check_target(host).is_ok());
+        if has_target { None } else { self.choose().err() }
+    }
+
+    fn check_host(
+        &self,
+        host: &str,
+        check_failover: impl Fn(&HostDetail) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let state = self.state;
+        let (source, target) =
+            state.host_detail(self.source).zip(state.host_detail(host)).ok_or("no such host")?;
+        if host == self.source {
+            return Err("the resource is already there; choose another host".to_owned());
+        }
+        let mut space = SpaceRequest::default();
+        for (volume, pool) in &self.volumes {
+            space.add_moved(volume, pool.as_ref());
+        }
+        let is_attachment = self.cause == Some(MigrationCause::Attachment);
+        placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
+        match target.report.migration {
+            _ if self.cause.is_none() => check_failover(target)?,
+            None => return Err("its agent is too old for migrations".to_owned()),
+            Some(support) if !support.receives => return Err("its agent has no migration-address".to_owned()),
+            Some(_) => {}
+        }
+        let is_member =
+            |uid: Uuid| uid == self.subject.uid || self.volumes.iter().any(|(volume, _)| volume.uid == uid);
+        let mut earlier = state.migrations_of(host).chain(state.migrations_of(self.source));
+        let is_in_the_way = |detail: &crate::core::object::MigrationDetail| {
+            // Until the resource is proven on its new host, the copy that it left behind must stay usable.
+            let is_unproven = detail.progress.phase == rempart_api::migration::MigrationPhase::Confirming;
+            let ends_with_failover =
+                is_unproven && self.cause.is_none() && detail.progress.target == self.source;
+            !ends_with_failover
+                && (is_unproven || detail.loser() == Some(host))
+                && detail.members.iter().any(|member| is_member(member.uid))
+        };
+        if let Some((migration, _)) = earlier.find(|(_, detail)| is_in_the_way(detail)) {
+            return Err(format!("migration {} has not finished", migration.urn.name()));
+        }
+        self.check_guest(host, source, target)
+    }
+
+    fn check_failover_target(&self, target: &HostDetail) -> Result<(), String> {
+        let leftovers = &target.report.leftovers;
+        for (volume, pool) in &self.volumes {
+            // The host would take the old file for the restored volume.
+            let may_have_copy = || {
+                leftovers.len() >= MAX_LEFTOVERS
+                    || leftovers.iter().any(|left| left.uid == volume.uid && !self.state.is_set_aside(left))
+            };
+            if pool.is_none() && may_have_copy() {
+                return Err(STALE_COPY.to_owned());
+            }
+            if !target.takes_part_in_fencing()
+                && (pool.is_some() || self.state.newest_backup(volume).is_some())
+            {
+                return Err("its agent is too old for failovers".to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the guest would notice no difference on the target.
+    fn check_guest(&self, host: &str, source: &HostDetail, target: &HostDetail) -> Result<(), String> {
+        let Detail::Instance(instance) = &self.subject.detail else { return Ok(()) };
+        let Some(hardware) = &instance.hardware else { return Ok(()) };
+        if source.report.virtualization.acceleration != target.report.virtualization.acceleration {
+            return Err("one host uses KVM and the other emulates guests".to_owned());
+        }
+        if let Some(missing) = self.state.missing_hardware(host, hardware) {
+            return Err(format!("no support for {missing}"));
+        }
+        // A guest's kernel chooses instructions and registers by vendor when it boots, and would crash after the handover.
+        if let (Some(from), Some(to)) = (&source.traits.cpu_vendor, &target.traits.cpu_vendor)
+            && self.live
+            && from != to
+        {
+            return Err(format!("its CPU vendor is {to} instead of {from}, so the guest can only move cold"));
+        }
+        let needed = Connectivity::required(self.state, self.subject).min(Connectivity::of_host(source));
+        if Connectivity::of_host(target) < needed {
+            let network =
+                if needed >= Connectivity::Outbound { "the external network" } else { "tenant networks" };
+            return Err(format!("no access to {network}"));
+        }
+        let is_ipv4 =
+            |host: &HostDetail| host.report.network.as_ref().map(|network| network.tunnel_address.is_ipv4());
+        if needed != Connectivity::Isolated && is_ipv4(source) != is_ipv4(target) {
+            return Err("its tunnels use another IP version".to_owned());
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn check_source(state: &State, host: &str) -> Result<(), String> {
+    match state.host_detail(host) {
+        Some(detail) if !detail.reachable => Err(format!("its host {host} is unreachable")),
+        Some(detail) if !detail.report.hypervisor.available => {
+            Err(format!("libvirt on its host {host} is down"))
+        }
+        Some(detail) if detail.report.migration.is_some() => Ok(()),
+        _ => Err(format!("the agent on its host {host} is too old for migrations; upgrade it first")),
+    }
+}
+
+/// Refuses a move that needs a key which the source no longer has. A guest could neither continue nor start on the target.
+pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), String> {
+    match state.locked_volume(subject) {
+        Some(volume) => {
+            Err(format!("volume {} is locked; have its tenant supply the key", volume.urn.name()))
+        }
+        None => Ok(()),
+    }
+}
+
+fn operation_for(member: &Object, live: bool) -> Operation {
+    match member.urn.kind() {
+        Kind::Instance if live => Operation::MigrateLive,
+        Kind::Instance => Operation::MigrateCold,
+        _ => Operation::MigrateVolume,
+    }
+}
+
+fn describe_conflict(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -> String {
+    let (noun, name) = (busy.urn.kind().noun(), busy.urn.name());
+    match activity {
+        _ if activity.is_migration() => format!("{noun} {name} is already being migrated"),
+        Activity::Attaching => format!("{noun} {name} waits for a volume from another host"),
+        Activity::ImageAwaitingStop => format!("an image of {} waits for the guest to stop", busy.urn),
+        Activity::DetachingOverdue => {
+            let volume = state.held_volume(busy).unwrap_or_default();
+            format!("its guest does not release the detached volume {volume}, so it can only move cold")
+        }
+        _ => format!("{noun} {name} is being resized or rebuilt"),
+    }
+}
+
+fn check_member(state: &State, member: &Object, live: bool) -> Result<(), String> {
+    let Some(work) = member.work() else { return Ok(()) };
+    let conflicts = state.conflicts(operation_for(member, live), member, Decision::Refuse);
+    // Of several activities, the recorded refusals of migrations name the last.
+    let conflict = conflicts.filter(|conflict| conflict.busy.uid == member.uid).last();
+    let condition = match (conflict, work.observed().obstacle()) {
+        _ if member.is_deleting() => "is being deleted".to_owned(),
+        (Some(conflict), _) if conflict.activity.is_migration() => {
+            return Err(describe_conflict(state, conflict));
+        }
+        (_, Some(failure)) if failure.awaits_key() => "is locked; have its tenant supply the key".to_owned(),
+        (_, Some(failure)) => format!("has a problem on its host ({})", failure.reason),
+        _ if member.status.state == Phase::Error => "is in state error".to_owned(),
+        _ if !work.is_provisioned() => "is being created".to_owned(),
+        (Some(conflict), None) => return Err(describe_conflict(state, conflict)),
+        (None, None) => return Ok(()),
+    };
+    Err(format!("{} {} {condition}", member.urn.kind().noun(), member.urn.name()))
+}
+
+/// Returns a volume's storage pool on the target.
+fn target_pool(
+    state: &State,
+    volume: &Object,
+    requested: Option<&str>,
+) -> Result<Option<VolumePool>, String> {
+    let current = volume.pool();
+    let from = current.map_or(LOCAL_DISK, |pool| &pool.name);
+    if requested.is_some_and(|to| to != from && (state.is_ceph_pool(from) || state.is_ceph_pool(to))) {
+        return Err(format!(
+            "volume {} cannot move into or out of Ceph; have its tenant copy a snapshot or restore a backup to a volume of another SKU",
+            volume.urn.name()
+        ));
+    }
+    match requested {
+        Some(LOCAL_DISK) => Ok(None),
+        Some(name) if current.is_none_or(|pool| pool.name != name) => {
+            let has_image = matches!(&volume.detail, Detail::Volume(detail) if detail.content.is_some());
+            // A pooled file has no backing image, and QEMU cannot merge one into existing snapshots.
+            if current.is_none() && has_image && state.snapshots_of(&volume.urn).next().is_some() {
+                return Err(format!(
+                    "the snapshots of volume {} depend on its image, so it cannot move into a storage pool; have them deleted first",
+                    volume.urn.name()
+                ));
+            }
+            if current.is_none() && has_image {
+                check_unlocked(state, volume)?;
+            }
+            Ok(Some(VolumePool { name: name.to_owned(), id: None, made: true }))
+        }
+        _ => Ok(current.cloned()),
+    }
+}
+
+fn describe(rule: PlacementRule) -> String {
+    let description = match rule {
+        PlacementRule::Pool => "without the storage pool",
+        PlacementRule::Revoked => "revoked",
+        rule => rule.tenant_description(),
+    };
+    match description.split_once(' ') {
+        Some(("with", rest)) => format!("has {rest}"),
+        Some(("without", rest)) => format!("lacks {rest}"),
+        _ => format!("is {description}"),
+    }
+}

@@ -1,0 +1,115 @@
+//! Explains why an instance has no host: counts per rule for its tenant, hosts by name for operators.
+
+use std::fmt::Write as _;
+
+use super::{MAX_NAMED_HOSTS, PlacementVerdict, VerdictCache};
+use crate::core::capacity::requirements::PlacementRule;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::fleet::migration::{GatherStep, failed_targets, gather_step};
+
+pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Explanation {
+    if let Some(step) = gather_step(state, object) {
+        return explain_gathering(state, object, step);
+    }
+    let verdict = verdicts.of(state, object);
+    if verdict.host.is_some() {
+        return Explanation::new(
+            "NoHost",
+            "A suitable host was found; the instance will be placed shortly.",
+            "about to be placed",
+        );
+    }
+    if let Spec::Instance(spec) = &object.spec
+        && verdict.refusals.contains_key(&PlacementRule::InstanceSize)
+    {
+        let message = format!(
+            "The instance's SKU ({}) was deleted before the instance could be placed, and cannot be changed now. Delete the \
+             instance and recreate it with an existing SKU; its volumes keep their data. Alternatively, ask the operator to \
+             recreate the SKU: the instance is then placed as soon as a host can run it.",
+            spec.sku_ref.resource
+        );
+        return Explanation::new("SizeGone", message.clone(), message);
+    }
+    if verdict.refusals.is_empty() {
+        return Explanation::new(
+            "NoHost",
+            "No host has joined this region yet. The instance will be placed as soon as one does.",
+            "no host has joined; enrol one and start its agent",
+        );
+    }
+    let tenant = format!(
+        "No host can currently run this instance: {}. It will be placed as soon as one can; a smaller SKU or another zone may \
+         be available immediately.",
+        counts(&verdict)
+    );
+    let operator = format!("{tenant} By host: {}.", by_name(&verdict));
+    Explanation::new("NoHost", tenant, operator)
+}
+
+/// Explains an instance that cannot be placed where its volumes are.
+fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> Explanation {
+    let (reason, tenant, detail) = match step {
+        GatherStep::Move { volume, .. } | GatherStep::Wait(volume) => {
+            let mut message =
+                format!("Volume {} is being moved to a host that can run the instance.", volume.urn.name());
+            if !failed_targets(state, instance, volume).is_empty() {
+                message += " An earlier attempt failed; contact the operator if the instance keeps waiting.";
+            }
+            ("AwaitingMigration", message, "To follow the move, run: rempart list migrations".to_owned())
+        }
+        GatherStep::OtherZone { volume, zone } => {
+            let message = format!(
+                "Volume {} is stored in zone {zone}, and cannot move to another zone. Create the instance in that zone, or use a \
+                 volume that is restored from a backup.",
+                volume.urn.name()
+            );
+            return Explanation::new("NoHost", message.clone(), message);
+        }
+        GatherStep::Blocked { volume, why } => {
+            if let Some(locked) = crate::storage::volumes::locked::explain_obstacle(volume) {
+                return locked;
+            }
+            let message = format!(
+                "Volume {} cannot be moved to a host that can run the instance. It will be moved as soon as that is possible; \
+                 check the volume's state, or contact the operator.",
+                volume.urn.name()
+            );
+            ("NoHost", message, format!("Blocked: {why}."))
+        }
+        GatherStep::NoCapacity { demand, volumes } => {
+            let verdict = demand.gathering_verdict(state, &volumes);
+            let message = format!(
+                "No host can currently run this instance: {}. It will be placed as soon as one can, and its volumes will be moved there.",
+                counts(&verdict)
+            );
+            ("NoHost", message, format!("By host: {}.", by_name(&verdict)))
+        }
+    };
+    let operator = format!("{tenant} {detail}");
+    Explanation::new(reason, tenant, operator)
+}
+
+fn counts(verdict: &PlacementVerdict) -> String {
+    let mut text = String::new();
+    for (rule, count) in &verdict.refusals {
+        let separator = if text.is_empty() { "" } else { ", " };
+        let _ = write!(text, "{separator}{count} {}", rule.tenant_description());
+    }
+    text
+}
+
+fn by_name(verdict: &PlacementVerdict) -> String {
+    let mut text = String::new();
+    for (host, rule) in &verdict.by_name {
+        let separator = if text.is_empty() { "" } else { "; " };
+        let _ = write!(text, "{separator}{host} {}", rule.tenant_description());
+    }
+    let all: usize = verdict.refusals.values().sum();
+    if all > MAX_NAMED_HOSTS {
+        let _ = write!(text, "; and {} more", all - MAX_NAMED_HOSTS);
+    }
+    text
+}

@@ -1,0 +1,4 @@
+mod adopt;
+mod fleet;
+mod hosts;
+mod tokens;

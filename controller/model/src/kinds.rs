@@ -1,4 +1,0 @@
-//! The rules of the kinds that have no feature folder yet.
-
-mod catalogue;
-mod migration;
