@@ -8,6 +8,7 @@
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
 
 mod apply;
+mod cluster;
 mod composite;
 mod compute;
 mod core;
@@ -20,7 +21,6 @@ mod iam;
 mod invariants;
 mod network;
 mod preview;
-mod restored;
 mod standing;
 mod storage;
 mod view;
@@ -76,8 +76,8 @@ pub use self::core::transition::{
 };
 pub use self::core::tx::ObjectChange;
 pub use self::core::version::ClusterVersion;
-pub use self::fleet::placement;
 pub use apply::ApplyResult;
+pub use cluster::restore::{ResumeBlockers, is_epoch_of_a_move};
 pub use composite::reconcile;
 pub use compute::desired::{DesiredInstance, DesiredNic};
 pub use compute::ssh_keys::check_ssh_keys;
@@ -88,6 +88,7 @@ pub use fleet::migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
 };
 pub use fleet::orphans::orphans;
+pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
@@ -95,7 +96,6 @@ pub use network::desired::{
 pub use network::policy::{CheckPeer, is_public};
 pub use network::trace::{trace, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};
-pub use restored::{ResumeBlockers, is_epoch_of_a_move};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};
 pub use storage::backups::targets::{is_forgotten, needs_scan, targets_to_probe};

@@ -28,8 +28,16 @@ const PINS: &[PinnedPhrase] = &[
     (" is being copied to ", "controller/model/src/", PROVIDER),
     ("was revoked", "controller/src/", "released agents match it"),
     ("The host rebooted, which interrupted the guest.", "controller/model/src/fleet/hosts.rs", STORED),
-    ("{} is bound to host {bound}, and {host} has it", "controller/model/src/apply/compare.rs", STORED),
-    ("{host} has {}: its SKU or boot volume has gone", "controller/model/src/apply/compare.rs", STORED),
+    (
+        "{} is bound to host {bound}, and {host} has it",
+        "controller/model/src/cluster/restore/compare.rs",
+        STORED,
+    ),
+    (
+        "{host} has {}: its SKU or boot volume has gone",
+        "controller/model/src/cluster/restore/compare.rs",
+        STORED,
+    ),
     // A restored control plane stores these refusals as the reason of a conflict.
     ("a {} of the instance has gone", "controller/model/src/compute/devices.rs", STORED),
     (

@@ -7,15 +7,11 @@
 
 mod batch;
 mod check;
-mod compare;
 mod delete;
 mod expire;
 mod guards;
 mod put;
-mod region;
-mod replicas;
 mod report;
-mod upgrade;
 mod wind_down;
 
 use std::sync::Arc;

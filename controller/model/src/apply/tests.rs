@@ -3,9 +3,6 @@
 mod create;
 mod deletion;
 mod references;
-mod region;
-mod replicas;
-mod upgrade;
 mod window;
 
 use rempart_api::{Kind, Timestamp, Urn};

@@ -1,38 +1,11 @@
 //! Rules for hosts and their BMCs.
 
-use std::collections::BTreeSet;
-
 use rempart_api::fleet::{HostSpec, Overcommit};
-use rempart_api::region::RegionSpec;
 
 use crate::core::object::{CpuModel, Detail};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_count, check_range, check_same, check_text, secret};
+use crate::core::spec::{SpecRules, check_range, check_same, check_text, secret};
 use crate::core::state::State;
-
-impl SpecRules for RegionSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
-        check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);
-        for (position, zone) in self.available_zones.iter().enumerate() {
-            if let Err(error) = rempart_api::check_zone(zone) {
-                faults.push(FieldError::new(format!("/spec/availableZones/{position}"), error.to_string()));
-            }
-        }
-    }
-
-    // Duplicates are checked only on changes, because founding never checked them.
-    fn check_change(&self, _old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
-        let mut before = BTreeSet::new();
-        for (position, zone) in self.available_zones.iter().enumerate() {
-            if !before.insert(zone) {
-                faults.push(FieldError::new(
-                    format!("/spec/availableZones/{position}"),
-                    "is listed more than once",
-                ));
-            }
-        }
-    }
-}
 
 impl SpecRules for HostSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {

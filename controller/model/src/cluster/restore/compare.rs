@@ -19,6 +19,7 @@ use std::sync::Arc;
 use rempart_api::compute::PowerState;
 use rempart_api::{Kind, Phase, Urn};
 
+use super::MAX_LISTED;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
 use crate::core::object::{Detail, Object};
@@ -27,11 +28,10 @@ use crate::core::spec::Spec;
 use crate::core::state::restore::{InventoryComparison, LocationConflict, RestoreState, UnknownObject};
 use crate::core::stored_failures::lost_volume_failure;
 use crate::core::tx::Tx;
-use crate::restored::MAX_LISTED;
 
 impl Tx {
     /// Refuses commands that change the desired state while a restored cluster is read-only.
-    pub(super) fn check_open(&self, command: &Command) -> Result<(), Refusal> {
+    pub(crate) fn check_open(&self, command: &Command) -> Result<(), Refusal> {
         let Some(restored) = self.state.read_only() else { return Ok(()) };
         match command {
             // Revoking tokens is always safe, and revocations made after the backup must be repeated.
@@ -101,7 +101,7 @@ impl Tx {
     }
 
     /// Compares a host's inventory with the state.
-    pub(super) fn compare(&mut self, command: &CompareCommand) -> Outcome {
+    pub(crate) fn compare(&mut self, command: &CompareCommand) -> Outcome {
         let host = &command.host;
         if self.state.read_only().is_none() {
             return Err(Refusal::conflict("this cluster is not waiting for host inventories"));
@@ -313,7 +313,7 @@ impl Tx {
     }
 
     /// Enables writes again.
-    pub(super) fn resume_writes(&mut self, command: &ResumeCommand) -> Outcome {
+    pub(crate) fn resume_writes(&mut self, command: &ResumeCommand) -> Outcome {
         let Some(awaited) = self.state.resume_blockers(&command.without) else {
             return match &self.state.core.restored {
                 Some(_) => Ok(Answer::Accepted),

@@ -2,19 +2,21 @@
 //!
 //! Invariants: [`crate::Core::zones`] equal those of the region object, and every object with a zone is in one of them.
 
+use std::collections::BTreeSet;
+
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
 use crate::core::command::PutCommand;
-use crate::core::object::Object;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal, list_names};
-use crate::core::spec::zone_of;
+use crate::core::spec::{SpecRules, check_count, zone_of};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
 impl Tx {
     /// Checks that a PUT names the founding region, the only one, and has no labels or annotations.
-    pub(super) fn check_region(&self, put: &PutCommand, faults: &mut Vec<FieldError>) {
+    pub(crate) fn check_region(&self, put: &PutCommand, faults: &mut Vec<FieldError>) {
         let region = &*self.state.core.region;
         if put.urn.name() != region {
             let why = format!(
@@ -30,7 +32,7 @@ impl Tx {
     }
 
     /// Refuses to remove a zone that is not empty. Scans all objects of zonal kinds, but only if a zone is being removed.
-    pub(super) fn check_left_zones(
+    pub(crate) fn check_left_zones(
         &self,
         urn: &Urn,
         old: &RegionSpec,
@@ -55,4 +57,28 @@ fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = 
     let kinds = [Kind::Host, Kind::Instance, Kind::Subnet].into_iter();
     let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
     all.filter(move |object| zone_of(&object.spec) == Some(zone))
+}
+
+impl SpecRules for RegionSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);
+        for (position, zone) in self.available_zones.iter().enumerate() {
+            if let Err(error) = rempart_api::check_zone(zone) {
+                faults.push(FieldError::new(format!("/spec/availableZones/{position}"), error.to_string()));
+            }
+        }
+    }
+
+    // Duplicates are checked only on changes, because founding never checked them.
+    fn check_change(&self, _old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        let mut before = BTreeSet::new();
+        for (position, zone) in self.available_zones.iter().enumerate() {
+            if !before.insert(zone) {
+                faults.push(FieldError::new(
+                    format!("/spec/availableZones/{position}"),
+                    "is listed more than once",
+                ));
+            }
+        }
+    }
 }

@@ -7,6 +7,8 @@
 //! Invariant: nothing that the old cluster issued after the backup is mistaken for this cluster's. Desired states are ordered by
 //! incarnation first, and reports by placement epoch; a restore raises both above all earlier values.
 
+mod compare;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,6 +1,14 @@
 //! Adding zones, and removing empty ones.
 
-use super::*;
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::core::answer::Answer;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
+use crate::fixture::*;
 
 fn region() -> Urn {
     Urn::global(Kind::Region, "eu-1")

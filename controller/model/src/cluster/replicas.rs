@@ -11,7 +11,7 @@ use crate::core::tx::Tx;
 const MAX_ADDRESS: usize = 260;
 
 impl Tx {
-    pub(super) fn replica(&mut self, command: &ReplicaCommand) -> Outcome {
+    pub(crate) fn replica(&mut self, command: &ReplicaCommand) -> Outcome {
         let ReplicaCommand { replica_id, intent } = command;
         let known = self.state.core.replicas.get(replica_id);
         if let (Some(restored), ReplicaIntent::Join { .. }) = (&self.state.core.restored, intent)

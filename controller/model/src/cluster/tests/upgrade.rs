@@ -1,6 +1,10 @@
 //! The cluster version.
 
-use super::*;
+use crate::core::answer::Answer;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::core::version::ClusterVersion;
+use crate::fixture::*;
 
 fn upgrade(version: u32) -> Command {
     Command::Upgrade(UpgradeCommand { version: ClusterVersion(version) })

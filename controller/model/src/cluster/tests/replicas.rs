@@ -1,6 +1,9 @@
 //! Membership changes of controllers.
 
-use super::*;
+use crate::core::answer::Answer;
+use crate::core::command::*;
+use crate::core::refusal::RefusalClass;
+use crate::fixture::*;
 
 fn join(replica_id: u64, address: &str) -> Command {
     Command::Replica(ReplicaCommand {

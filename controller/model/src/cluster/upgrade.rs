@@ -40,7 +40,7 @@ impl Tx {
     }
 
     /// Refuses a command that needs a higher cluster version, whichever controller proposed it.
-    pub(super) fn check_switched_on(&self, command: &Command) -> Result<(), Refusal> {
+    pub(crate) fn check_switched_on(&self, command: &Command) -> Result<(), Refusal> {
         self.state.check_version(command.since())
     }
 }

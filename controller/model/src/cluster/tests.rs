@@ -1,0 +1,3 @@
+mod region;
+mod replicas;
+mod upgrade;
