@@ -1,17 +1,22 @@
 //! The top-level command line. Each command's arguments are defined next to its implementation.
 
+mod help;
+mod nouns;
+pub(crate) mod suggestions;
+
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::kinds::KindName;
-use crate::listing::ListOptions;
-use crate::nouns::{self, Invocation};
-use crate::output::Format;
-use crate::session::ContextOverrides;
-use crate::{
-    apply, argument, audit, backup, backup_schedule, change, cluster, console, context, create, dependence,
-    export, failover, fleet, help, host, image, import, launch, mcp, migration, net, nic, power, protection,
-    public_ip, rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
+use crate::commands::{
+    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, export,
+    failover, fleet, host, image, import, launch, mcp, migration, net, nic, power, protection, public_ip,
+    rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
+use crate::plumbing::argument;
+use crate::plumbing::kinds::KindName;
+use crate::plumbing::listing::ListOptions;
+use crate::plumbing::output::Format;
+use crate::plumbing::session::ContextOverrides;
+use nouns::Invocation;
 
 const AFTER_HELP: &str = "\
 A KIND is a singular, plural or short name: instance (vm), volume (vol), image, sku, storage-sku, network, ...
@@ -352,7 +357,7 @@ pub(crate) struct DeleteArgs {
     #[command(flatten)]
     pub(crate) consent: Consent,
     #[command(flatten)]
-    pub(crate) dry_run: crate::workflow::DryRunOption,
+    pub(crate) dry_run: crate::plumbing::workflow::DryRunOption,
     #[command(flatten)]
     pub(crate) wait_options: WaitOptions,
 }

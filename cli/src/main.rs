@@ -3,79 +3,28 @@
 //! Standard output has results only; progress and errors go to standard error. Every failure is one paragraph and one of the exit
 //! codes that docs/using/cli.md guarantees. The CLI uses only the public API, so `curl` can do anything that it can.
 
-mod addresses;
-mod apply;
 mod args;
-mod argument;
-mod audit;
-mod backup;
-mod backup_schedule;
-mod change;
-mod cluster;
-mod columns;
-mod config;
-mod console;
-mod context;
-mod create;
-mod dependence;
-mod export;
-mod failover;
-mod failure;
-mod fleet;
-mod help;
-mod host;
-mod image;
-mod import;
-mod input;
-mod kinds;
-mod launch;
-mod legacy;
-mod listing;
-mod mcp;
-mod migration;
-mod net;
-mod nic;
-mod nouns;
-mod output;
-mod power;
-mod preflight;
-mod protection;
-mod public_ip;
-mod quantity;
-mod rebuild;
-mod resize;
-mod resources;
-mod scope_options;
-mod screen;
-mod security_group;
-mod session;
-mod snapshot;
-mod sovereignty;
-mod ssh;
-mod ssh_key;
-mod status;
-mod suggestions;
-mod table;
-mod terminal;
-mod usage;
-mod volume;
-mod wait;
-mod watch;
-mod web;
-mod workflow;
+mod commands;
+mod plumbing;
 
 use std::process::ExitCode;
 
 use rempart_api::action::InstanceAction;
 
-use args::{Args, Command, List};
-use config::Config;
-use failure::{Exit, Failure, Result};
-use listing::ListOptions;
-use output::Format;
-use scope_options::ScopeOptions;
-use screen::Screen;
-use session::{Session, Settings};
+use args::{Args, Command, List, suggestions};
+use commands::{
+    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, export,
+    failover, fleet, host, image, import, launch, mcp, migration, net, nic, power, protection, public_ip,
+    rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status, usage, volume,
+    watch, web,
+};
+use plumbing::config::{self, Config};
+use plumbing::failure::{Exit, Failure, Result};
+use plumbing::listing::ListOptions;
+use plumbing::output::{self, Format};
+use plumbing::scope_options::ScopeOptions;
+use plumbing::screen::Screen;
+use plumbing::session::{Session, Settings};
 
 fn main() -> ExitCode {
     let screen = Screen::new();

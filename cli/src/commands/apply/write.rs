@@ -1,0 +1,92 @@
+//! Writes one resource from a file as desired state.
+
+use rempart_api::failover::FAILOVER;
+use rempart_api::protection::DELETION_PROTECTION;
+use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
+use rempart_api::{Kind, ResourceView, Urn, settings};
+use serde_json::json;
+
+use super::DesiredResource;
+use crate::commands::backup_schedule;
+use crate::plumbing::failure::Result;
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::session::{Session, full_name};
+
+/// Writes one resource, and reports the result.
+pub(super) async fn write(
+    session: &Session<'_>,
+    wanted: &DesiredResource,
+    create_only: bool,
+    format: Format,
+) -> Result<ResourceView> {
+    let (created, view) = match create_only {
+        true => (true, session.create(&wanted.urn, &wanted.body).await?),
+        false => session.put(&wanted.urn, &wanted.body, wanted.version).await?,
+    };
+    report(session, format, &wanted.urn, created, (wanted.existing.as_ref(), Some(&view)))?;
+    Ok(view)
+}
+
+/// Settings that only an explicit value changes, even in an edited copy of the resource, because they guard against losses.
+const SAFEGUARDS: [&str; 4] = [OWNER_ANNOTATION, NETWORK_OWNER_ANNOTATION, DELETION_PROTECTION, FAILOVER];
+
+/// Reads the resource that `wanted` replaces, and makes its body keep the settings that the file omits.
+pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource) -> Result<()> {
+    let kind = wanted.urn.kind();
+    wanted.existing = match session.find(&wanted.urn).await {
+        // Reading inside a tenant that does not exist yet is forbidden.
+        Err(failure) if failure.forbidden => None,
+        found => found?,
+    };
+    // A file with a version is an edited copy of the resource, so its author has removed what it lacks.
+    if let Some(mut copied) = wanted.version.and(wanted.existing.clone()) {
+        for map in copied.annotations.iter_mut().chain(&mut copied.extensions) {
+            map.retain(|key, _| !SAFEGUARDS.contains(&key.as_str()));
+        }
+        settings::clear_removed(kind, &json!(copied), &mut wanted.body);
+    }
+    wanted.body = session.client.keeping_omitted(kind, wanted.existing.as_ref(), &wanted.body);
+    match (kind, &wanted.existing) {
+        (Kind::BackupSchedule, None) => {
+            backup_schedule::warn_of_default_retention(session, &wanted.urn, &wanted.body["spec"])
+        }
+        (Kind::BackupSchedule, Some(_)) => {
+            _ = backup_schedule::list_released(session, &wanted.urn, &wanted.body).await?
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+/// Prints the outcome of a write, given the resource before and after it where known.
+pub(super) fn report(
+    session: &Session<'_>,
+    format: Format,
+    urn: &Urn,
+    created: bool,
+    (before, after): (Option<&ResourceView>, Option<&ResourceView>),
+) -> Result<()> {
+    let outcome = if created { "created" } else { "replaced" };
+    let state = after.and_then(output::status).map(|status| format!(", {}", status.state.name()));
+    let line = format!("{} {outcome}{}", full_name(urn), state.unwrap_or_default());
+    // In table format this line is the result; with machine-readable output it goes to standard error.
+    if format == Format::Table {
+        session.screen.print(&line)?
+    } else {
+        session.screen.note(&line)
+    }
+    if before.zip(after).is_some_and(|(before, after)| is_read_already(before, after)) {
+        session.screen.note(&format!(
+            "The guest reads user data and SSH keys only at first boot. To apply them: rempart reinitialize {0} --restart, or \
+             with a new boot volume: rempart rebuild {0}",
+            urn.name()
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether user data or SSH keys changed after the guest read them at first boot.
+fn is_read_already(before: &ResourceView, after: &ResourceView) -> bool {
+    let has_run = before.status.as_ref().is_some_and(|status| !status["powerStateSince"].is_null());
+    has_run && ["userData", "sshKeys"].iter().any(|field| before.spec[*field] != after.spec[*field])
+}

@@ -1,0 +1,141 @@
+//! `rempart audit`: shows requests and their outcomes. Administrators see their tenant's entries; operators see all.
+
+use rempart_api::Timestamp;
+use rempart_api::audit::{AuditEntry, AuditQuery};
+
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::quantity::now_ms;
+use crate::plumbing::screen::{Tone, sanitise};
+use crate::plumbing::session::Session;
+use crate::plumbing::table::{Cell, render};
+
+/// Arguments of `audit`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples: rempart audit --about instances/web-1
+          rempart audit --actor alice --since 2d
+          rempart --context operator audit --all-tenants --since 2026-12-01T00:00:00Z -o json
+
+Entries are listed newest first. Administrators see the requests for their tenant's resources; operators see
+all.")]
+pub(crate) struct Audit {
+    /// Show the entries of the whole installation (operators only)
+    #[arg(long)]
+    all_tenants: bool,
+    /// Show entries since this time: 90m, 12h, 7d, or a date and time
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
+    since: Option<Timestamp>,
+    /// Show requests by this subject
+    #[arg(long, value_name = "SUBJECT")]
+    actor: Option<String>,
+    /// Show entries for resources whose name contains this text
+    #[arg(long, value_name = "TEXT")]
+    about: Option<String>,
+    /// Maximum number of entries
+    #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+}
+
+fn parse_since(text: &str) -> std::result::Result<Timestamp, String> {
+    if let Ok(at) = serde_json::from_value(serde_json::Value::from(text)) {
+        return Ok(at);
+    }
+    let unit = text.chars().last().and_then(|unit| match unit {
+        's' => Some(1),
+        'm' => Some(60),
+        'h' => Some(3600),
+        'd' => Some(86_400),
+        _ => None,
+    });
+    let count = text.get(..text.len().saturating_sub(1)).and_then(|count| count.parse::<u32>().ok());
+    match (count, unit) {
+        (Some(count), Some(unit)) => {
+            Ok(Timestamp::from_unix_ms(now_ms().saturating_sub(i64::from(count) * unit * 1000)))
+        }
+        _ => Err("must be a duration (90m, 12h, 7d) or a time (2026-12-01T00:00:00Z)".to_owned()),
+    }
+}
+
+pub(crate) async fn run(session: &Session<'_>, format: Format, audit: &Audit) -> Result<()> {
+    let tenant = match (&session.settings.tenant, audit.all_tenants) {
+        (_, true) => None,
+        (Some(tenant), false) => Some(tenant.as_str()),
+        (None, false) => {
+            let missing = Failure::usage("no tenant specified");
+            return Err(missing.next("Pass -t TENANT or --all-tenants"));
+        }
+    };
+    let mut query = AuditQuery {
+        before: None,
+        since: audit.since,
+        actor: audit.actor.clone(),
+        subject: audit.about.clone(),
+        limit: None,
+    };
+    let (mut entries, mut incomplete) = (Vec::new(), false);
+    let wanted = audit.limit as usize;
+    let work = session.screen.progress("reading the audit trail");
+    while entries.len() < wanted {
+        query.limit = Some(u32::try_from(wanted - entries.len()).unwrap_or(u32::MAX).min(1000));
+        let page = session.client.audit(tenant, &query).await;
+        let page = page.map_err(|error| match tenant {
+            Some(tenant) if error.status() == Some(403) => {
+                Failure::of_call(&format!("read the audit trail of tenant {tenant}"), &error)
+                    .next("Operators can read all entries with --all-tenants")
+            }
+            _ => session.failed("read the audit trail", &error),
+        })?;
+        entries.extend(page.items);
+        incomplete |= page.incomplete;
+        // Stop when the cursor is missing or does not advance.
+        if page.before.is_none() || page.before == query.before {
+            break;
+        }
+        query.before = page.before;
+    }
+    drop(work);
+    if incomplete {
+        session
+            .screen
+            .note("Some entries are missing on this controller and are being fetched. Try again later.");
+    }
+    if format != Format::Table {
+        return output::value(session.screen, format, &entries);
+    }
+    let rows: Vec<Vec<Cell>> = entries.iter().map(row).collect();
+    session.screen.print(&render(session.screen, &["TIME", "WHO", "WHAT", "ABOUT", "RESULT"], &rows))
+}
+
+fn row(entry: &AuditEntry) -> Vec<Cell> {
+    // Use the path form that other commands accept.
+    let subject = entry.subject.split_once("/v1/").map_or(entry.subject.as_str(), |(_, path)| path);
+    let (result, tone) = match (&entry.reason, entry.accepted) {
+        (_, true) => ("accepted".to_owned(), Tone::Good),
+        (Some(why), false) => (format!("refused: {why}"), Tone::Bad),
+        (None, false) => ("refused".to_owned(), Tone::Bad),
+    };
+    vec![
+        entry.at.to_string().into(),
+        entry.actor.clone().into(),
+        entry.action.clone().into(),
+        subject.into(),
+        Cell { text: sanitise(&result), tone },
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn since_accepts_durations_and_timestamps() {
+        let ago = |text: &str| parse_since(text).map(|at| (now_ms() - at.unix_ms()) / 1000);
+        assert!((5400..5410).contains(&ago("90m").unwrap()));
+        assert!((172_800..172_810).contains(&ago("2d").unwrap()));
+        assert_eq!(parse_since("2026-12-01T00:00:00Z").unwrap().to_string(), "2026-12-01T00:00:00.000Z");
+        for invalid in ["", "yesterday", "5", "-5m", "5 m", "é"] {
+            assert!(parse_since(invalid).is_err(), "{invalid}");
+        }
+    }
+}

@@ -1,0 +1,312 @@
+//! `rempart context`: adds, selects, lists, shows and removes contexts.
+//!
+//! A token is read from a hidden prompt, standard input or a file. It is never an argument, which keeps it out of the process list
+//! and the shell history. It is verified before it is saved.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use rempart_api::{Kind, Urn, check_name};
+use serde_json::json;
+
+use crate::args::Consent;
+use crate::plumbing::config::{Config, Context, Secret, read_private};
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::Screen;
+use crate::plumbing::session::{
+    ContextOverrides, Session, Settings, TokenSource, absolute, check_server, check_token, is_exposed,
+};
+use crate::plumbing::table::{Cell, render};
+use crate::plumbing::{input, terminal};
+use crate::terminal::confirm;
+
+/// Subcommands of `context`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Add a context and switch to it
+    Add(Add),
+    /// Switch to a context
+    #[command(after_help = "Example: rempart context use acme")]
+    Use {
+        /// Name of the context
+        name: String,
+    },
+    /// List contexts
+    #[command(visible_alias = "ls")]
+    List,
+    /// Show the effective settings and their sources
+    Show,
+    /// Remove a context and its stored token
+    #[command(visible_alias = "rm", after_help = "Example: rempart context remove acme --yes")]
+    Remove {
+        /// Name of the context
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// Arguments of `context add`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples: rempart context add acme --server https://cloud.example:8443 -t acme -w demo    # prompts for the token
+          rempart context add acme --replace --token-file - < token                       # replaces the token
+          rempart context add acme --replace -w other                                     # changes the workspace")]
+pub(crate) struct Add {
+    /// Name of the context
+    name: String,
+    /// REST API URL of any controller, or several URLs separated by commas
+    #[arg(long, value_name = "URL", required_unless_present = "replace")]
+    server: Option<String>,
+    /// CA certificates (PEM) to verify HTTPS with, instead of the system's
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// File to read the token from at each use; - reads it once from standard input and stores it
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Update an existing context; omitted settings are kept
+    #[arg(long)]
+    replace: bool,
+    /// Do not verify the server and token before saving
+    #[arg(long)]
+    no_check: bool,
+    /// Do not switch to the context
+    #[arg(long)]
+    no_use: bool,
+}
+
+pub(crate) async fn run(
+    command: &Command,
+    overrides: &ContextOverrides,
+    format: Format,
+    path: &Path,
+    screen: &Screen,
+) -> Result<()> {
+    let mut config = Config::load(path)?;
+    match command {
+        Command::Add(add) => return self::add(add, overrides, format, config, path, screen).await,
+        Command::Use { name } => {
+            check_exists(&config, name)?;
+            config.current = Some(name.clone());
+            config.save(path)?;
+            screen.note(&format!("The current context is {name}."));
+            print_result(screen, format, name, &json!({ "current": true }))?;
+        }
+        Command::Remove { name, consent } => {
+            check_exists(&config, name)?;
+            confirm(screen, consent.yes, &format!("Remove context {name} and its stored token?")).await?;
+            config.contexts.remove(name);
+            if config.current.as_ref() == Some(name) {
+                config.current = None;
+            }
+            config.save(path)?;
+            screen.note(&format!("Context {name} is removed. Its token remains valid until it expires."));
+            print_result(screen, format, name, &json!({ "removed": true }))?;
+        }
+        Command::List => list(&config, format, screen)?,
+        Command::Show => show(overrides, &config, format, screen)?,
+    }
+    Ok(())
+}
+
+/// Prints the result as JSON or YAML. In table format, the note on standard error is enough.
+fn print_result(screen: &Screen, format: Format, name: &str, details: &serde_json::Value) -> Result<()> {
+    if format == Format::Table {
+        return Ok(());
+    }
+    let mut result = json!({ "name": name });
+    if let (Some(result), Some(details)) = (result.as_object_mut(), details.as_object()) {
+        result.extend(details.clone());
+    }
+    output::value(screen, format, &result)
+}
+
+fn check_exists(config: &Config, name: &str) -> Result<()> {
+    if config.contexts.contains_key(name) {
+        return Ok(());
+    }
+    let known: Vec<&str> = config.contexts.keys().map(String::as_str).collect();
+    Err(Failure::new(Exit::NotFound, format!("context {name:?} not found"))
+        .next(format!("Known: {}", if known.is_empty() { "none".to_owned() } else { known.join(", ") })))
+}
+
+async fn add(
+    add: &Add,
+    overrides: &ContextOverrides,
+    format: Format,
+    mut config: Config,
+    path: &Path,
+    screen: &Screen,
+) -> Result<()> {
+    check_name(&add.name)
+        .map_err(|error| Failure::usage(format!("invalid context name {:?}: it {error}", add.name)))?;
+    let old = config.contexts.get(&add.name).cloned();
+    if old.is_some() && !add.replace {
+        return Err(Failure::usage(format!("context {:?} already exists", add.name))
+            .next("Update it with --replace, or choose another name"));
+    }
+    let old = old.unwrap_or_default();
+    let server = match &add.server {
+        Some(server) => check_server(server)?,
+        None if old.server.is_empty() => {
+            return Err(Failure::usage(format!("cannot replace context {:?}: not found", add.name))
+                .next("Add it with --server URL"));
+        }
+        None => old.server.clone(),
+    };
+    // Never carry a token over to a different server.
+    let moved = old.server != server;
+    let old_credentials = (old.token.filter(|_| !moved), old.token_file.filter(|_| !moved));
+    let (token, token_file) = match &add.token_file {
+        Some(file) if file == Path::new("-") => {
+            let text = input::text(file, 1 << 16).await?;
+            (Some(Secret(check_token(&text)?.to_owned())), None)
+        }
+        Some(file) => {
+            let file = absolute(file)?;
+            let text = read_private(&file, "it contains a token")?
+                .ok_or_else(|| Failure::usage(format!("file {} not found", file.display())))?;
+            check_token(&text)?;
+            (None, Some(file))
+        }
+        None if old_credentials.0.is_some() || old_credentials.1.is_some() => old_credentials,
+        None => {
+            let entered = terminal::prompt_secret(screen, &format!("Token for {server}: ")).await?;
+            let entered = entered.ok_or_else(|| {
+                Failure::usage("no token specified, and there is no terminal to prompt on")
+                    .next("Pass --token-file FILE, or --token-file - with the token on standard input")
+            })?;
+            (Some(Secret(check_token(&entered)?.to_owned())), None)
+        }
+    };
+    let context = Context {
+        server,
+        ca_file: add.ca_file.as_deref().map(absolute).transpose()?.or(old.ca_file),
+        tenant: overrides.tenant.clone().or(old.tenant),
+        workspace: overrides.workspace.clone().or(old.workspace),
+        token,
+        token_file,
+    };
+    for name in [&context.tenant, &context.workspace].into_iter().flatten() {
+        check_name(name).map_err(|error| Failure::usage(format!("invalid name {name:?}: it {error}")))?;
+    }
+    if is_exposed(&context.server) {
+        screen.note(&format!(
+            "warning: {} is not HTTPS: anyone on the network path can read the token and your requests",
+            context.server
+        ));
+    }
+    config.contexts.insert(add.name.clone(), context);
+    if !add.no_check {
+        verify(&add.name, &config, screen).await?;
+    }
+    if !add.no_use || config.current.is_none() {
+        config.current = Some(add.name.clone());
+    }
+    config.save(path)?;
+    let current = config.current.as_ref() == Some(&add.name);
+    let word = if current { "and is the current one" } else { "but is not the current one" };
+    screen.note(&format!("Context {} is saved in {}, {word}.", add.name, path.display()));
+    print_result(screen, format, &add.name, &json!({ "current": current }))
+}
+
+/// Verifies server and token with a request that every subject may make.
+async fn verify(name: &str, config: &Config, screen: &Screen) -> Result<()> {
+    let overrides = ContextOverrides { context: Some(name.to_owned()), ..ContextOverrides::default() };
+    let session = Session::open(Settings::resolve(&overrides, config, |_| None)?, screen)?;
+    let hint = "Nothing was saved; --no-check saves the context without verifying it";
+    let any = Urn::global(Kind::Region, "");
+    let regions = session
+        .client
+        .list_all(&any, None)
+        .await
+        .map_err(|error| Failure::of_call("verify the context", &error).next(hint))?;
+    let names: Vec<&str> = regions.iter().map(|region| region.metadata.name.as_str()).collect();
+    screen.note(&format!(
+        "{} is reachable and accepts the token (region {}).",
+        session.settings.server,
+        names.join(", ")
+    ));
+    if let Some(tenant) = &session.settings.tenant {
+        let workspaces = Urn::in_tenant(Kind::Workspace, tenant, "");
+        let tried = session.client.list_all(&workspaces, None).await;
+        if tried.is_err_and(|error| matches!(error.status(), Some(403 | 404 | 412))) {
+            screen.note(&format!(
+                "warning: this token has no permissions in tenant {tenant}, or the tenant does not exist"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn list(config: &Config, format: Format, screen: &Screen) -> Result<()> {
+    if format != Format::Table {
+        let contexts: Vec<_> =
+            config.contexts.iter().map(|(name, context)| {
+                json!({
+                    "name": name, "server": context.server, "tenant": context.tenant, "workspace": context.workspace,
+                    "caFile": context.ca_file, "tokenFile": context.token_file,
+                    "current": config.current.as_ref() == Some(name),
+                })
+            }).collect();
+        return output::value(screen, format, &contexts);
+    }
+    if config.contexts.is_empty() {
+        screen.note(
+            "No context yet. Add one: rempart context add NAME --server https://HOST:PORT --tenant TENANT",
+        );
+    }
+    let rows: Vec<Vec<Cell>> = config
+        .contexts
+        .iter()
+        .map(|(name, context)| {
+            let current = if config.current.as_ref() == Some(name) { "*" } else { "" };
+            let token = match (&context.token, &context.token_file) {
+                (Some(_), _) => "kept here".to_owned(),
+                (None, Some(file)) => file.display().to_string(),
+                (None, None) => String::new(),
+            };
+            let text = |part: &Option<String>| Cell::from(part.clone().unwrap_or_default());
+            vec![
+                current.into(),
+                name.as_str().into(),
+                context.server.as_str().into(),
+                text(&context.tenant),
+                text(&context.workspace),
+                token.into(),
+            ]
+        })
+        .collect();
+    screen.print(&render(screen, &["CURRENT", "NAME", "SERVER", "TENANT", "WORKSPACE", "TOKEN"], &rows))
+}
+
+fn show(overrides: &ContextOverrides, config: &Config, format: Format, screen: &Screen) -> Result<()> {
+    let settings = Settings::resolve(overrides, config, |name| std::env::var(name).ok())?;
+    let token = match &settings.token {
+        TokenSource::Environment(_) => "of REMPART_TOKEN".to_owned(),
+        TokenSource::Context(_) => "kept in the context".to_owned(),
+        TokenSource::File(path) => format!("in {}", path.display()),
+        TokenSource::Missing => "none".to_owned(),
+    };
+    let ca = settings.ca_file.as_ref().map(|path| path.display().to_string());
+    if format != Format::Table {
+        return output::value(
+            screen,
+            format,
+            &json!({
+                "context": settings.context, "server": settings.server, "caFile": ca, "token": token,
+                "tenant": settings.tenant, "workspace": settings.workspace,
+            }),
+        );
+    }
+    let or = |text: Option<String>, none: &str| text.unwrap_or_else(|| none.to_owned());
+    screen.print(&format!(
+        "context    {}\nserver     {}\nCA         {}\ntoken      {token}\ntenant     {}\nworkspace  {}",
+        or(settings.context, "none (set by the environment)"),
+        settings.server,
+        or(ca, "the system's"),
+        or(settings.tenant, "not set"),
+        or(settings.workspace, "not set"),
+    ))
+}

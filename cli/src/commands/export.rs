@@ -1,0 +1,448 @@
+//! `rempart export`: writes all resources of a tenant to a directory, in open formats that are usable without Rempart.
+//!
+//! ```text
+//!   DIR/manifest.json, SHA256SUMS, README.md
+//!       tenant.yaml                   roles, SSH keys and other resources outside workspaces
+//!       images/NAME.qcow2, NAME.raw   the tenant's own images
+//!       WORKSPACE/definitions.yaml    for rempart apply and import
+//!                 disks/VOLUME.qcow2  standalone; all disks of an instance are from the same point in time
+//!                 machines/NAME.xml   for virsh define
+//!                 machines/NAME.nvram its UEFI variables
+//!                 seeds/NAME/         keys and user data, for cloud-init
+//! ```
+//!
+//! Invariants: instances keep running; the snapshot from which an instance is read is deleted however the command ends, unless the
+//! server is unreachable; a file that already has the right digest is not downloaded again.
+
+mod definitions;
+mod disk;
+mod files;
+mod identity;
+mod instance;
+mod keyed;
+mod libvirt;
+pub(crate) mod manifest;
+mod progress;
+mod readme;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use file::sha256;
+use rempart_api::client::Goal;
+use rempart_api::storage::BootMode;
+use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use crate::args::WaitOptions;
+use crate::commands::import::is_same_sku;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::quantity::bytes;
+use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::{argument, wait};
+use crate::resources::request_deletion;
+pub(crate) use disk::hex;
+pub(crate) use instance::{BOOT, volumes as instance_volumes};
+use manifest::{Disk, Manifest, StorageClass};
+
+/// `export`
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples: rempart export acme-2026
+          rempart export shop -w shop
+          rempart export db -w shop --instance db-1
+
+Instances keep running: each is read from a temporary snapshot. To resume an interrupted export, repeat the command. The directory's
+README.md explains how to start an instance with plain libvirt; rempart import restores everything, in this cloud or another.")]
+pub(crate) struct Export {
+    /// Output directory: a new one, or that of an earlier export, whose contents are kept
+    directory: PathBuf,
+    /// Export only this instance and the resources that it uses; can be repeated
+    #[arg(long = "instance", value_name = "NAME", value_parser = argument::name)]
+    instances: Vec<String>,
+}
+
+/// Annotation on the snapshots that an export takes; identifies their source.
+const SOURCE_ANNOTATION: &str = "rempart.export.of";
+/// Timeout for the request that deletes the snapshot when the command is interrupted.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum wait for the previous instance's snapshot to be deleted before the next one is taken.
+const DELETE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// Returns whether a snapshot was taken by an export.
+fn is_export_snapshot(view: &ResourceView) -> bool {
+    view.annotations.as_ref().is_some_and(|all| all.contains_key(SOURCE_ANNOTATION))
+}
+
+/// The resources of a workspace, by name.
+type Resources<'a> = BTreeMap<&'a Urn, &'a ResourceView>;
+
+/// State of an export in progress.
+struct Exporter<'a> {
+    session: &'a Session<'a>,
+    directory: PathBuf,
+    previous: Option<Manifest>,
+    manifest: Manifest,
+    /// Number of instances and volumes for which the server refused a snapshot.
+    refused: usize,
+    /// The snapshot that currently exists for this export.
+    snapshot: &'a Mutex<Option<Urn>>,
+    /// The previous snapshot, which uses space and quota until it is deleted.
+    deleting: Option<Urn>,
+    /// The firmware of the instance that boots from each volume.
+    firmware: BTreeMap<Urn, String>,
+    /// The earliest time for the next checkpoint; none once the final manifest is written.
+    next_checkpoint: Option<Instant>,
+}
+
+/// Exports `workspace` as given on the command line, or the whole tenant if it is `None`.
+pub(crate) async fn run(
+    session: &Session<'_>,
+    format: Format,
+    export: &Export,
+    workspace: Option<&str>,
+) -> Result<()> {
+    let snapshot = Mutex::default();
+    let done = tokio::select! {
+        done = Box::pin(export_all(session, export, workspace, &snapshot)) => done,
+        _ = tokio::signal::ctrl_c() => {
+            let message = "Interrupted. Repeat the command to resume; complete files are not downloaded again";
+            Err(Failure::new(Exit::Interrupted, message))
+        }
+    };
+    session.screen.clear();
+    let left = snapshot.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+    if let Some(left) = left {
+        let deletion = tokio::time::timeout(CLEANUP_TIMEOUT, request_deletion(session, &left)).await;
+        let is_deleted = match deletion {
+            Ok(Err(failure)) => failure.exit == Exit::NotFound,
+            deleted => deleted.is_ok(),
+        };
+        if !is_deleted {
+            return done.map(drop).map_err(|failure| {
+                failure.next(format!(
+                    "{} still exists and uses space; repeat the command to reuse and delete it, or run: rempart delete snapshot \
+                     {} -w {}",
+                    full_name(&left),
+                    left.name(),
+                    left.workspace()
+                ))
+            });
+        }
+    }
+    let (manifest, refused) = done?;
+    match format {
+        Format::Table => session.screen.print(&readme::summary(&manifest, &export.directory)),
+        _ => output::value(session.screen, format, &manifest),
+    }?;
+    match refused {
+        0 => Ok(()),
+        count => Err(Failure::failed(format!(
+            "the disks of {count} instances or volumes are missing from the export"
+        ))
+        .next("See manifest.json for the reasons; repeat the command to retry them")),
+    }
+}
+
+async fn export_all(
+    session: &Session<'_>,
+    export: &Export,
+    workspace: Option<&str>,
+    snapshot: &Mutex<Option<Urn>>,
+) -> Result<(Manifest, usize)> {
+    let one = if export.instances.is_empty() { workspace } else { session.settings.workspace.as_deref() };
+    let any = match one {
+        Some(name) => session.urn(Kind::Workspace, name)?,
+        None if export.instances.is_empty() => session.collection(Kind::Workspace)?,
+        // This error explains how to specify a workspace.
+        None => {
+            return Err(session
+                .urn(Kind::Instance, "x")
+                .err()
+                .unwrap_or_else(|| Failure::failed("no workspace")));
+        }
+    };
+    let workspaces = if any.name().is_empty() {
+        let found = session.list(Kind::Workspace, None).await?;
+        found.iter().map(|view| any.with_name(&view.metadata.name)).collect()
+    } else {
+        session.get(&any).await?;
+        vec![any.clone()]
+    };
+    let directory = std::path::absolute(&export.directory)
+        .map_err(|error| Failure::file("find", &export.directory, &error))?;
+    libvirt::writable(&directory)?;
+    prepare_directory(&directory, any.tenant())?;
+    let _lock = lock(&directory)?;
+    let before = Manifest::read(&directory)?;
+    let mut manifest = Manifest::new(session.client.base_url(), any.tenant());
+    if let Some(before) = before.as_ref().filter(|before| !before.id.is_empty()) {
+        manifest.id.clone_from(&before.id);
+    }
+    let mut work = Exporter {
+        session,
+        directory,
+        previous: before,
+        manifest,
+        refused: 0,
+        snapshot,
+        deleting: None,
+        firmware: BTreeMap::new(),
+        next_checkpoint: Some(Instant::now()),
+    };
+    // Write the manifest now, so that a later run recognises the directory as an export.
+    work.keep()?;
+    work.manifest.storage_skus = storage_skus(session).await?;
+    if export.instances.is_empty() && any.name().is_empty() {
+        let found = definitions::of_tenant(session, any.tenant(), &mut work.manifest).await?;
+        let documents: Vec<_> = found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
+        work.write(manifest::TENANT_FILE, definitions::yaml(&documents)?)?;
+        work.images().await?;
+    }
+    for workspace in &workspaces {
+        work.workspace(workspace, &export.instances).await?;
+    }
+    work.finish()
+}
+
+/// Returns the properties of the storage SKUs that the caller may read, by name.
+async fn storage_skus(session: &Session<'_>) -> Result<BTreeMap<String, StorageClass>> {
+    match session.list(Kind::StorageSku, None).await {
+        Ok(all) => Ok(all.iter().map(|sku| (sku.metadata.name.clone(), StorageClass::of(sku))).collect()),
+        Err(failure) if failure.exit == Exit::Refused => Ok(BTreeMap::new()),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Creates the directory, or checks that it is empty or holds an export of this tenant.
+fn prepare_directory(directory: &Path, tenant: &str) -> Result<()> {
+    let before = if directory.exists() { Manifest::read(directory)? } else { None };
+    let is_empty = || fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none());
+    match &before {
+        Some(manifest) if manifest.tenant != tenant => {
+            let message =
+                format!("{} contains an export of tenant {:?}", directory.display(), manifest.tenant);
+            return Err(Failure::usage(message).next("Choose another directory"));
+        }
+        None if directory.exists() && !is_empty() => {
+            let message = format!("{} already exists and is not an export", directory.display());
+            return Err(Failure::usage(message).next("Choose a new directory"));
+        }
+        _ => {}
+    }
+    create_directory(directory)
+}
+
+/// Locks the directory until the returned file is dropped. Concurrent exports would lose each other's results.
+fn lock(directory: &Path) -> Result<File> {
+    let file = File::open(directory).map_err(|error| Failure::file("open", directory, &error))?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            let message = format!("another export is writing to {}", directory.display());
+            Err(Failure::usage(message).next("Wait for it to finish, or choose another directory"))
+        }
+        // Some file systems have no locks.
+        _ => Ok(file),
+    }
+}
+
+/// Creates a directory that only its owner can read, because user data often contains credentials.
+fn create_directory(path: &Path) -> Result<()> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.map_err(|error| Failure::file("create", path, &error))
+}
+
+impl Exporter<'_> {
+    async fn workspace(&mut self, workspace: &Urn, chosen: &[String]) -> Result<()> {
+        let session = self.session;
+        let mut found = definitions::of_workspace(session, workspace, &mut self.manifest).await?;
+        if !chosen.is_empty() {
+            found = instance::only(found, chosen)?;
+        } else {
+            definitions::record_unexported(session, workspace, &mut self.manifest).await?;
+        }
+        let name = workspace.name();
+        self.manifest.workspaces.push(name.to_owned());
+        let mut documents: Vec<_> =
+            found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
+        let file = format!("{name}/definitions.yaml");
+        let earlier = definitions::add_earlier(&self.directory.join(&file), &mut documents)?;
+        self.write(&file, definitions::yaml(&documents)?)?;
+        self.still_missing(workspace, &earlier);
+        create_directory(&self.directory.join(name).join("disks"))?;
+        let resources: Resources<'_> = found.iter().map(|(urn, view)| (urn, view)).collect();
+        let of_kind = |kind| found.iter().filter(move |(urn, _)| urn.kind() == kind);
+        of_kind(Kind::Nic).for_each(|(urn, view)| self.record_nic(urn, view));
+        of_kind(Kind::BlockStorage).for_each(|(urn, view)| self.record_encryption(urn, view));
+        let mut single: BTreeSet<&Urn> = of_kind(Kind::BlockStorage).map(|(urn, _)| urn).collect();
+        for (urn, view) in of_kind(Kind::Instance) {
+            let volumes = instance::volumes(urn, view);
+            volumes.iter().for_each(|volume| _ = single.remove(volume));
+            let identity = self.read_identity(urn).await?;
+            if let Some((firmware, boot)) =
+                identity.as_ref().and_then(|one| one.firmware).zip(volumes.first())
+            {
+                let name = if firmware == BootMode::Bios { "BIOS" } else { "UEFI" };
+                self.firmware.insert(boot.clone(), name.to_owned());
+            }
+            let has_new_disks = self.disks(urn, &volumes, &resources).await?;
+            let identity = self.write_identity(urn, identity, has_new_disks)?;
+            self.export_instance(urn, view, &volumes, &resources, identity).await?;
+        }
+        for volume in single {
+            self.disks(volume, std::slice::from_ref(volume), &resources).await?;
+        }
+        Ok(())
+    }
+
+    /// Marks the SKU of an encrypted volume as encrypting. The SKU itself may have been changed or deleted since.
+    fn record_encryption(&mut self, volume: &Urn, view: &ResourceView) {
+        let Some(status) = view.status.as_ref().filter(|status| status["encrypted"] == true) else { return };
+        let Some(sku) = referred(&view.spec["skuRef"], Kind::StorageSku, volume) else { return };
+        let known = self.manifest.storage_skus.keys().find(|name| is_same_sku(name, sku.name()));
+        let name = known.cloned().unwrap_or_else(|| sku.name().to_owned());
+        let class = self.manifest.storage_skus.entry(name).or_default();
+        class.encrypted = true;
+        class.customer_key |= status["customerKey"] == true;
+    }
+
+    /// Exports the disks of an instance, or an unattached volume, from a single point in time. Returns whether it downloaded them.
+    async fn disks(&mut self, source: &Urn, volumes: &[Urn], resources: &Resources<'_>) -> Result<bool> {
+        let intact = self.intact_disks(volumes).await?;
+        if intact.len() == volumes.len() && intact.iter().all(|disk| disk.taken_at == intact[0].taken_at) {
+            let note = |disk: &Disk| format!("{}: already exported at {}.", disk.file, disk.taken_at);
+            intact.iter().for_each(|disk| self.session.screen.note(&note(disk)));
+            self.manifest.disks.add_all(&intact);
+            return Ok(false);
+        }
+        let (snapshot, taken_at) = match self.take_snapshot(source).await {
+            Ok(taken) => taken,
+            Err(failure) if failure.exit == Exit::Refused => {
+                self.hold(None);
+                if source.kind() == Kind::BlockStorage && failure.code == Some(ErrorCode::NotProvisioned) {
+                    return self.unused_volume(source, resources).await.map(|()| true);
+                }
+                self.refuse(source, failure);
+                return Ok(false);
+            }
+            Err(failure) => return Err(failure),
+        };
+        for volume in volumes {
+            if let Some(disk) =
+                intact.iter().find(|disk| disk.volume == volume.name() && disk.taken_at == taken_at)
+            {
+                self.manifest.disks.add(disk.clone());
+                continue;
+            }
+            let file = format!("{}/disks/{}.qcow2", volume.workspace(), volume.name());
+            let to = self.directory.join(&file);
+            let fetched = disk::fetch(self.session, &snapshot, volume, &to).await?;
+            self.session.screen.note(&format!("{file}: {}.", bytes(fetched.size_bytes)));
+            let boot = self.boot(volume, resources).await?;
+            self.manifest.disks.add(Disk {
+                workspace: volume.workspace().to_owned(),
+                volume: volume.name().to_owned(),
+                file,
+                sha256: fetched.sha256,
+                size_bytes: fetched.size_bytes,
+                taken_at: taken_at.clone(),
+                boot,
+                serial: fetched.serial,
+            });
+            self.keep()?;
+        }
+        request_deletion(self.session, &snapshot).await?;
+        self.hold(None);
+        self.deleting = Some(snapshot);
+        Ok(true)
+    }
+
+    /// Records that the server refused to provide the data of an instance or volume.
+    fn refuse(&mut self, source: &Urn, failure: Failure) {
+        self.session.screen.note(&format!("warning: {}", failure.text));
+        self.manifest.record_missing(format!("disk of {}", full_name(source)), failure.text);
+        self.refused += 1;
+    }
+
+    fn hold(&self, snapshot: Option<Urn>) {
+        *self.snapshot.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = snapshot;
+    }
+
+    /// Returns the disks that an earlier run downloaded and that are still intact.
+    async fn intact_disks(&self, volumes: &[Urn]) -> Result<Vec<Disk>> {
+        let Some(before) = &self.previous else { return Ok(Vec::new()) };
+        let mut intact = Vec::new();
+        for disk in volumes.iter().filter_map(|volume| before.disk(volume.workspace(), volume.name())) {
+            let path = self.directory.join(&disk.file);
+            if path.exists() {
+                let label = format!("checking {}", disk.file);
+                let digest = sha256(self.session.screen, &label, &path, disk.size_bytes).await?;
+                intact.extend((digest == disk.sha256).then(|| disk.clone()));
+            }
+        }
+        Ok(intact)
+    }
+
+    /// Returns the snapshot to read and its timestamp. Reuses a snapshot left by an interrupted run.
+    async fn take_snapshot(&mut self, source: &Urn) -> Result<(Urn, String)> {
+        let session = self.session;
+        if let Some(deleting) = self.deleting.take() {
+            let wait_options = WaitOptions { no_wait: false, timeout: Some(DELETE_TIMEOUT.as_secs()) };
+            // Its host may be down for a long time, and the next snapshot may be on another host.
+            if let Err(failure) = wait::until(session, &deleting, Goal::Gone, wait_options).await {
+                session.screen.note(&format!("warning: {}", failure.text));
+            }
+        }
+        // Specific to this directory: another export of the same resource may be in progress.
+        let mark = hex(&Sha256::digest(format!("{} {source}", self.manifest.id))[..6]);
+        let snapshot = source.sibling(Kind::Snapshot, &format!("export-{mark}"));
+        let field = if source.kind() == Kind::Instance { "instanceRef" } else { "blockStorageRef" };
+        let body = json!({ "annotations": { SOURCE_ANNOTATION: source.name() }, "spec": { field: Reference::to_urn(source) } });
+        let wait_options = WaitOptions { no_wait: false, timeout: None };
+        // Record it before sending the request, because the response may be lost.
+        self.hold(Some(snapshot.clone()));
+        while let Some(existing) = session.create_or_find(&snapshot, &body).await? {
+            if existing.metadata.deleted_at.is_none() {
+                break;
+            }
+            wait::until(session, &snapshot, Goal::Gone, wait_options).await?;
+        }
+        let view = wait::until(session, &snapshot, Goal::Active, wait_options).await?;
+        let taken_at = view.as_ref().and_then(|view| view.status.as_ref()?["takenAt"].as_str());
+        match taken_at {
+            Some(taken_at) => Ok((snapshot, taken_at.to_owned())),
+            None => Err(Failure::failed(format!("{} was deleted before it was read", full_name(&snapshot)))),
+        }
+    }
+
+    /// Writes a file atomically.
+    fn write(&mut self, file: &str, content: impl AsRef<[u8]>) -> Result<()> {
+        let path = self.directory.join(file);
+        create_directory(path.parent().unwrap_or(&self.directory))?;
+        let new = self.directory.join(".file.new");
+        let written = fs::write(&new, &content).and_then(|()| fs::rename(&new, &path));
+        written.map_err(|error| Failure::file("write", &path, &error))?;
+        self.manifest.files.insert(file.to_owned(), hex(&Sha256::digest(content)));
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<(Manifest, usize)> {
+        self.add_earlier();
+        let text = readme::text(&self.manifest, &self.directory);
+        self.write("README.md", &text)?;
+        self.manifest.write(&self.directory)?;
+        self.next_checkpoint = None;
+        let disks = self.manifest.disks.iter().map(|disk| (&disk.file, &disk.sha256));
+        let images = self.manifest.images.iter().map(|image| (&image.file, &image.sha256));
+        let all = self.manifest.files.iter().chain(disks).chain(images);
+        let sums: String = all.map(|(file, sha256)| format!("{sha256}  {file}\n")).collect();
+        let path = self.directory.join("SHA256SUMS");
+        fs::write(&path, sums).map_err(|error| Failure::file("write", &path, &error))?;
+        Ok((self.manifest.clone(), self.refused))
+    }
+}

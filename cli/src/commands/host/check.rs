@@ -1,0 +1,76 @@
+//! `rempart host check`: starts a network check, and shows its results.
+
+use std::time::Duration;
+
+use rempart_api::Kind;
+use rempart_api::fleet_network::{CheckState, HostAccess};
+
+use crate::plumbing::argument;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::session::Session;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Arguments of `host check`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Example: rempart host check
+
+All reachable hosts send probes to each other, without disturbing their guests. This takes a minute at most.
+The exit code is 1 unless every host passes. rempart status shows the failures until the next check.")]
+pub(crate) struct Check {
+    /// Show only the results of these hosts
+    #[arg(value_name = "NAME", value_parser = argument::target)]
+    names: Vec<String>,
+}
+
+pub(super) async fn run(session: &Session<'_>, format: Format, args: &Check) -> Result<()> {
+    let mut names = Vec::new();
+    for name in &args.names {
+        let urn = session.urn(Kind::Host, name)?;
+        session.get(&urn).await?;
+        names.push(urn.name().to_owned());
+    }
+    let failed = |error| session.failed("check the network", &error);
+    session.client.start_network_check().await.map_err(failed)?;
+    session.screen.note("Checking the network between the hosts...");
+    let mut hosts = loop {
+        let hosts = session.client.fleet_network().await.map_err(failed)?.hosts;
+        if hosts.iter().all(|host| host.check != CheckState::Running) {
+            break hosts;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    hosts.retain(|host| names.is_empty() || names.contains(&host.name));
+    if hosts.is_empty() {
+        return Err(Failure::new(Exit::Failed, "there is no host with a network to check")
+            .next("Set tunnel-address in agent.toml on each host."));
+    }
+    match format {
+        Format::Table => session.screen.print(&hosts.iter().map(describe).collect::<String>())?,
+        Format::Json | Format::Yaml => output::value(session.screen, format, &hosts)?,
+    }
+    if hosts.iter().all(|host| host.check == CheckState::Passed) {
+        Ok(())
+    } else {
+        Err(Failure::new(Exit::Failed, ""))
+    }
+}
+
+fn describe(host: &HostAccess) -> String {
+    let verdict = match host.check {
+        CheckState::Passed if host.access == "none" => {
+            "passed; its guests have no internet access, so gateway and DNS were not tested"
+        }
+        CheckState::Passed => "passed",
+        CheckState::Failed => "failed",
+        _ => "not checked, because its agent is unreachable or older than release 0.4.0",
+    };
+    let failures = host.failures.iter().map(|failure| match failure.peers.as_slice() {
+        [] => format!("  {}: {}\n", failure.test, failure.message),
+        peers => format!("  {} to {}: {}\n", failure.test, peers.join(", "), failure.message),
+    });
+    let problems = host.problems.iter().map(|problem| format!("  uplink: {problem}\n"));
+    format!("{}: {verdict}\n{}", host.name, failures.chain(problems).collect::<String>())
+}

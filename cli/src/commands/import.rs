@@ -1,0 +1,180 @@
+//! `rempart import`: creates resources from an export, a libvirt domain or an OVF appliance.
+//!
+//! Invariants: the plan is printed and checked before anything is created; existing resources are never changed; an interrupted
+//! import resumes with the same command; everything that cannot be kept is listed.
+
+mod dangling;
+mod directory;
+mod domain;
+mod fitting;
+mod foreign;
+mod identity;
+mod images;
+mod ovf;
+mod preflight;
+mod steps;
+mod tenant;
+mod volume;
+mod xml;
+
+use std::path::PathBuf;
+
+use rempart_api::protection::{DELETION_PROTECTION, ON};
+use rempart_api::{ResourceView, Urn};
+use serde_json::{Value, json};
+
+use crate::commands::export::manifest;
+use crate::commands::image;
+use crate::plumbing::argument;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::session::{Session, Settings, full_name};
+pub(crate) use fitting::is_same_sku;
+pub(crate) use ovf::appliance_notes;
+
+/// `import`
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples: rempart import acme-2026
+          rempart import shop -w shop-2
+          virsh dumpxml web-1 > web-1.xml && rempart import web-1.xml -w demo
+          rempart import appliance.ova -w demo
+
+Existing resources are never changed. Imported instances are off: start them with rempart start NAME.
+To resume an interrupted import, repeat the command.")]
+pub(crate) struct Import {
+    /// Directory written by rempart export, domain XML from virsh dumpxml, or an appliance (.ova, .ovf)
+    #[arg(value_name = "DIRECTORY|FILE")]
+    from: PathBuf,
+    /// Name of the instance; defaults to the name in the file
+    #[arg(long, value_parser = argument::name)]
+    name: Option<String>,
+    /// Also create backup schedules; they start immediately, and delete backups beyond their retention
+    #[arg(long)]
+    schedules: bool,
+    /// Only show what would be created
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Annotation on the resources that an import creates; identifies their source.
+const SOURCE_ANNOTATION: &str = "rempart.import.of";
+/// The annotation of a resource that an import has created but not completed.
+const UNFINISHED: &str = "rempart.import.unfinished";
+
+/// Runs the import; `workspace` is the one given on the command line.
+pub(crate) async fn run(
+    session: &Session<'_>,
+    format: Format,
+    import: &Import,
+    workspace: Option<&str>,
+) -> Result<()> {
+    session
+        .screen
+        .if_interrupted("Interrupted. Resources created so far are kept; repeat the command to resume.");
+    let result = if import.from.is_dir() {
+        from_directory(session, format, import, workspace).await?
+    } else {
+        foreign::run(session, format, import).await?
+    };
+    if format == Format::Table {
+        return Ok(());
+    }
+    let all = result.iter().map(|(urn, is_new)| json!({ "ref": urn.to_string(), "new": is_new }));
+    output::value(session.screen, format, &all.collect::<Vec<_>>())
+}
+
+/// Prints a line of human-readable output; structured output is printed at the end.
+fn print_line(session: &Session<'_>, format: Format, text: &str) -> Result<()> {
+    if format == Format::Table {
+        return session.screen.print(text);
+    }
+    session.screen.note(text);
+    Ok(())
+}
+
+async fn from_directory(
+    session: &Session<'_>,
+    format: Format,
+    import: &Import,
+    workspace: Option<&str>,
+) -> Result<Vec<(Urn, bool)>> {
+    if import.name.is_some() {
+        return Err(Failure::usage("--name applies only to a libvirt domain or an appliance")
+            .next("Instances of an export keep their names"));
+    }
+    let manifest = manifest::Manifest::read(&import.from)?.ok_or_else(|| {
+        let message = format!("{} has no {}, so it is not an export", import.from.display(), manifest::FILE);
+        Failure::usage(message)
+            .next("Specify a directory written by rempart export, or the output of virsh dumpxml")
+    })?;
+    directory::run(session, format, import, &manifest, workspace).await
+}
+
+fn within<'a>(session: &Session<'a>, workspace: &str) -> Session<'a> {
+    let settings = Settings { workspace: Some(workspace.to_owned()), ..session.settings.clone() };
+    Session { client: session.client.clone(), settings, screen: session.screen }
+}
+
+/// Checks that a file of an export exists and has the expected digest.
+async fn check_file(
+    session: &Session<'_>,
+    import: &Import,
+    (file, size_bytes, sha256): (&str, u64, &str),
+    if_changed: &str,
+) -> Result<()> {
+    let path = import.from.join(file);
+    let digest = image::sha256(session.screen, &format!("checking {file}"), &path, size_bytes).await;
+    let digest = digest
+        .map_err(|failure| failure.next("The export is incomplete; copy it again, with all its files"))?;
+    if digest == sha256 {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} has changed since the export: its digest does not match", path.display()))
+        .next(if_changed))
+}
+
+/// Sets an annotation or an extension.
+fn set_entry(body: &mut Value, map: &str, key: &str, value: &str) {
+    if !body[map].is_object() {
+        body[map] = json!({});
+    }
+    body[map][key] = json!(value);
+}
+
+fn mark_as_imported(body: &mut Value, mark: &str) {
+    set_entry(body, "annotations", SOURCE_ANNOTATION, mark);
+}
+
+/// Returns a copy of `body` that a repeated import recognises as incomplete. It has no deletion protection, so that an abandoned
+/// import can be cleaned up.
+fn unfinished(body: &Value) -> Value {
+    let mut body = body.clone();
+    set_entry(&mut body, "annotations", UNFINISHED, "true");
+    remove_protection(&mut body);
+    body
+}
+
+/// Removes the deletion protection extension. Returns whether it was on.
+fn remove_protection(body: &mut Value) -> bool {
+    let extensions = body.get_mut("extensions").and_then(Value::as_object_mut);
+    extensions.and_then(|all| all.remove(DELETION_PROTECTION)).is_some_and(|value| value == ON)
+}
+
+fn is_unfinished(view: &ResourceView) -> bool {
+    view.annotations.as_ref().is_some_and(|all| all.contains_key(UNFINISHED))
+}
+
+/// Refuses a resource that this import did not create.
+fn check_owned(urn: &Urn, existing: &ResourceView, mark: &str) -> Result<()> {
+    let source = existing.annotations.as_ref().and_then(|all| all.get(SOURCE_ANNOTATION));
+    if existing.metadata.deleted_at.is_none() && source.is_some_and(|source| source == mark) {
+        return Ok(());
+    }
+    let problem = if existing.metadata.deleted_at.is_some() {
+        "is being deleted"
+    } else {
+        "already exists and is left unchanged"
+    };
+    Err(Failure::new(Exit::Refused, format!("{} {problem}", full_name(urn)))
+        .next("Import into another workspace with -w, or delete it first"))
+}

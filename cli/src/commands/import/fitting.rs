@@ -1,0 +1,193 @@
+//! Maps the SKUs and zones of an export to the closest ones in the target cloud, where names may differ.
+
+use std::collections::BTreeMap;
+
+use rempart_api::tenancy::Countable;
+use rempart_api::{Kind, ResourceView, Urn};
+use serde_json::{Value, json};
+
+use crate::commands::export::manifest::StorageClass;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::session::{Session, full_name};
+
+/// The SKUs and zones of the target cloud.
+pub(super) struct TargetCatalog {
+    sizes: Vec<ResourceView>,
+    storage: Vec<ResourceView>,
+    network: Vec<ResourceView>,
+    zones: Vec<String>,
+}
+
+impl TargetCatalog {
+    pub(super) async fn fetch(session: &Session<'_>) -> Result<TargetCatalog> {
+        let regions = session.list(Kind::Region, None).await?;
+        let zones = regions.first().and_then(|region| region.spec["availableZones"].as_array());
+        Ok(TargetCatalog {
+            sizes: session.list(Kind::InstanceSku, None).await?,
+            storage: session.list(Kind::StorageSku, None).await?,
+            network: session.list(Kind::NetworkSku, None).await?,
+            zones: zones.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect(),
+        })
+    }
+
+    pub(super) fn first_zone(&self) -> Result<&str> {
+        self.zones.first().map(String::as_str).ok_or_else(|| Failure::failed("this region has no zone"))
+    }
+
+    /// Returns the smallest instance SKU with at least `vcpus` and `memory_gb`.
+    pub(super) fn size(&self, vcpus: u32, memory_gb: u32) -> Result<&str> {
+        let number = |sku: &ResourceView, field: &str| sku.spec[field].as_u64().unwrap_or(0);
+        let fits = |sku: &&ResourceView| {
+            number(sku, "vCPU") >= vcpus.into() && number(sku, "ram") >= memory_gb.into()
+        };
+        let smallest =
+            self.sizes.iter().filter(fits).min_by_key(|sku| (number(sku, "ram"), number(sku, "vCPU")));
+        smallest.map(|sku| sku.metadata.name.as_str()).ok_or_else(|| {
+            Failure::usage(format!("no SKU has {vcpus} CPUs and {memory_gb} GB of memory"))
+                .next("See rempart list skus; the operator can add one")
+        })
+    }
+
+    /// Returns the slowest storage SKU that is at least as fast as `old`, or else the fastest. Encrypted volumes stay encrypted.
+    fn class(&self, volume: &Urn, old: StorageClass) -> Result<Option<&str>> {
+        let all = self.storage.iter().map(|sku| (sku.metadata.name.as_str(), StorageClass::of(sku)));
+        let nearest = all.filter(|(_, new)| new.encrypted || !old.encrypted).min_by_key(|(_, new)| {
+            (
+                new.encrypted != old.encrypted,
+                new.customer_key != old.customer_key,
+                new.iops < old.iops,
+                new.iops.abs_diff(old.iops),
+            )
+        });
+        if nearest.is_none() && old.encrypted {
+            return Err(Failure::usage(format!(
+                "{} was encrypted, but no storage SKU here supports encryption",
+                full_name(volume)
+            ))
+            .next(
+                "Ask the operator for one, or change its skuRef in definitions.yaml to store it unencrypted",
+            ));
+        }
+        Ok(nearest.map(|(name, _)| name))
+    }
+
+    /// Returns the SKU that a body names.
+    fn sku(&self, kind: Kind, body: &Value) -> Option<&ResourceView> {
+        let name = sku_name(body)?;
+        self.offered(kind).iter().find(|sku| is_same_sku(&sku.metadata.name, name))
+    }
+
+    fn offered(&self, kind: Kind) -> &[ResourceView] {
+        match kind {
+            Kind::Instance => &self.sizes,
+            Kind::BlockStorage => &self.storage,
+            _ => &self.network,
+        }
+    }
+
+    /// Returns the amounts that a new resource counts for in quotas.
+    pub(super) fn needs(&self, kind: Kind, body: &Value) -> Vec<(Countable, u64)> {
+        let of_sku = |field: &str| self.sku(kind, body).and_then(|sku| sku.spec[field].as_u64()).unwrap_or(0);
+        let spec = &body["spec"];
+        let mut needs = match kind {
+            Kind::Instance => vec![
+                (Countable::Instances, 1),
+                (Countable::Vcpu, of_sku("vCPU")),
+                (Countable::RamGb, of_sku("ram")),
+            ],
+            Kind::BlockStorage => {
+                vec![(Countable::Volumes, 1), (Countable::StorageGb, spec["sizeGB"].as_u64().unwrap_or(0))]
+            }
+            Kind::PublicIp => vec![(Countable::PublicIps, 1)],
+            Kind::Nic => {
+                vec![(Countable::Addresses, spec["addresses"].as_array().map_or(1, Vec::len).max(1) as u64)]
+            }
+            _ => Vec::new(),
+        };
+        needs.push((Countable::Resources, 1));
+        needs
+    }
+
+    /// Refuses to upload to an encrypted volume if the server would store the upload in clear.
+    pub(super) fn check_encrypted_upload(
+        &self,
+        volume: &Urn,
+        body: &Value,
+        server_encrypts: bool,
+    ) -> Result<()> {
+        if server_encrypts
+            || !self.sku(Kind::BlockStorage, body).is_some_and(|sku| StorageClass::of(sku).encrypted)
+        {
+            return Ok(());
+        }
+        let text = format!(
+            "{} is encrypted, but this cloud would store its data unencrypted during the import",
+            full_name(volume)
+        );
+        Err(Failure::new(Exit::Refused, text)
+            .next("Nothing was created. Repeat the command when the cloud is at cluster version 4"))
+    }
+
+    /// Replaces SKUs and zones that do not exist in this cloud, and returns notes about the substitutions.
+    pub(super) fn fit(
+        &self,
+        urn: &Urn,
+        body: &mut Value,
+        size: Option<(u32, u32)>,
+        classes: &BTreeMap<String, StorageClass>,
+    ) -> Result<Vec<String>> {
+        let mut notes = Vec::new();
+        let (kind, name) = (urn.kind(), full_name(urn));
+        if let Some(old) = sku_name(body).map(str::to_owned) {
+            let class =
+                classes.iter().find(|(name, _)| kind == Kind::BlockStorage && is_same_sku(name, &old));
+            let class = class.map(|(_, class)| *class).unwrap_or_default();
+            let why = match self.sku(kind, body).map(StorageClass::of) {
+                None => Some("does not exist"),
+                Some(target) if class.encrypted && !target.encrypted => Some("does not encrypt"),
+                Some(_) => None,
+            };
+            if let Some(why) = why {
+                let nearest = match (kind, size) {
+                    (Kind::Instance, Some((vcpus, memory_gb))) => Some(self.size(vcpus, memory_gb)?),
+                    (Kind::BlockStorage, _) => self.class(urn, class)?,
+                    (Kind::Instance, None) => default_name(Kind::InstanceSku, &self.sizes),
+                    _ => default_name(Kind::NetworkSku, &self.network),
+                };
+                let new = nearest.unwrap_or(&old);
+                notes.push(format!("{name}: SKU {old:?} {why} here; using {new:?}."));
+                body["spec"]["skuRef"] = json!({ "resource": format!("skus/{new}") });
+            }
+            if self.sku(kind, body).is_some_and(|sku| StorageClass::of(sku).customer_key) {
+                notes.push(format!("{name} needs your key; until then the operator's key protects its data: rempart volume unlock"));
+            } else if class.customer_key {
+                notes.push(format!(
+                    "{name} does not keep your own key: with its SKU here, the operator holds the key."
+                ));
+            }
+        }
+        let spec = &mut body["spec"];
+        let zone = spec["zone"].as_str().filter(|zone| !zone.is_empty()).map(str::to_owned);
+        if let (Some(old), Some(first)) = (zone, self.zones.first())
+            && !self.zones.contains(&old)
+        {
+            notes.push(format!("{name}: zone {old:?} does not exist here; using {first:?}."));
+            spec["zone"] = json!(first);
+        }
+        Ok(notes)
+    }
+}
+
+fn sku_name(body: &Value) -> Option<&str> {
+    body["spec"]["skuRef"]["resource"].as_str()?.rsplit('/').next()
+}
+
+fn default_name(kind: Kind, skus: &[ResourceView]) -> Option<&str> {
+    rempart_api::sku::default_of(kind, skus).map(|sku| sku.metadata.name.as_str())
+}
+
+/// Compares SKU names as the server does, ignoring case and the prefix `seca.`.
+pub(crate) fn is_same_sku(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(str::to_lowercase);
+    one.trim_start_matches("seca.") == other.trim_start_matches("seca.")
+}

@@ -1,0 +1,74 @@
+//! Imports the images of an export, each through a staging volume that is deleted afterwards.
+
+use catalogue::storage_sku;
+use rempart_api::client::Goal;
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::{Value, json};
+
+use super::volume::{self, VolumeContent};
+use super::{Import, check_file, preflight, print_line};
+use crate::args::WaitOptions;
+use crate::commands::export::manifest::{FILE, Image};
+use crate::commands::image::SourceFile;
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::output::Format;
+use crate::plumbing::quantity::bytes;
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait;
+
+/// An image of the export.
+pub(super) struct PlannedImage {
+    pub(super) urn: Urn,
+    staging: Urn,
+    /// The file, and the bodies of the staging volume and of the image; none if the image exists.
+    pub(super) new: Option<(VolumeContent, Value, Value)>,
+}
+
+/// Prints and checks the plan for one image. Its data passes through the workspace of `session`.
+pub(super) async fn plan(
+    session: &Session<'_>,
+    format: Format,
+    import: &Import,
+    image: &Image,
+) -> Result<PlannedImage> {
+    if rempart_api::check_name(&image.name).is_err() || !image.definition["spec"].is_object() {
+        return Err(Failure::usage(format!("{FILE} has an invalid definition of image {:?}", image.name))
+            .next("Copy the file again, or remove the image from it"));
+    }
+    let urn = session.urn(Kind::Image, &image.name)?;
+    // The server recognises a staging volume by this suffix, and does not encrypt the upload.
+    let staging =
+        session.urn(Kind::BlockStorage, &format!("import-{}-upload", volume::mark_of(&image.sha256)))?;
+    if session.find(&urn).await?.is_some() {
+        print_line(session, format, &format!("{} already exists and is left unchanged", full_name(&urn)))?;
+        return Ok(PlannedImage { urn, staging, new: None });
+    }
+    check_file(session, import, (&image.file, image.size_bytes, &image.sha256), "Copy the file again")
+        .await?;
+    let from = format!("{} ({})", sanitise(&image.file), bytes(image.size_bytes));
+    print_line(session, format, &format!("{} will be created from {from}", full_name(&urn)))?;
+    let path = import.from.join(&image.file);
+    let extension = path.extension().and_then(|format| format.to_str()).unwrap_or_default();
+    let file = SourceFile::of_disk(session.screen, &path, extension)?.prepare(session.screen).await?;
+    // The firmware is in the image's own spec.
+    let content = VolumeContent { file, sha256: image.sha256.clone(), uefi: true };
+    let sku = storage_sku(session, None).await?;
+    let mut volume = json!({ "spec": { "skuRef": { "resource": format!("skus/{sku}") } } });
+    content.describe(&mut volume, false);
+    let parts = image.definition.as_object().into_iter().flatten().filter(|(part, _)| *part != "metadata");
+    let mut body: Value = parts.map(|(part, value)| (part.clone(), value.clone())).collect();
+    body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&staging));
+    preflight::check(session, vec![(staging.clone(), volume.clone()), (urn.clone(), body.clone())]).await?;
+    Ok(PlannedImage { urn, staging, new: Some((content, volume, body)) })
+}
+
+pub(super) async fn create(session: &Session<'_>, image: &PlannedImage) -> Result<()> {
+    if let Some((content, volume, body)) = &image.new {
+        volume::create(session, &image.staging, volume, content).await?;
+        session.create(&image.urn, body).await?;
+        wait::until(session, &image.urn, Goal::Active, WaitOptions { no_wait: false, timeout: None }).await?;
+        session.screen.note(&format!("Created {}.", full_name(&image.urn)));
+    }
+    volume::delete_staging(session, &image.staging).await
+}

@@ -1,0 +1,67 @@
+//! Plans the import of `tenant.yaml`. Only kinds that the table marks as imported are created; the others control access or limits.
+//!
+//! These resources are shared by all workspaces, so the caller may lack permission for them, and an older server may lack their kind.
+//! No other resource refers to them: one that cannot be created is skipped with a note, and the import continues.
+
+use rempart_api::{ErrorCode, Export, Urn};
+use serde_json::Value;
+
+use super::{Import, print_line};
+use crate::commands::apply;
+use crate::commands::export::manifest::TENANT_FILE;
+use crate::plumbing::failure::Result;
+use crate::plumbing::output::Format;
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name};
+
+/// Prints the plan. Returns the resources that exist or will be created, the latter with their bodies.
+pub(super) async fn plan(
+    session: &Session<'_>,
+    format: Format,
+    import: &Import,
+) -> Result<Vec<(Urn, Option<Value>)>> {
+    let file = import.from.join(TENANT_FILE);
+    if !file.metadata().is_ok_and(|file| file.len() > 0) {
+        return Ok(Vec::new());
+    }
+    let mut planned = Vec::new();
+    for (urn, body) in apply::read_definitions(session, file).await? {
+        if !matches!(urn.kind().export(), Export::Imported(_)) {
+            continue;
+        }
+        let refusal = match session.find(&urn).await {
+            Ok(Some(_)) => {
+                print_line(
+                    session,
+                    format,
+                    &format!("{} already exists and is left unchanged", full_name(&urn)),
+                )?;
+                planned.push((urn, None));
+                continue;
+            }
+            Ok(None) => refusal(session, &urn, &body).await?,
+            Err(failure) if failure.forbidden => Some(failure.text),
+            Err(failure) => return Err(failure),
+        };
+        let name = full_name(&urn);
+        match refusal {
+            Some(why) => print_line(session, format, &sanitise(&format!("{name} is skipped: {why}")))?,
+            None => {
+                print_line(session, format, &format!("{name} will be created"))?;
+                planned.push((urn, Some(body)));
+            }
+        }
+    }
+    Ok(planned)
+}
+
+/// Returns the reason why the server would refuse to create the resource, if any.
+async fn refusal(session: &Session<'_>, urn: &Urn, body: &Value) -> Result<Option<String>> {
+    // A server that lacks the kind reports its resources as missing, too.
+    let listed = session.client.list(&urn.with_name("")).await;
+    if listed.is_err_and(|error| error.code() == Some(ErrorCode::UnknownRoute)) {
+        return Ok(Some("this server does not support its kind".to_owned()));
+    }
+    let problem = apply::dry_run_problems(session, &[(urn.clone(), body.clone())]).await?.pop().flatten();
+    Ok(problem.map(|problem| problem.detail))
+}

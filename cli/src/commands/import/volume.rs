@@ -1,0 +1,102 @@
+//! Creates a volume and uploads a disk file directly into it.
+//!
+//! The volume is annotated as unfinished until the upload is complete, so a repeated import never takes an empty volume for the disk.
+
+use rempart_api::client::Goal;
+use rempart_api::portability::FIRMWARE;
+use rempart_api::{Kind, Urn};
+use serde_json::{Value, json};
+
+use super::{check_owned, is_unfinished, mark_as_imported, set_entry, unfinished, within};
+use crate::args::WaitOptions;
+use crate::commands::export::BOOT;
+use crate::commands::image::{self, DiskFile, Upload};
+use crate::plumbing::failure::Result;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait;
+use crate::resources::request_deletion;
+
+/// A disk file that is ready for upload.
+pub(super) struct VolumeContent {
+    pub(super) file: DiskFile,
+    pub(super) sha256: String,
+    pub(super) uefi: bool,
+}
+
+impl VolumeContent {
+    /// Identifies the volumes that an import created from this file.
+    pub(super) fn mark(&self) -> String {
+        mark_of(&self.sha256)
+    }
+
+    /// Adds the size, the firmware and the import's mark to the body of the volume.
+    pub(super) fn describe(&self, body: &mut Value, keeps_identity: bool) {
+        let least_gb = self.file.virtual_size_bytes.div_ceil(1 << 30).max(1);
+        body["spec"]["sizeGB"] = json!(body["spec"]["sizeGB"].as_u64().unwrap_or(0).max(least_gb));
+        let firmware = if self.uefi { "UEFI" } else { "BIOS" };
+        set_entry(body, "annotations", BOOT, firmware);
+        if keeps_identity {
+            set_entry(body, "extensions", FIRMWARE, firmware);
+        }
+        mark_as_imported(body, &self.mark());
+    }
+}
+
+pub(super) fn mark_of(sha256: &str) -> String {
+    sha256.chars().take(24).collect()
+}
+
+/// Creates the volume, or completes it. `body` has been through [`VolumeContent::describe`].
+pub(super) async fn create(
+    session: &Session<'_>,
+    volume: &Urn,
+    body: &Value,
+    content: &VolumeContent,
+) -> Result<()> {
+    let is_current_server = body["extensions"][FIRMWARE].is_string();
+    let view = match session.find(volume).await? {
+        Some(view) => view,
+        None if !is_current_server && !content.uefi => {
+            return create_from_image(session, volume, body, content).await;
+        }
+        None => session.create(volume, &unfinished(body)).await?,
+    };
+    check_owned(volume, &view, &content.mark())?;
+    if is_unfinished(&view) {
+        let encrypt =
+            is_current_server && view.status.as_ref().is_some_and(|status| status["encrypted"] == true);
+        let sent = image::upload_disk(session, &content.file, &content.sha256, volume, encrypt).await;
+        sent.map_err(|failure| {
+            failure.next(format!("{} is still empty; repeat the command to fill it", full_name(volume)))
+        })?;
+        session.put(volume, body, None).await?;
+        session.screen.note(&format!("Created {}.", full_name(volume)));
+    }
+    Ok(())
+}
+
+/// Before cluster version 4, only an image can declare that a disk boots by BIOS.
+async fn create_from_image(
+    session: &Session<'_>,
+    volume: &Urn,
+    body: &Value,
+    content: &VolumeContent,
+) -> Result<()> {
+    let (session, name) = (&within(session, volume.workspace()), format!("import-{}", content.mark()));
+    let upload = Upload::of_bios_disk(&content.file, &name);
+    image::ensure_image(session, &upload, &image::open(session.screen, &upload)?).await?;
+    let mut body = body.clone();
+    body["spec"]["sourceImageRef"] = json!({ "resource": format!("images/{name}") });
+    session.create(volume, &body).await?;
+    session.screen.note(&format!("Created {}.", full_name(volume)));
+    delete_staging(session, &session.urn(Kind::Image, &name)?).await
+}
+
+/// Deletes a staging image or volume.
+pub(super) async fn delete_staging(session: &Session<'_>, urn: &Urn) -> Result<()> {
+    if session.find(urn).await?.is_some() {
+        request_deletion(session, urn).await?;
+        wait::until(session, urn, Goal::Gone, WaitOptions { no_wait: false, timeout: None }).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,43 @@
+//! The network options of a new instance.
+
+use rempart_api::{Kind, Urn, workflow};
+
+use crate::plumbing::argument;
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::session::Session;
+use crate::plumbing::workflow::name_beside;
+
+/// Network options of `run` and `backup restore`. `--network` itself is a global option.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct NetworkOptions {
+    /// Security group of the NIC; may be repeated (default: "default", created if needed with SSH and ping allowed)
+    #[arg(long = "security-group", value_name = "NAME", value_parser = argument::target)]
+    security_groups: Vec<String>,
+    /// Allocate a public IPv4 address
+    #[arg(long)]
+    public_ip: bool,
+    /// Create the instance without a NIC
+    #[arg(long, conflicts_with_all = ["security_groups", "public_ip"])]
+    no_network: bool,
+}
+
+impl NetworkOptions {
+    /// Returns whether any option requires a NIC.
+    pub(crate) fn need_nic(&self) -> bool {
+        self.public_ip || !self.security_groups.is_empty()
+    }
+
+    /// Returns the options as a workflow on `instance` takes them.
+    pub(crate) fn request(&self, session: &Session<'_>, instance: &Urn) -> Result<workflow::NetworkOptions> {
+        if self.no_network && session.settings.network.is_some() {
+            return Err(Failure::usage("--network and --no-network are mutually exclusive"));
+        }
+        let group_name = |group: &String| name_beside(session, instance, Kind::SecurityGroup, group);
+        let mut options = workflow::NetworkOptions::default();
+        options.none = self.no_network;
+        options.name = session.settings.network.clone();
+        options.security_groups = self.security_groups.iter().map(group_name).collect::<Result<_>>()?;
+        options.public_ip = self.public_ip;
+        Ok(options)
+    }
+}

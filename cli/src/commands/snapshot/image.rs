@@ -1,0 +1,94 @@
+//! `rempart snapshot image`: creates an image of a running guest, through a temporary volume copied from a snapshot.
+
+use rempart_api::client::Goal;
+use rempart_api::snapshot::COPIED_FROM;
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::{Value, json};
+
+use super::{show, volumes};
+use crate::args::WaitOptions;
+use crate::commands::ssh::login;
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::output::Format;
+use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::{argument, wait};
+use crate::resources::request_deletion;
+
+/// Arguments of `snapshot image`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct NewImage {
+    /// Name of the snapshot
+    #[arg(value_parser = argument::name)]
+    name: String,
+    /// Name of the new image
+    #[arg(value_name = "IMAGE", value_parser = argument::name)]
+    to: String,
+    /// Volume of the snapshot to use (default: the boot volume)
+    #[arg(long, value_name = "NAME", value_parser = argument::name)]
+    volume: Option<String>,
+    /// Boot firmware (default: that of the volume's source image)
+    #[arg(long, value_parser = ["uefi", "bios"], ignore_case = true)]
+    boot: Option<String>,
+}
+
+pub(super) async fn run(session: &Session<'_>, format: Format, new: &NewImage) -> Result<()> {
+    let (snapshot, image) = (session.urn(Kind::Snapshot, &new.name)?, session.urn(Kind::Image, &new.to)?);
+    let all = volumes(&session.get(&snapshot).await?.status, &snapshot);
+    let Some(source) = all.iter().find(|urn| new.volume.as_deref().is_none_or(|name| urn.name() == name))
+    else {
+        let names: Vec<_> = all.iter().map(Urn::name).collect();
+        return Err(Failure::usage(format!("{} has no such volume", full_name(&snapshot)))
+            .next(format!("Its volumes: {}", names.join(", "))));
+    };
+    let view = session.get(source).await?;
+    if view.status.is_some_and(|status| status["encrypted"] == true) {
+        return Err(Failure::usage(format!("{} is encrypted, but images are not", full_name(source))).next(
+            "To create an image anyway, first copy it to an unencrypted SKU: rempart snapshot copy --help",
+        ));
+    }
+    let copy = session.urn(Kind::BlockStorage, &format!("{}-for-image", new.to))?;
+    let mut body = image_body(session, source, &view.spec, new.boot.as_deref()).await?;
+    body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&copy));
+    let from = format!("{}/{}", snapshot.name(), source.name());
+    let spec = json!({ "sizeGB": view.spec["sizeGB"], "skuRef": view.spec["skuRef"] });
+    session.create(&copy, &json!({ "spec": spec, "extensions": { COPIED_FROM: from } })).await?;
+    let response = session.create(&image, &body).await;
+    // The server defers the deletion until the copy is complete.
+    request_deletion(session, &copy).await?;
+    let response = response?;
+    session.screen.if_interrupted("Interrupted; the image is still being created in the background.");
+    let view = wait::until(session, &image, Goal::Active, WaitOptions { no_wait: false, timeout: None })
+        .await?
+        .unwrap_or(response);
+    session.screen.note(&format!(
+        "{} is ready. To create an instance from it: rempart run NAME --image {}",
+        full_name(&image),
+        new.to
+    ));
+    show(session, format, Kind::Image, &view)
+}
+
+/// Returns the new image's description, based on the volume's source image.
+async fn image_body(session: &Session<'_>, volume: &Urn, spec: &Value, boot: Option<&str>) -> Result<Value> {
+    let origin = match referred(&spec["sourceImageRef"], Kind::Image, volume) {
+        Some(urn) => session.find(&urn).await?,
+        None => None,
+    };
+    let mut body = match (origin, boot) {
+        (Some(origin), _) => {
+            json!({ "spec": origin.spec, "annotations": { login::ANNOTATION: login::of_image(&origin) } })
+        }
+        (None, Some(_)) => json!({ "spec": { "cpuArchitecture": "amd64", "initializer": "cloudinit-22" } }),
+        (None, None) => {
+            return Err(Failure::usage(format!(
+                "cannot determine the boot firmware of {}",
+                full_name(volume)
+            ))
+            .next("Specify --boot uefi or --boot bios"));
+        }
+    };
+    if let Some(boot) = boot {
+        body["spec"]["boot"] = json!(boot.to_uppercase());
+    }
+    Ok(body)
+}

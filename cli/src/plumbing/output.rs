@@ -1,0 +1,122 @@
+//! Prints resources as tables, JSON or YAML.
+//!
+//! JSON and YAML contain the complete API response, so `rempart apply` accepts them. A list is an array in JSON, and one document per
+//! resource in YAML.
+
+use clap::ValueEnum;
+use rempart_api::{Kind, ResourceView, Status, Urn};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::commands::host::{drain, failover};
+use crate::plumbing::columns::{headings, row};
+use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::quantity::now_ms;
+use crate::plumbing::screen::{Screen, sanitise};
+use crate::plumbing::table::render;
+
+/// An output format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
+pub(crate) enum Format {
+    /// Human-readable table
+    #[default]
+    Table,
+    /// JSON, for scripts
+    Json,
+    /// YAML, for `rempart apply`
+    Yaml,
+}
+
+/// Prints several resources of one kind.
+pub(crate) fn list(screen: &Screen, format: Format, kind: Kind, views: &[ResourceView]) -> Result<()> {
+    list_across(screen, format, kind, (views, false))
+}
+
+/// Prints a list, with a workspace column if it spans workspaces.
+pub(crate) fn list_across(
+    screen: &Screen,
+    format: Format,
+    kind: Kind,
+    (views, across): (&[ResourceView], bool),
+) -> Result<()> {
+    match format {
+        Format::Table => screen.print(&table(screen, kind, views, across)),
+        Format::Json => json(screen, views),
+        Format::Yaml => {
+            let documents = views.iter().map(yaml_text).collect::<Result<Vec<_>>>()?;
+            if documents.is_empty() { Ok(()) } else { screen.print(&documents.join("---\n")) }
+        }
+    }
+}
+
+/// Prints one resource. A table is followed by the message of the newest condition, if any, and by the resources that are left
+/// on a draining or failed host.
+pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
+    match format {
+        Format::Table => {
+            let mut text = table(screen, kind, std::slice::from_ref(view), false);
+            if let Some(why) = status_message(view) {
+                text.push_str(&format!("\n{}\n", sanitise(&why)));
+            }
+            for item in drain::of(view).iter().flat_map(|drain| &drain.remaining) {
+                text.push_str(&format!("{}\n", drain::describe(item)));
+            }
+            for event in drain::events(view) {
+                text.push_str(&format!("{}\n", drain::describe_event(&event)));
+            }
+            screen.print(&(text + &failover::describe(view)))
+        }
+        Format::Json => json(screen, view),
+        Format::Yaml => screen.print(&yaml_text(view)?),
+    }
+}
+
+/// Prints any value as JSON or YAML.
+pub(crate) fn value<T: Serialize>(screen: &Screen, format: Format, value: &T) -> Result<()> {
+    if format == Format::Yaml { screen.print(&yaml_text(value)?) } else { json(screen, value) }
+}
+
+/// Prints the deleted resources as JSON or YAML. In table format, the notes on standard error are enough.
+pub(crate) fn deleted(screen: &Screen, format: Format, urns: &[Urn], gone: bool) -> Result<()> {
+    if format == Format::Table {
+        return Ok(());
+    }
+    let all: Vec<_> = urns.iter().map(|urn| json!({ "ref": urn.to_string(), "gone": gone })).collect();
+    value(screen, format, &all)
+}
+
+pub(crate) fn table(screen: &Screen, kind: Kind, views: &[ResourceView], across: bool) -> String {
+    let now = now_ms();
+    let mut rows: Vec<_> = views.iter().map(|view| row(kind, view, now)).collect();
+    let mut headings = headings(kind);
+    if across {
+        headings.push("WORKSPACE");
+        for (row, view) in rows.iter_mut().zip(views) {
+            row.push(view.metadata.workspace.as_deref().unwrap_or_default().into());
+        }
+    }
+    render(screen, &headings, &rows)
+}
+
+fn json<T: Serialize + ?Sized>(screen: &Screen, value: &T) -> Result<()> {
+    let text = serde_json::to_string_pretty(value).map_err(|error| Failure::failed(error.to_string()))?;
+    screen.print(&text)
+}
+
+/// Serialises a value as YAML that `rempart apply` accepts.
+pub(crate) fn yaml_text<T: Serialize>(value: &T) -> Result<String> {
+    serde_saphyr::to_string(value).map_err(|error| Failure::failed(error.to_string()))
+}
+
+/// Returns the status of a resource, with its history.
+pub(crate) fn status(view: &ResourceView) -> Option<Status> {
+    serde_json::from_value(view.status.clone()?).ok()
+}
+
+/// Returns the server's explanation of the current state.
+pub(crate) fn status_message(view: &ResourceView) -> Option<String> {
+    status(view)?.conditions.first()?.message().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests;
