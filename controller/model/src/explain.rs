@@ -12,11 +12,14 @@ use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::transition::overdue;
 use crate::fleet::placement::VerdictCache;
+use crate::fleet::{hosts, migration, placement};
 use crate::iam::roles::explain_assignment;
+use crate::network;
 use crate::network::overlap::explain_overlap;
 use crate::storage::images::capture::explain_image;
 use crate::storage::volumes::explain::explain_volume;
 use crate::storage::volumes::locked;
+use crate::storage::{backups, snapshots};
 
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
 /// objects.
@@ -25,7 +28,7 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))
         .or_else(explain_dangling)
-        .or_else(|| crate::network::explain::explain(state, object))
+        .or_else(|| network::explain::explain(state, object))
         .or_else(|| explain_overlap(state, object));
     match overdue(state, object) {
         Some(overdue) => Some(deadline::explain(object, overdue, why)),
@@ -34,19 +37,18 @@ pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Optio
 }
 
 fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
-    let explain_move = || crate::fleet::migration::explain::explain_member(state, object);
+    let explain_move = || migration::explain::explain_member(state, object);
     match &object.detail {
-        Detail::Instance(_) if object.placement().is_none() => (!object.is_deleting())
-            .then(|| crate::fleet::placement::explain::explain(state, object, verdicts)),
+        Detail::Instance(_) if object.placement().is_none() => {
+            (!object.is_deleting()).then(|| placement::explain::explain(state, object, verdicts))
+        }
         Detail::Instance(instance) => explain_instance(state, object, instance, explain_move),
         Detail::Volume(volume) => explain_volume(state, object, volume, explain_move),
-        Detail::Host(host) => crate::fleet::hosts::explain::explain(state, object, host),
-        Detail::Migration(detail) => crate::fleet::migration::explain::explain(state, detail),
-        Detail::Snapshot(detail) => crate::storage::snapshots::explain::explain(state, object, detail),
-        Detail::Backup(detail) => crate::storage::backups::explain::explain(state, object, detail),
-        Detail::BackupTarget(detail) if !object.is_deleting() => {
-            crate::storage::backups::explain::explain_target(detail)
-        }
+        Detail::Host(host) => hosts::explain::explain(state, object, host),
+        Detail::Migration(detail) => migration::explain::explain(state, detail),
+        Detail::Snapshot(detail) => snapshots::explain::explain(state, object, detail),
+        Detail::Backup(detail) => backups::explain::explain(state, object, detail),
+        Detail::BackupTarget(detail) if !object.is_deleting() => backups::explain::explain_target(detail),
         Detail::Image(image) if image.source.is_some() => explain_image(state, object.uid, image),
         Detail::PublicIp(public) if !object.is_deleting() && state.is_infrastructure(public.address) => {
             let message = "This address is reserved for the provider network and may not work. Replace it with a new public IP.";
@@ -63,8 +65,7 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
             let message = format!("Waiting for {left} contained resources to be deleted.");
             Some(Explanation::new("ChildrenRemain", message.clone(), message))
         }
-        _ => crate::storage::backups::explain::explain_schedule(state, object)
-            .or_else(|| explain_assignment(state, object)),
+        _ => backups::explain::explain_schedule(state, object).or_else(|| explain_assignment(state, object)),
     }
 }
 

@@ -4,6 +4,9 @@
 //! function of the state and one log entry that returns the caller's result ([`Outcome`]) and a list of changes ([`ObjectChange`]).
 //! Postgres, reconcilers, watches and history all consume those changes.
 //!
+//! The folders are layers, and each uses only those before it: `core`, then the features `iam`, `network`, `storage`, `compute`,
+//! `fleet` and `cluster`. The other modules combine the features. ARCHITECTURE.md describes them.
+//!
 //! Deliberately absent: clocks, randomness, I/O, async, floats, hash maps (their order differs between replicas). Time, identifiers
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
 

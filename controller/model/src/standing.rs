@@ -13,6 +13,7 @@ use crate::core::state::queries::host_state;
 use crate::core::transition::current_step::{is_unmade, volumes_of};
 use crate::core::transition::{CurrentStep, Overdue, Step, StepOwner, TimeoutPolicy, current_step, overdue};
 use crate::explain::explain;
+use crate::fleet::migration::shortened_limit_seconds;
 use crate::fleet::placement::VerdictCache;
 
 /// The reader of a progress report, and the deadline scale.
@@ -121,7 +122,7 @@ fn unavailable_host(state: &State, object: &Object) -> Option<(Arc<Object>, Curr
 
 /// Returns the time limit of `step` for `object`, in seconds.
 pub fn limit_seconds(state: &State, object: &Object, step: Step) -> u64 {
-    if let Some(limit_s) = crate::fleet::migration::shortened_limit_seconds(state, object, step) {
+    if let Some(limit_s) = shortened_limit_seconds(state, object, step) {
         return limit_s;
     }
     let info = step.info();

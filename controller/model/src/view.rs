@@ -10,18 +10,21 @@ use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceVie
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use crate::composite;
 use crate::core::capacity::HostOffer;
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::explain::explain;
+use crate::fleet::failover::failover_status;
+use crate::fleet::migration::{drain_events, drain_status};
+use crate::fleet::orphans::lost_since;
 use crate::fleet::placement::VerdictCache;
 use crate::storage::backups::Outlook;
 use crate::storage::backups::explain::add_backup_status;
 use crate::storage::snapshots::explain::add_snapshot_status;
 use crate::storage::volumes::explain::add_volume_status;
+use crate::{composite, network};
 
 /// Per-request options for rendering resources.
 #[derive(Debug, Clone, Copy)]
@@ -192,7 +195,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
         shared.enter(phase, object.modified_at);
     }
     // The stored state follows the volume's operations only.
-    if let Some(since) = crate::fleet::orphans::lost_since(object).filter(|_| shared.state == Phase::Active) {
+    if let Some(since) = lost_since(object).filter(|_| shared.state == Phase::Active) {
         shared.enter(Phase::Error, since);
     }
     shared.explain(context.explanation.as_ref().map(|(reason, message)| (reason.as_str(), message.clone())));
@@ -227,7 +230,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
         }
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
         (_, Detail::Backup(backup)) => add_backup_status(backup, set),
-        _ => crate::network::status::add_own(object, set),
+        _ => network::status::add_own(object, set),
     }
     StatusView { shared: Some(shared), members }
 }
@@ -266,12 +269,12 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
             if let Ok(Value::Object(own)) = serde_json::to_value(host_status(state, object)) {
                 members = own;
             }
-            let events = crate::fleet::migration::drain_events(state, object.urn.name());
+            let events = drain_events(state, object.urn.name());
             if !events.is_empty() {
                 members.insert("drainEvents".to_owned(), json!(events));
             }
         }
-        _ => crate::network::status::add_around(state, object, &mut members),
+        _ => network::status::add_around(state, object, &mut members),
     }
     RelatedStatus::Members(members)
 }
@@ -311,8 +314,8 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         volumes: allocated.volumes,
         enrolled_at: host.identity.as_ref().map(|identity| identity.enrolled_at),
         revoked_at: host.identity.as_ref().and_then(|identity| identity.revoked_at),
-        drain: crate::fleet::migration::drain_status(state, object.urn.name()),
-        failover: crate::fleet::failover::failover_status(state, object.urn.name()),
+        drain: drain_status(state, object.urn.name()),
+        failover: failover_status(state, object.urn.name()),
         bmc: host.bmc.clone(),
     })
 }

@@ -25,6 +25,7 @@ mod guarantees;
 mod links;
 mod manifests;
 mod migrations;
+mod model_layers;
 mod phrases;
 mod purity;
 mod rust;
@@ -107,6 +108,11 @@ fn controller_imports_follow_the_layers() {
 #[test]
 fn libraries_stay_behind_their_adapters() {
     enforce(dependencies::behind_adapters);
+}
+
+#[test]
+fn model_features_form_no_cycle() {
+    enforce(model_layers::rule);
 }
 
 #[test]

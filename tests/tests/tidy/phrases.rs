@@ -15,13 +15,13 @@ const STORED: &str = "apply stores it, so it can change only with the cluster ve
 const PINS: &[PinnedPhrase] = &[
     ("no such path", "controller/src/http/", CLI),
     ("needs cluster version", "controller/model/src/", CLI),
-    ("create it before what is in it", "controller/model/src/apply/", CLI),
-    ("is not known here", "controller/model/src/apply/", CLI),
+    ("create it before what is in it", "controller/model/src/", CLI),
+    ("is not known here", "controller/model/src/", CLI),
     ("has no data of its own yet", "controller/", CLI),
     ("is an empty disk", "controller/", CLI),
     ("unlock {name} ", "agent/src/report/", CLI),
-    (" is used by ", "controller/model/src/apply/", PROVIDER),
-    (" is attached to ", "controller/model/src/apply/", PROVIDER),
+    (" is used by ", "controller/model/src/", PROVIDER),
+    (" is attached to ", "controller/model/src/", PROVIDER),
     (" is in use", "controller/model/src/", PROVIDER),
     (" overlaps with ", "controller/model/src/", PROVIDER),
     (" has not released ", "controller/model/src/", PROVIDER),
@@ -47,23 +47,23 @@ const PINS: &[PinnedPhrase] = &[
     ),
     (
         "has its data where this instance does not run; detach it, or create the instance anew",
-        "controller/model/src/apply/",
+        "controller/model/src/",
         STORED,
     ),
     (
         "A volume does not have this snapshot any more. An operator has to look at it.",
-        "controller/model/src/apply/",
+        "controller/model/src/",
         STORED,
     ),
     (
         "the volume's file lacks the snapshot (qemu-img snapshot -l -U), and it was not deleted on request",
-        "controller/model/src/apply/",
+        "controller/model/src/",
         STORED,
     ),
     (
         "Its bytes were not there any more when the installation was restored from a backup: it was deleted after that, or lost. It is \
          not made anew; delete it.",
-        "controller/model/src/apply/",
+        "controller/model/src/",
         STORED,
     ),
 ];

@@ -12,6 +12,7 @@ use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::{Tx, check_version, resume_phase};
+use crate::fleet::failover::bmc;
 use crate::storage::backups::apply::keep_secret;
 
 impl Tx {
@@ -134,12 +135,7 @@ impl Tx {
             (Spec::Host(spec), old) => {
                 // An omitted overcommit resets to the default.
                 Arc::make_mut(spec).overcommit.get_or_insert_default();
-                crate::fleet::failover::bmc::admit(
-                    Arc::make_mut(spec),
-                    &mut object.detail,
-                    old,
-                    self.state.core.version,
-                )?;
+                bmc::admit(Arc::make_mut(spec), &mut object.detail, old, self.state.core.version)?;
                 return Ok(self.admit_host(object));
             }
             (Spec::Network(new), old) => {

@@ -1,4 +1,4 @@
-//! The cluster version goes up, one at a time; see `version.rs`.
+//! The cluster version goes up, one at a time; see `core/version.rs`.
 
 use std::sync::Arc;
 

@@ -17,6 +17,7 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use uuid::Uuid;
 
 use super::Mobility as _;
+use crate::core::capacity::requirements;
 use crate::core::conflicts::Operation;
 use crate::core::object::instance::is_on;
 use crate::core::object::{
@@ -54,7 +55,7 @@ impl Tx {
             instance.work.placement().zip(instance.hardware.as_ref()).is_none_or(|(placement, hardware)| {
                 let more =
                     (vcpus.saturating_sub(hardware.vcpus), memory_mib.saturating_sub(hardware.memory_mib));
-                crate::core::capacity::requirements::has_capacity(&self.state, &placement.host, more)
+                requirements::has_capacity(&self.state, &placement.host, more)
             });
         Arc::make_mut(spec).sku_ref = sku_ref.clone();
         instance.change_awaited(|awaited| awaited.size = (!fits).then_some(size));

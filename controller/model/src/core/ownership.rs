@@ -1,7 +1,7 @@
-//! Owners and their parts.
+//! Owners and their parts, and deletion protection.
 //!
 //! A workflow records the instance, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
-//! a plain DELETE keeps the parts, and a later resource of the owner's name does not inherit them. `apply/owners.rs` records the
+//! a plain DELETE keeps the parts, and a later resource of the owner's name does not inherit them. `core/tx/owners.rs` records the
 //! uids. The parts of a composite resource are *managed* instead (`composite.rs`).
 
 use std::sync::Arc;

@@ -39,6 +39,7 @@ use crate::core::command::InventoryKind;
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, HostDetail, MigrationDetail, Object, PendingSize, Preflight};
 use crate::core::state::State;
+use crate::core::transition::overdue;
 use crate::core::version::ClusterVersion;
 pub use desired::{DesiredMigration, MigrationOrder};
 pub(crate) use drain::{is_left_by_drain, subjects};
@@ -191,7 +192,7 @@ impl State {
         self.unfinished_migrations().any(|(migration, detail)| {
             detail.subject() == subject
                 && migration.status.state == Phase::Creating
-                && crate::core::transition::overdue(self, migration).is_none()
+                && overdue(self, migration).is_none()
                 && detail.loser().and_then(|host| self.host_detail(host)).is_some_and(|host| host.reachable)
         })
     }

@@ -6,10 +6,11 @@ use std::net::IpAddr;
 
 use rempart_api::{Kind, Urn};
 
-use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of, pool_blocks};
+use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, number_of, pool_blocks};
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::core::state::claims::effective_cidrs;
 use crate::core::version::ClusterVersion;
 
 /// The addresses and identifiers encountered so far.
@@ -34,7 +35,7 @@ impl State {
                     let others = &blocks[position + 1..];
                     assert!(!others.iter().any(|other| other.overlaps(block)), "{urn}: {block} overlaps");
                 }
-                let vni = crate::core::state::claims::effective_cidrs(&object.spec, &object.detail).vni;
+                let vni = effective_cidrs(&object.spec, &object.detail).vni;
                 let has_one = self.core.version >= ClusterVersion::WITH_NETWORKS;
                 assert_eq!(vni.is_some(), has_one, "{urn}: its VNI is {vni:?}");
                 let other = vni.and_then(|vni| seen.vnis.insert(vni, urn));
@@ -45,9 +46,7 @@ impl State {
                 let network_blocks =
                     self.objects.get(&network).map(|network| network.blocks()).unwrap_or_default();
                 let others = seen.blocks.entry(network).or_default();
-                let requested = VERSIONS
-                    .iter()
-                    .filter(|version| crate::core::cidr_block::block_of(&spec.cidr, **version).is_some());
+                let requested = VERSIONS.iter().filter(|version| block_of(&spec.cidr, **version).is_some());
                 assert_eq!(requested.count(), object.blocks().len(), "{urn}: a family without a block");
                 for block in object.blocks() {
                     assert!(

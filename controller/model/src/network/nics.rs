@@ -1,4 +1,4 @@
-//! Rules for NICs and public IPs. Their addresses are allocated in `apply/addresses.rs`.
+//! Rules for NICs and public IPs. Their addresses are allocated in `network/addresses.rs`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,5 +1,5 @@
 //! Rules for networks, subnets and internet gateways in isolation. Their relations to each other are checked where blocks are
-//! allocated (`apply/blocks.rs`).
+//! allocated (`network/blocks.rs`).
 
 use std::net::Ipv4Addr;
 use std::net::Ipv6Addr;

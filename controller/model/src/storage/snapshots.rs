@@ -8,6 +8,9 @@
 //! Invariants: all volumes of a snapshot are on one host when it is taken; a volume is not deleted before its snapshots; a snapshot
 //! counts towards capacity and quotas with its volumes' size at the time; no guest runs on a volume that is being restored; a
 //! snapshot is not deleted while it is being copied.
+//!
+//! Like those of every feature, the stored fields are in the core (`core/object/snapshot.rs`), and so are the steps with their
+//! deadlines (`core/transition.rs`) and the overlaps with other operations (`core/conflicts/table.rs`).
 
 mod copy;
 pub(crate) mod desired;

@@ -12,7 +12,7 @@ use crate::core::object::{Detail, HardwareDisk, Object};
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
 use crate::core::spec::{Spec, zone_of};
 use crate::core::state::permissions::VerbSet;
-use crate::core::state::{SHARED_TENANT, canonical_tenant};
+use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 
 /// Maximum number of alternatives that a refusal suggests.
 const MAX_SUGGESTIONS: usize = 12;
@@ -120,10 +120,8 @@ impl Planner<'_> {
     fn not_offered(&self, urn: &Urn) -> Refusal {
         let kind = urn.kind();
         let may_list = kind.info().catalogue || self.may(&urn.with_name(""), VerbSet::LIST);
-        let tenants = may_list
-            .then_some(urn.tenant())
-            .into_iter()
-            .chain(crate::core::state::is_shared(kind).then_some(SHARED_TENANT));
+        let tenants =
+            may_list.then_some(urn.tenant()).into_iter().chain(is_shared(kind).then_some(SHARED_TENANT));
         let offered = tenants.flat_map(|tenant| self.state().of_tenant(kind, tenant).take(MAX_SUGGESTIONS));
         let names: BTreeSet<&str> = offered.map(|object| object.urn.name()).collect();
         let names = if names.is_empty() { "none".to_owned() } else { Vec::from_iter(names).join(", ") };

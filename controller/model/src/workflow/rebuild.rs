@@ -1,4 +1,4 @@
-//! The `resize` and `rebuild` workflows. Both restart a running guest; `apply/offline.rs` carries that out.
+//! The `resize` and `rebuild` workflows. Both restart a running guest; `compute/offline.rs` carries that out.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use rempart_api::{Kind, Reference, Urn, login};
 use super::Planner;
 use super::launch::login_name_of;
 use super::lookup::{image_size_gb, invalid};
+use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::Operation;
 use crate::core::object::instance::is_on;
@@ -33,8 +34,8 @@ impl Planner<'_> {
             && state.targets(&instance, Kind::InstanceSku).next().as_ref() == Some(&new.urn)
         {
             // The operator may have changed the SKU's size since.
-            let current = crate::core::capacity::requirements::size(state, &instance)
-                .map(|current| (current.vcpus, current.memory_mib));
+            let current =
+                requirements::size(state, &instance).map(|current| (current.vcpus, current.memory_mib));
             if current == Some((size.vcpu, u64::from(size.ram) << 10)) || instance.is_being_resized() {
                 return Ok(());
             }

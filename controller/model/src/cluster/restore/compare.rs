@@ -21,6 +21,7 @@ use rempart_api::{Kind, Phase, Urn};
 
 use super::MAX_LISTED;
 use crate::core::answer::{Answer, Outcome};
+use crate::core::capacity::requirements;
 use crate::core::command::{Command, CompareCommand, InventoryItem, InventoryKind, ResumeCommand};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
@@ -213,7 +214,7 @@ impl Tx {
             Detail::Instance(_) => {}
             _ => return Ok(()),
         }
-        let Some(size) = crate::core::capacity::requirements::size(&self.state, &object) else {
+        let Some(size) = requirements::size(&self.state, &object) else {
             return Err(format!("{host} has {}: its SKU or boot volume has gone", object.urn));
         };
         // Roll back if binding fails halfway.

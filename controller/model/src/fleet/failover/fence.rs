@@ -1,4 +1,4 @@
-//! Applies the steps of a host's fence. `crate::failover` describes them.
+//! Applies the steps of a host's fence. `fleet::failover` describes them.
 
 use std::collections::BTreeMap;
 

@@ -7,11 +7,12 @@ use crate::core::command::FailoverStep;
 use crate::core::object::FenceObstacle;
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
+use crate::fleet::migration::storable;
 
 impl FenceObstacle {
     /// Creates the obstacle for an error that a host has reported.
     pub fn blocklist_failed(error: &str) -> Self {
-        Self::BlocklistFailed(crate::fleet::migration::storable(error.trim().trim_end_matches('.')))
+        Self::BlocklistFailed(storable(error.trim().trim_end_matches('.')))
     }
 
     /// Returns a sentence for operators.

@@ -4,12 +4,12 @@ use rempart_api::fleet::{HostSpec, Overcommit};
 
 use crate::core::object::{CpuModel, Detail};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_range, check_same, check_text, secret};
+use crate::core::spec::{SpecRules, check_range, check_same, check_text, check_zone, secret};
 use crate::core::state::State;
 
 impl SpecRules for HostSpec {
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
-        crate::core::spec::check_zone(state, faults, "/spec/zone", &self.zone);
+        check_zone(state, faults, "/spec/zone", &self.zone);
         check_bmc(self, faults);
         if let Some(name) = &self.cpu_model
             && CpuModel::of_name(name).is_none()

@@ -1,4 +1,4 @@
-//! Applies the commands of migrations. `crate::migration` describes the phases.
+//! Applies the commands of migrations. `fleet::migration` describes the phases.
 
 use std::sync::Arc;
 

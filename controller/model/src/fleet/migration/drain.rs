@@ -13,6 +13,7 @@ use super::{MigrationPlan, awaited_change};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, DrainDetail, GuestImpact, MigrationDetail, Object};
 use crate::core::state::State;
+use crate::core::transition::overdue;
 use crate::core::version::ClusterVersion;
 
 /// Failed attempts after which a drain gives up on live migration, and likewise on cold migration.
@@ -68,12 +69,7 @@ pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
         let is_moving = spec.resource.parse().is_ok_and(|uid| state.is_in_unfinished_migration(uid));
         !is_moving && !MigrationPlan::new(state, &spec, cause).is_ok_and(|plan| plan.choose().is_ok())
     });
-    if is_in_transition
-        && is_reachable
-        && !is_failing
-        && !is_stuck
-        && crate::core::transition::overdue(state, subject).is_none()
-    {
+    if is_in_transition && is_reachable && !is_failing && !is_stuck && overdue(state, subject).is_none() {
         return match state.held_volume(subject) {
             Some(volume) => {
                 waiting(&format!("its guest has two minutes to release the detached volume {volume}"))

@@ -6,6 +6,7 @@ use super::{MigrationPlan, awaited_change};
 use crate::core::explanation::Explanation;
 use crate::core::object::{MigrationDetail, Object, Preflight};
 use crate::core::state::State;
+use crate::storage::volumes::locked;
 
 /// Explains a migration, which only operators can read.
 pub(crate) fn explain(state: &State, detail: &MigrationDetail) -> Option<Explanation> {
@@ -76,7 +77,7 @@ pub(crate) fn explain_member(state: &State, object: &Object) -> Option<Explanati
         "The instance will be moved to a host with capacity for its new size, and resized there."
     };
     let subject = state.by_uid(spec.resource.parse().ok()?)?;
-    if let Some(locked) = crate::storage::volumes::locked::explain_obstacle(subject) {
+    if let Some(locked) = locked::explain_obstacle(subject) {
         return Some(locked);
     }
     let awaiting = |message: &str, detail: String| {

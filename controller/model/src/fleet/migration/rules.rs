@@ -1,4 +1,4 @@
-//! Rules for migrations. `crate::migration` checks whether the resource can move.
+//! Rules for migrations. `fleet::migration` checks whether the resource can move.
 
 use rempart_api::migration::MigrationSpec;
 

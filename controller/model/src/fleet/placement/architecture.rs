@@ -10,7 +10,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 
-/// Returns whether the instance's image is not for x86-64. Guests get an x86-64 machine type (`apply/place.rs`), so every host must
+/// Returns whether the instance's image is not for x86-64. Guests get an x86-64 machine type (`compute/hardware.rs`), so every host must
 /// be x86-64.
 pub(super) fn is_foreign(state: &State, instance: &Object) -> bool {
     let Spec::Instance(spec) = &instance.spec else { return false };

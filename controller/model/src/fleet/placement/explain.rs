@@ -9,6 +9,7 @@ use crate::core::object::Object;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::fleet::migration::{GatherStep, failed_targets, gather_step};
+use crate::storage::volumes::locked;
 
 pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Explanation {
     if let Some(step) = gather_step(state, object) {
@@ -69,7 +70,7 @@ fn explain_gathering(state: &State, instance: &Object, step: GatherStep<'_>) -> 
             return Explanation::new("NoHost", message.clone(), message);
         }
         GatherStep::Blocked { volume, why } => {
-            if let Some(locked) = crate::storage::volumes::locked::explain_obstacle(volume) {
+            if let Some(locked) = locked::explain_obstacle(volume) {
                 return locked;
             }
             let message = format!(

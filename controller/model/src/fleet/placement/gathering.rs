@@ -1,4 +1,4 @@
-//! The hosts that could run a new instance if its volumes were moved there. `crate::migration::gather` moves them.
+//! The hosts that could run a new instance if its volumes were moved there. `fleet::migration::gather` moves them.
 
 use rempart_api::Kind;
 

@@ -18,6 +18,7 @@ use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 use super::lineage::inherited_verification;
 use super::workspace_backups;
 use crate::core::answer::{Answer, Outcome};
+use crate::core::capacity::requirements;
 use crate::core::command::{BackupCommand, BackupEvent, TakenSnapshot};
 use crate::core::conflicts::Operation;
 use crate::core::object::{
@@ -83,7 +84,7 @@ impl Tx {
     fn instance_backed_up(&self, backup: &Object) -> Option<BackedUpInstance> {
         let instance = self.state.get(&self.state.targets(backup, Kind::Instance).next()?)?;
         let Spec::Instance(spec) = &instance.spec else { return None };
-        let size = crate::core::capacity::requirements::size(&self.state, instance)?;
+        let size = requirements::size(&self.state, instance)?;
         Some(BackedUpInstance {
             name: instance.urn.name().to_owned(),
             sku_ref: spec.sku_ref.clone(),

@@ -1,4 +1,4 @@
-//! Relates a snapshot restore to the instances that use its volumes now.
+//! Restores a snapshot, and relates that to the instances that use its volumes now.
 //!
 //! Invariants: restoring a snapshot of an instance either returns that instance to the snapshot or is refused; it never overwrites
 //! a disk of another instance. A restored boot volume gets its instance-id back, so that cloud-init does not repeat the first boot.

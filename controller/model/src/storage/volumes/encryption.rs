@@ -1,7 +1,7 @@
 //! Volume encryption. A volume is encrypted if its storage SKU required it at creation; later changes to the SKU have no effect.
 //!
 //! Keys are not in `State`. Controllers derive each volume's key from the root key and its uid, so a restored cluster also has the
-//! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`apply/unlock.rs`).
+//! keys of volumes created after its backup. Alternatively the tenant holds the key and supplies it (`storage/volumes/unlock.rs`).
 
 use rempart_api::Kind;
 use rempart_api::storage::ENCRYPTION;

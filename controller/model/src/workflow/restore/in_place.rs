@@ -1,6 +1,6 @@
 //! A restore in place: rolls an existing instance back to its backup.
 //!
-//! The backup is restored to new volumes, which replace the present ones as in a rebuild (`apply/offline.rs`). Nothing is overwritten,
+//! The backup is restored to new volumes, which replace the present ones as in a rebuild (`compute/offline.rs`). Nothing is overwritten,
 //! so a backup that turns out to be unreadable costs no data. Volumes are matched by their disk serials, which every restore keeps.
 
 use std::sync::Arc;
