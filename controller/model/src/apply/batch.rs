@@ -54,14 +54,15 @@ impl Tx {
                 };
                 self.instance_action(&start).map(drop)
             }
-            BatchStep::Resize { urn, sku_ref } => self.resize(self.live_instance(urn)?, sku_ref),
+            BatchStep::Resize { urn, sku_ref } => {
+                self.resize(self.instance_for(Operation::Resize, urn)?, sku_ref)
+            }
             BatchStep::ReplaceBootVolume { urn, volume, delete_old } => self.replace_volumes(
-                Operation::Rebuild,
-                self.live_instance(urn)?,
+                self.instance_for(Operation::Rebuild, urn)?,
                 PendingBootVolume::new(volume.clone(), *delete_old),
             ),
             BatchStep::RollBack { urn, boot_volume } => {
-                self.restore_in_place(self.live_instance(urn)?, boot_volume)
+                self.restore_in_place(self.instance_for(Operation::RestoreInPlace, urn)?, boot_volume)
             }
         }
     }

@@ -59,8 +59,15 @@ impl Tx {
         })
     }
 
+    /// Returns a copy of an instance that accepts `operation`. Batch steps get their instance here, so each names its operation.
+    pub(crate) fn instance_for(&self, operation: Operation, urn: &Urn) -> Result<Object, Refusal> {
+        let object = self.live_instance(urn)?;
+        self.state.check_conflicts(operation, &object)?;
+        Ok(object)
+    }
+
     /// Returns a copy of an instance that is not being deleted.
-    pub(crate) fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
+    fn live_instance(&self, urn: &Urn) -> Result<Object, Refusal> {
         let object = self.expect(urn)?;
         if urn.kind() != Kind::Instance {
             return Err(Refusal::conflict(format!("{urn} is not an instance")));

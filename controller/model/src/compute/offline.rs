@@ -44,7 +44,6 @@ impl Tx {
     /// Changes an instance's SKU. If its host lacks the capacity, the instance is migrated first, with its guest still running.
     pub(crate) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
         let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
-        self.state.check_conflicts(Operation::Resize, &object)?;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -100,17 +99,11 @@ impl Tx {
         if let Detail::Instance(detail) = &mut object.detail {
             detail.replaced.clear();
         }
-        self.replace_volumes(Operation::RestoreInPlace, object, new.clone())
+        self.replace_volumes(object, new.clone())
     }
 
-    pub(crate) fn replace_volumes(
-        &mut self,
-        operation: Operation,
-        object: Object,
-        new: PendingBootVolume,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn replace_volumes(&mut self, object: Object, new: PendingBootVolume) -> Result<(), Refusal> {
         object.check_not_protected()?;
-        self.state.check_conflicts(operation, &object)?;
         self.reserve_volume(&object, &new.volume, true)?;
         new.data_volumes.iter().try_for_each(|data| self.reserve_volume(&object, &data.volume, false))?;
         self.change_offline(object, |change| change.boot_volume = Some(new))
