@@ -1,7 +1,7 @@
 //! The top-level command line. Each command's arguments are defined next to its implementation.
 
-mod help;
-mod nouns;
+pub(crate) mod help;
+pub(crate) mod nouns;
 pub(crate) mod suggestions;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};

@@ -18,13 +18,14 @@ use commands::{
     rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status, usage, volume,
     watch, web,
 };
-use plumbing::config::{self, Config};
+use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
 use plumbing::listing::ListOptions;
-use plumbing::output::{self, Format};
+use plumbing::output::Format;
 use plumbing::scope_options::ScopeOptions;
 use plumbing::screen::Screen;
 use plumbing::session::{Session, Settings};
+use plumbing::{config, output};
 
 fn main() -> ExitCode {
     let screen = Screen::new();

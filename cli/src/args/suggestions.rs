@@ -1,6 +1,7 @@
 //! Suggests Rempart's equivalents for commands and names that users know from other tools.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+
 use rempart_api::{Kind, abridge};
 
 use crate::plumbing::failure::Failure;

@@ -11,20 +11,23 @@ mod write;
 
 use std::path::PathBuf;
 
-use rempart_api::client::Goal;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Map, Value};
 
 use crate::args::WaitOptions;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
+use crate::plumbing::input;
+use crate::plumbing::kinds;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
-use crate::plumbing::{argument, input, kinds, wait};
+use crate::plumbing::wait::{self, Goal};
 pub(crate) use documents::documents;
-pub(crate) use dry_run::dry_run_problems;
 use unknown::UnknownField;
 use write::write;
+
+pub(crate) use dry_run::dry_run_problems;
 
 /// Arguments of `apply`.
 #[derive(Debug, clap::Args)]
@@ -211,7 +214,7 @@ async fn write_each(
     create_only: bool,
 ) -> Result<Vec<ResourceView>> {
     if wanted.len() > 1 {
-        crate::plumbing::preflight(session, create_only, wanted).await?;
+        dry_run::preflight(session, create_only, wanted).await?;
     }
     let mut views = Vec::new();
     for (done, one) in wanted.iter().enumerate() {

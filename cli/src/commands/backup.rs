@@ -1,24 +1,23 @@
 //! `backup create` and `backup restore`.
 
 use rempart_api::backup::{BackedUpVolume, BackupStatus, RESTORED_FROM};
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
-use rempart_api::workflow::{ChangeAction, Workflow};
-use rempart_api::{Kind, Reference, ResourceView, Urn, workflow as api};
+use rempart_api::workflow::{self as api, ChangeAction, Workflow};
+use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::{Consent, WaitOptions};
 use crate::commands::import::is_same_sku;
 use crate::commands::launch::NetworkOptions;
-use crate::commands::resize::restarts;
+use crate::commands::resize::{restarts, wait_for_change};
 use crate::commands::snapshot::source;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
-use crate::plumbing::{argument, wait};
-use crate::resize::wait_for_change;
-use crate::terminal::confirm;
 
 /// Subcommands of `backup`.
 #[derive(Debug, clap::Subcommand)]

@@ -9,13 +9,13 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use crate::args::Consent;
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
 use crate::plumbing::workflow::{self, DryRunOption};
-use crate::terminal::confirm;
 
 /// Subcommands of `backup-schedule`.
 #[derive(Debug, clap::Subcommand)]

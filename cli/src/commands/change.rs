@@ -3,7 +3,6 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 
-use rempart_api::client::Goal;
 use rempart_api::{Kind, ProblemType, ResourceView, Urn};
 use serde_json::{Value, json};
 
@@ -14,7 +13,7 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::KindName;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait;
+use crate::plumbing::wait::{self, Goal};
 
 /// Arguments of `label`.
 #[derive(Debug, clap::Args)]
@@ -203,7 +202,7 @@ pub(crate) async fn edit(session: &Session<'_>, format: Format, edit: &Edit) -> 
     file.write_all(before.as_bytes()).map_err(failed)?;
     let path = file.into_temp_path();
     open_editor(&path).await?;
-    let after = crate::input::text(&path, 1 << 20).await?;
+    let after = crate::plumbing::input::text(&path, 1 << 20).await?;
     if after == before {
         session.screen.note("Nothing was changed.");
         return Ok(());

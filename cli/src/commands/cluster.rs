@@ -1,7 +1,5 @@
 //! `rempart cluster`: operator commands for the control plane.
 
-mod backup;
-
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -17,7 +15,9 @@ use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Tone;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
-use crate::terminal::confirm;
+use crate::plumbing::terminal::confirm;
+
+mod backup;
 
 /// Interval between polls of a membership change.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);

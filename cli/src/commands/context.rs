@@ -12,14 +12,14 @@ use serde_json::json;
 use crate::args::Consent;
 use crate::plumbing::config::{Config, Context, Secret, read_private};
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::input;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{
     ContextOverrides, Session, Settings, TokenSource, absolute, check_server, check_token, is_exposed,
 };
 use crate::plumbing::table::{Cell, render};
-use crate::plumbing::{input, terminal};
-use crate::terminal::confirm;
+use crate::plumbing::terminal::{self, confirm};
 
 /// Subcommands of `context`.
 #[derive(Debug, Subcommand)]

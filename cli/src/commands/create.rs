@@ -1,19 +1,18 @@
 //! `rempart create KIND NAME`: creates a single resource without a file. Existing resources are never changed.
 
-use catalogue::{find_image, storage_sku};
 use clap::Subcommand;
-use rempart_api::client::Goal;
 use rempart_api::network::IpVersion;
 use rempart_api::workflow::{CreateNetwork, Workflow};
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
+use crate::commands::launch::{find_image, storage_sku};
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait;
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
 
 /// Subcommands of `create`.

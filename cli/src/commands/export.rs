@@ -32,21 +32,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use file::sha256;
-use rempart_api::client::Goal;
 use rempart_api::storage::BootMode;
 use rempart_api::{ErrorCode, Kind, Reference, ResourceView, Urn};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use crate::args::WaitOptions;
+use crate::commands::image::sha256;
 use crate::commands::import::is_same_sku;
+use crate::commands::resources::request_deletion;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::{argument, wait};
-use crate::resources::request_deletion;
+use crate::plumbing::wait::{self, Goal};
 pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
 use manifest::{Disk, Manifest, StorageClass};

@@ -5,7 +5,7 @@ use rempart_api::Kind;
 use rempart_api::failover::FAILOVER;
 use serde_json::{Value, json};
 
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};

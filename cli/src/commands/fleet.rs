@@ -1,8 +1,5 @@
 //! `rempart fleet`: operator commands that span all hosts.
 
-mod placements;
-mod pools;
-
 use clap::Subcommand;
 use rempart_api::fleet::{
     BlobOrphan, BlobOrphanClass, BlobOrphans, LeftoverPart, Orphan, OrphanClass, Repair,
@@ -15,7 +12,10 @@ use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
-use crate::terminal::confirm;
+use crate::plumbing::terminal::confirm;
+
+mod placements;
+mod pools;
 
 /// Subcommands of `fleet`.
 #[derive(Debug, Subcommand)]

@@ -7,17 +7,17 @@ pub(crate) mod failover;
 mod update;
 
 use clap::Subcommand;
-use rempart_api::client::Goal;
 use rempart_api::fleet::HostStatus;
 use rempart_api::{Kind, ResourceView};
 
 use crate::args::{Consent, WaitOptions};
+use crate::commands::resources::request_deletion;
+use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, wait};
-use crate::resources::request_deletion;
-use crate::terminal::confirm;
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
 
 /// Subcommands of `host`.
 #[derive(Debug, Subcommand)]

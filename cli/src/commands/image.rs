@@ -3,33 +3,35 @@
 //! The command resumes after an interruption: it accepts an existing image with the same digest, and reuses a volume that is waiting
 //! for data. A refused upload leaves nothing behind.
 
-pub(crate) mod content;
+mod content;
 mod convert;
 mod file;
 mod unpack;
 
+pub(crate) use file::sha256;
+
 use std::path::PathBuf;
 use std::time::Instant;
 
-use catalogue::storage_sku;
 use clap::{Subcommand, ValueEnum};
-use rempart_api::client::Goal;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::json;
 
 use crate::args::WaitOptions;
+use crate::commands::launch::storage_sku;
+use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input::check_local_path;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::Screen;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, wait};
-use crate::resources::request_deletion;
+use crate::plumbing::wait::{self, Goal};
 pub(crate) use convert::appliance_descriptor;
 use file::FileFormat;
-pub(crate) use file::{DiskFile, SourceFile, sha256};
+pub(crate) use file::{DiskFile, SourceFile};
 
 /// Subcommands of `image`.
 #[derive(Debug, Subcommand)]
@@ -144,7 +146,7 @@ pub(crate) async fn run(
         .if_interrupted("Interrupted. Repeat the command to continue; a partial upload is sent again.");
     let brought = ensure_image(session, upload, source).await;
     if brought.as_ref().is_err_and(|failure| failure.exit == Exit::NotFound) && !upload.create_workspace {
-        crate::launch::check_workspace(session, &session.collection(Kind::BlockStorage)?).await?;
+        crate::commands::launch::check_workspace(session, &session.collection(Kind::BlockStorage)?).await?;
     }
     match brought? {
         Some(view) => output::one(session.screen, format, Kind::Image, &view),
@@ -275,7 +277,7 @@ async fn ensure_volume(
                 .next("The upload needs that name. Choose another name for the image, or delete the volume if you no longer need it"));
         } else {
             if existing.spec["sizeGB"].as_u64().is_some_and(|size| size < size_gb) {
-                crate::change::modify_if_different(session, volume, |body| {
+                crate::commands::change::modify_if_different(session, volume, |body| {
                     body["spec"]["sizeGB"] = json!(size_gb);
                     Ok(())
                 })

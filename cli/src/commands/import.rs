@@ -17,6 +17,9 @@ mod tenant;
 mod volume;
 mod xml;
 
+pub(crate) use fitting::is_same_sku;
+pub(crate) use ovf::appliance_notes;
+
 use std::path::PathBuf;
 
 use rempart_api::protection::{DELETION_PROTECTION, ON};
@@ -29,8 +32,6 @@ use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, Settings, full_name};
-pub(crate) use fitting::is_same_sku;
-pub(crate) use ovf::appliance_notes;
 
 /// `import`
 #[derive(Debug, clap::Args)]

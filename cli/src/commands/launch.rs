@@ -10,7 +10,6 @@ mod user_data;
 
 use std::path::PathBuf;
 
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{
     ChangeAction, DataVolume, DataVolumes, Delete, Launch, NETWORK_OWNER_ANNOTATION, Plan, Workflow,
@@ -19,16 +18,18 @@ use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
+use crate::plumbing::addresses;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::legacy::LegacyOptions;
+pub(crate) use crate::plumbing::legacy::connect;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, name_beside};
-use crate::plumbing::{addresses, wait};
 pub(crate) use catalogue::{find_image, find_sku, image_name, not_in_catalogue, storage_sku};
 pub(crate) use guest_files::{GuestFiles, missing_ssh_key};
-pub(crate) use network::{NetworkOptions, connect};
+pub(crate) use network::NetworkOptions;
 
 /// Arguments of `run`.
 #[derive(Debug, clap::Args)]

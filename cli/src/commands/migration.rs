@@ -16,13 +16,14 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::args::WaitOptions;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait;
 use crate::plumbing::workflow::with_full_names;
-use crate::plumbing::{argument, wait};
 
 const LIST_RESOURCES: &str = "To list the instances of all tenants: rempart fleet instances";
 

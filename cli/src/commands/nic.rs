@@ -1,15 +1,15 @@
 //! `nic attach` and `nic detach`.
 
 use rempart_api::Kind;
-use rempart_api::client::Goal;
 use rempart_api::workflow::{AttachNic, ChangeAction, DetachNic, Workflow};
 
 use crate::args::WaitOptions;
+use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption};
-use crate::plumbing::{argument, wait};
 
 /// Subcommands of `nic`.
 #[derive(Debug, clap::Subcommand)]

@@ -1,19 +1,19 @@
 //! `start`, `stop`, `restart`, `upgrade-hardware` and `remove`. `remove` deletes an instance with its parts.
 
 use rempart_api::action::InstanceAction;
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
 use rempart_api::workflow::{ChangeAction, DataVolumes, Delete};
 use rempart_api::{Kind, ResourceView, Urn};
 
 use crate::args::{Consent, WaitOptions};
-use crate::commands::resources::note_submitted;
+use crate::commands::resources::{confirm_deletions, note_submitted, plan_deletions, wait_for_deletions};
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
+use crate::plumbing::preflight;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption};
-use crate::plumbing::{argument, preflight, wait};
-use crate::resources::{confirm_deletions, plan_deletions, wait_for_deletions};
 
 /// Arguments of `start`, `stop` and `restart`.
 #[derive(Debug, clap::Args)]

@@ -3,12 +3,13 @@
 use rempart_api::protection::{DELETION_PROTECTION, KINDS, ON};
 use serde_json::{Value, json};
 
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::kinds::{KindName, plural};
 use crate::plumbing::output::{self, Format};
+use crate::plumbing::preflight;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::{argument, preflight};
 
 /// Arguments of `protect` and `unprotect`.
 #[derive(Debug, clap::Args)]

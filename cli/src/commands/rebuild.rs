@@ -3,24 +3,22 @@
 
 use std::path::PathBuf;
 
-use catalogue::image_name;
+use rempart_api::Kind;
 use rempart_api::action::InstanceAction;
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
-use rempart_api::workflow::{ChangeAction, Workflow};
-use rempart_api::{Kind, workflow as api};
+use rempart_api::workflow::{self as api, ChangeAction, Workflow};
 
 use crate::args::{Consent, WaitOptions};
-use crate::commands::launch::GuestFiles;
-use crate::commands::resize::restarts;
+use crate::commands::launch::{GuestFiles, image_name};
+use crate::commands::power::request_action;
+use crate::commands::resize::{restarts, wait_for_change};
+use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow};
-use crate::plumbing::{argument, wait};
-use crate::power::request_action;
-use crate::resize::wait_for_change;
-use crate::terminal::confirm;
 
 /// Arguments of `reinitialize`.
 #[derive(Debug, clap::Args)]

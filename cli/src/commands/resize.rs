@@ -1,17 +1,17 @@
 //! `rempart resize`: changes an instance's SKU with the server's `resize` workflow.
 
-use rempart_api::client::Goal;
-use rempart_api::workflow::{ChangeAction, Plan, Workflow};
-use rempart_api::{Kind, Urn, workflow as api};
+use rempart_api::workflow::{self as api, ChangeAction, Plan, Workflow};
+use rempart_api::{Kind, Urn};
 
 use crate::args::{Consent, WaitOptions};
 use crate::commands::power::is_on;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
 use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
-use crate::plumbing::{argument, wait};
-use crate::terminal::confirm;
 
 /// Arguments of `resize`.
 #[derive(Debug, clap::Args)]

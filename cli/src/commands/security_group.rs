@@ -11,7 +11,7 @@ use rempart_api::{Kind, Reference, ResourceView, Urn};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
 use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};

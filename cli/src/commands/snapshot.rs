@@ -2,19 +2,19 @@
 
 mod image;
 
-use catalogue::storage_sku;
-use rempart_api::client::Goal;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
 use crate::args::{Consent, WaitOptions};
-use crate::commands::export::volumes as instance_volumes;
+use crate::commands::export::instance_volumes;
+use crate::commands::launch::storage_sku;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::{argument, wait};
-use crate::terminal::confirm;
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
 
 /// Subcommands of `snapshot`.
 #[derive(Debug, clap::Subcommand)]

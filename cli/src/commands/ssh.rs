@@ -4,8 +4,9 @@
 //! The guest prints its host keys on its serial console, and the trusted controllers relay them. This prevents a man-in-the-middle
 //! attack even on the first connection.
 
-mod host_keys;
 pub(crate) mod login;
+
+mod host_keys;
 mod relay;
 
 use std::ffi::OsString;
@@ -15,7 +16,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use rempart_api::Kind;
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
 use serde_json::Value;
 use tokio::io::AsyncReadExt as _;
@@ -24,10 +24,11 @@ use tokio::time::timeout;
 
 use crate::args::WaitOptions;
 use crate::plumbing::addresses::Addresses;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::Format;
 use crate::plumbing::session::Session;
-use crate::plumbing::{argument, wait};
+use crate::plumbing::wait::{self, Goal};
 
 /// Seconds to wait for a starting instance to power on.
 const START_TIMEOUT_SECONDS: u64 = 120;

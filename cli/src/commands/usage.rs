@@ -38,7 +38,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
     }
     let mut rows = rows(&format!("tenant {tenant}"), &all);
     for quota in &quotas {
-        rows.extend(rows(&format!("workspace {}", quota.metadata.name), quota));
+        rows.extend(self::rows(&format!("workspace {}", quota.metadata.name), quota));
     }
     session.screen.print(&render(session.screen, &["OF", "RESOURCE", "USED", "QUOTA"], &rows))
 }

@@ -5,17 +5,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rempart_api::client::Goal;
 use rempart_api::storage::Unlock;
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
-use crate::change::modify;
+use crate::commands::change::modify;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::input;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::{argument, input, wait};
+use crate::plumbing::wait::{self, Goal};
 
 /// Subcommands of `volume`.
 #[derive(Debug, clap::Subcommand)]
@@ -132,7 +133,7 @@ async fn read_key(key_file: &Path) -> Result<Unlock> {
 async fn unlock(session: &Session<'_>, volumes: &[String], key: &Unlock) -> Result<()> {
     let urns =
         volumes.iter().map(|name| session.urn(Kind::BlockStorage, name)).collect::<Result<Vec<_>>>()?;
-    crate::preflight::check_exist(session, "unlock", &urns).await?;
+    crate::plumbing::preflight::check_exist(session, "unlock", &urns).await?;
     for urn in urns {
         session.client.unlock(&urn, key).await.map_err(|error| session.failure("unlock", &urn, &error))?;
         wait_for_unlock(session, &urn).await;

@@ -136,7 +136,7 @@ const SKU: Column = ("SKU", |row| target(row.spec("/skuRef")));
 const AGE: Column = ("AGE", |row| row.age(row.view.metadata.created_at));
 /// The reason code of the latest condition; `rempart explain` shows the full message.
 const REASON: Column = ("REASON", |row| format_value(row.status("/conditions/0/reason")).into());
-/// For instances, filled in by [`crate::addresses::add_for_table`].
+/// For instances, filled in by [`crate::plumbing::addresses::add_for_table`].
 const ADDRESSES: Column = ("ADDRESSES", |row| format_value(row.status("/addresses")).into());
 const DEFAULT: Column = ("DEFAULT", |row| if sku::is_default(row.view) { "yes" } else { "" }.into());
 const PROTECTED: Column = ("PROTECTED", |row| {

@@ -1,7 +1,7 @@
 //! Command failures: one paragraph for the user, and an exit code for scripts.
 //!
 //! The paragraph states the failed action, the cause (the server's message, if any) and the next step. Untrusted text is sanitised
-//! before display: see [`crate::screen::sanitise`].
+//! before display: see [`crate::plumbing::screen::sanitise`].
 
 use rempart_api::client::ClientError;
 use rempart_api::{ErrorCode, Problem, ProblemType, Urn};

@@ -15,9 +15,9 @@ use rempart_api::{ErrorCode, Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use crate::args::WaitOptions;
+use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{Session, full_name};
-use crate::resources::request_deletion;
 pub(crate) use network::connect;
 
 /// Prefix of the ids of legacy plans.
@@ -197,7 +197,7 @@ fn local_reference(kind: Kind, name: &str) -> Value {
 /// Returns an image's reference, login name, and size in whole GB.
 async fn image_source(session: &Session<'_>, name: &str) -> Result<(Value, String, u64)> {
     let path = name.split_once('/').map(|(tenant, name)| format!("tenants/{tenant}/images/{name}"));
-    let (urn, view) = crate::launch::find_image(session, path.as_deref().unwrap_or(name)).await?;
+    let (urn, view) = crate::commands::launch::find_image(session, path.as_deref().unwrap_or(name)).await?;
     let mebibytes = view.status.as_ref().and_then(|status| status["sizeMB"].as_u64()).unwrap_or(1);
     Ok((
         json!({ "resource": urn.path() }),

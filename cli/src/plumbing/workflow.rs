@@ -1,7 +1,7 @@
 //! Calls the server's workflows, and presents their plans.
 //!
 //! The server carries out a workflow completely or not at all, so interrupting a command only ends its wait. A cluster before
-//! version 4 has no workflows; [`crate::legacy`] then stands in for it.
+//! version 4 has no workflows; [`crate::plumbing::legacy`] then stands in for it.
 
 mod refusal;
 
@@ -9,14 +9,14 @@ use rempart_api::workflow::{Change, ChangeAction, Mode, Plan, Workflow};
 use rempart_api::{ErrorCode, Kind, Urn};
 
 use crate::args::Consent;
-use crate::plumbing::addresses;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::kinds::word;
-use crate::plumbing::legacy::{self, LegacyOptions};
+use crate::plumbing::legacy::LegacyOptions;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
+use crate::plumbing::{addresses, legacy};
 pub(crate) use refusal::with_full_names;
 
 /// The `--dry-run` option of commands that call a workflow.

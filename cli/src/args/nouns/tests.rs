@@ -1,5 +1,4 @@
-use super::equivalent;
-use super::help::NOUNS;
+use super::help::{NOUNS, equivalent};
 use crate::args::Args;
 
 /// Returns the parsed command line in its debug form, which includes every argument.

@@ -1,13 +1,13 @@
 //! Exports the files that controllers store: a tenant's own images, and the initial content of volumes that were never used. Files
 //! keep their upload format, qcow2 or raw. Shared images belong to the operator and are not exported.
 
-use file::sha256;
 use rempart_api::client::ClientError;
 use rempart_api::portability::SERIAL;
 use rempart_api::{ErrorCode, Kind, Timestamp, Urn};
 
 use super::manifest::{Disk, Image};
 use super::{Exporter, Resources, create_directory, definitions, disk};
+use crate::commands::image::sha256;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::quantity::{bytes, now_ms};
 use crate::plumbing::session::full_name;

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 
 use super::status_of;
 use crate::args::{Consent, WaitOptions};
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::{confirm, prompt_secret};
 use crate::plumbing::{argument, wait};
-use crate::terminal::{confirm, prompt_secret};
 
 const FIELDS: [&str; 4] = ["bmcUrl", "bmcUsername", "bmcPassword", "bmcCertificateSha256"];
 

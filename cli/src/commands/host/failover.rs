@@ -14,9 +14,9 @@ use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::{age, now_ms};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
 use crate::plumbing::workflow::with_full_names;
 use crate::plumbing::{argument, wait};
-use crate::terminal::confirm;
 
 /// The confirmation prompt of `host fence`.
 pub(super) const FENCE_QUESTION: &str =

@@ -17,8 +17,8 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
 use crate::plumbing::{argument, wait};
-use crate::terminal::confirm;
 
 /// The placeholder for the host's name in the operator's command.
 const PLACEHOLDER: &str = "{host}";
@@ -124,7 +124,7 @@ async fn select_hosts(session: &Session<'_>, args: &Update) -> Result<Vec<Urn>> 
     let names = starting_at(names, args.resume.as_ref().or(args.from.as_ref()))?;
     let hosts = names.iter().map(|name| session.urn(Kind::Host, name)).collect::<Result<Vec<_>>>()?;
     if !args.names.is_empty() {
-        crate::preflight::check_exist(session, "update", &hosts).await?;
+        crate::plumbing::preflight::check_exist(session, "update", &hosts).await?;
     } else if hosts.is_empty() {
         session.screen.note("No host is in service.");
     } else {

@@ -14,9 +14,10 @@ use super::{
     Import, UNFINISHED, check_file, check_owned, dangling, identity, images, is_unfinished, mark_as_imported,
     preflight, print_line, remove_protection, set_entry, tenant, within,
 };
+use crate::commands::apply;
 use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
 use crate::commands::image::SourceFile;
-use crate::commands::{apply, launch};
+use crate::commands::launch;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::Format;
 use crate::plumbing::quantity::bytes;

@@ -1,7 +1,5 @@
 //! Imports the images of an export, each through a staging volume that is deleted afterwards.
 
-use catalogue::storage_sku;
-use rempart_api::client::Goal;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
@@ -10,12 +8,13 @@ use super::{Import, check_file, preflight, print_line};
 use crate::args::WaitOptions;
 use crate::commands::export::manifest::{FILE, Image};
 use crate::commands::image::SourceFile;
+use crate::commands::launch::storage_sku;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::Format;
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait;
+use crate::plumbing::wait::{self, Goal};
 
 /// An image of the export.
 pub(super) struct PlannedImage {

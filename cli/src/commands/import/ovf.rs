@@ -3,9 +3,6 @@
 //! It understands the standard's resource types and the firmware settings of VMware and VirtualBox. It deliberately ignores
 //! deployment options and does not verify the appliance's manifest.
 
-#[cfg(test)]
-mod tests;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -17,6 +14,9 @@ use super::xml::Element;
 use crate::commands::image;
 use crate::plumbing::input;
 use crate::plumbing::screen::sanitise;
+
+#[cfg(test)]
+mod tests;
 
 /// Returns the descriptor in an OVA; none for any other file.
 pub(super) fn descriptor(path: &Path) -> Option<String> {

@@ -3,9 +3,6 @@
 //! A dry run is limited in writes and bytes. A larger import is split into batches, each of which includes the writes that its own
 //! depend on. Batches do not see each other, so the quotas are also checked for the sum.
 
-#[cfg(test)]
-mod tests;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use rempart_api::dry_run::MAX_WRITES;
@@ -14,10 +11,14 @@ use rempart_api::tenancy::Countable;
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::{Value, json};
 
-use crate::commands::{apply, usage};
+use crate::commands::apply;
+use crate::commands::usage;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
+
+#[cfg(test)]
+mod tests;
 
 /// The server accepts bodies of 1 MiB.
 const MAX_BATCH_BYTES: usize = 1000 << 10;

@@ -2,7 +2,6 @@
 //!
 //! The volume is annotated as unfinished until the upload is complete, so a repeated import never takes an empty volume for the disk.
 
-use rempart_api::client::Goal;
 use rempart_api::portability::FIRMWARE;
 use rempart_api::{Kind, Urn};
 use serde_json::{Value, json};
@@ -11,10 +10,10 @@ use super::{check_owned, is_unfinished, mark_as_imported, set_entry, unfinished,
 use crate::args::WaitOptions;
 use crate::commands::export::BOOT;
 use crate::commands::image::{self, DiskFile, Upload};
+use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::wait;
-use crate::resources::request_deletion;
+use crate::plumbing::wait::{self, Goal};
 
 /// A disk file that is ready for upload.
 pub(super) struct VolumeContent {

@@ -5,7 +5,7 @@ use rempart_api::Kind;
 use rempart_api::fleet_network::{FleetNetwork, NetworkPolicyChange, SMTP, SMTP_ALLOWED};
 use serde_json::{Value, json};
 
-use crate::change::modify_if_different;
+use crate::commands::change::modify_if_different;
 use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};

@@ -1,18 +1,18 @@
 //! `rempart snapshot image`: creates an image of a running guest, through a temporary volume copied from a snapshot.
 
-use rempart_api::client::Goal;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Value, json};
 
 use super::{show, volumes};
 use crate::args::WaitOptions;
+use crate::commands::resources::request_deletion;
 use crate::commands::ssh::login;
+use crate::plumbing::argument;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::Format;
 use crate::plumbing::session::{Session, full_name, referred};
-use crate::plumbing::{argument, wait};
-use crate::resources::request_deletion;
+use crate::plumbing::wait::{self, Goal};
 
 /// Arguments of `snapshot image`.
 #[derive(Debug, clap::Args)]

@@ -1,10 +1,10 @@
 //! Finds the SSH login name of a guest. [`rempart_api::login`] has the rules.
 
-pub(crate) use rempart_api::login::ANNOTATION;
 use rempart_api::{Kind, ResourceView, StringMap, Urn, login};
 
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, referred};
+pub(crate) use login::ANNOTATION;
 
 /// Parses a login name argument.
 pub(crate) fn parse(text: &str) -> std::result::Result<String, String> {

@@ -1,8 +1,6 @@
 //! Legacy `resize` and `rebuild`, which shut a running guest down and start it again.
 
-use catalogue::find_sku;
 use rempart_api::action::{self, InstanceAction};
-use rempart_api::client::Goal;
 use rempart_api::compute::PowerState;
 use rempart_api::tenancy::{Countable, Usage};
 use rempart_api::workflow::{ChangeAction, KeepReason, Rebuild, Resize};
@@ -10,15 +8,14 @@ use rempart_api::{Kind, Reference, ResourceView, Urn, login};
 use serde_json::{Value, json};
 
 use super::{LegacyRunner, image_source, local_reference};
-use crate::change::modify;
-use crate::commands::launch::missing_ssh_key;
-use crate::commands::power::is_on;
+use crate::commands::change::modify;
+use crate::commands::launch::{find_sku, missing_ssh_key};
+use crate::commands::power::{is_on, request_action};
+use crate::commands::resources::request_deletion;
 use crate::commands::usage;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{full_name, referred};
-use crate::plumbing::wait;
-use crate::power::request_action;
-use crate::resources::request_deletion;
+use crate::plumbing::wait::{self, Goal};
 
 impl LegacyRunner<'_> {
     pub(super) async fn resize(&mut self, instance: &Urn, resize: &Resize) -> Result<()> {

@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::LegacyRunner;
 use super::network::owner;
-use crate::commands::export::volumes as instance_volumes;
+use crate::commands::export::instance_volumes;
+use crate::commands::resources::request_deletion;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::referred;
-use crate::resources::request_deletion;
 
 impl LegacyRunner<'_> {
     pub(super) async fn delete(&mut self, urn: &Urn, delete: &Delete) -> Result<()> {

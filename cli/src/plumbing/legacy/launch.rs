@@ -1,6 +1,5 @@
 //! Legacy `launch` and `restore`. Repeating either command resumes it.
 
-use catalogue::{find_sku, storage_sku};
 use rempart_api::action::InstanceAction;
 use rempart_api::workflow::{ChangeAction, Launch, Restore};
 use rempart_api::{Kind, Urn, login};
@@ -8,13 +7,12 @@ use serde_json::{Value, json};
 
 use super::network::{is_explicit, owned_by, public_ip};
 use super::{LegacyRunner, image_source, local_reference, refuse_options, without_empty_fields};
-use crate::backup::{ready_status, restore_volume};
-use crate::commands::launch::missing_ssh_key;
-use crate::launch::check_workspace;
+use crate::commands::backup::{ready_status, restore_volume};
+use crate::commands::launch::{check_workspace, find_sku, missing_ssh_key, storage_sku};
+use crate::commands::power::request_action;
 use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::preflight::check_writes;
 use crate::plumbing::session::full_name;
-use crate::power::request_action;
-use crate::preflight::check_writes;
 
 impl LegacyRunner<'_> {
     pub(super) async fn launch(&mut self, instance: &Urn, launch: &Launch) -> Result<()> {

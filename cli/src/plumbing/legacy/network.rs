@@ -1,11 +1,11 @@
 //! Legacy `create-network`, and the NIC and default network of a new instance. An annotation marks the owner of each part.
 
-use catalogue::find_sku;
 use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK, Mode, NETWORK_OWNER_ANNOTATION, NetworkOptions};
 use rempart_api::{Kind, ResourceView, Urn};
 use serde_json::{Value, json};
 
 use super::{LegacyRunner, local_reference};
+use crate::commands::launch::find_sku;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::session::{Session, full_name};
 

@@ -1,11 +1,10 @@
 //! Converts the refusal of a workflow into a failure: the server's message, the CLI's next step, and the released exit code.
 
-use catalogue::not_in_catalogue;
 use rempart_api::client::ClientError;
 use rempart_api::workflow::Workflow;
 use rempart_api::{ErrorCode, Kind, Problem, Urn};
 
-use crate::commands::launch::{missing_ssh_key, missing_workspace};
+use crate::commands::launch::{missing_ssh_key, missing_workspace, not_in_catalogue};
 use crate::plumbing::failure::{Exit, Failure};
 use crate::plumbing::kinds::word;
 use crate::plumbing::preflight::NOTHING_CHANGED;

@@ -14,7 +14,6 @@ use super::object::Object;
 use super::refusal::Refusal;
 use super::spec::Spec;
 use super::state::State;
-use crate::composite::tests;
 
 /// Replaces the owner in the annotations of a resource of `kind`. An empty name disowns it.
 pub(crate) fn annotate(annotations: &mut StringMap, kind: Kind, owner: Option<&str>) {
@@ -161,7 +160,7 @@ pub(crate) fn creators_assignment(workspace: &Object) -> Urn {
 /// Returns the desired parts of `owner` in creation order; `None` if it is not composite.
 pub(crate) fn desired_parts(state: &State, owner: &Object) -> Option<Vec<Part>> {
     #[cfg(test)]
-    if let Some(parts) = tests::parts(owner) {
+    if let Some(parts) = crate::composite::tests::parts(owner) {
         return Some(parts);
     }
     owner.spec.parts(state, owner)

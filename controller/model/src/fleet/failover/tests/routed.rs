@@ -116,7 +116,7 @@ fn allocation_avoids_members_of_the_group_and_revoked_hosts() {
 fn a_routed_address_stays_with_its_instance_through_a_rebuild_and_a_restore() {
     let mut world = rented_servers();
     let web = world.launched("web", json!({"zone": "a", "network": {"publicIp": true}}));
-    let settle = |world: &mut World| (0..4).for_each(|_| _ = world.report("h2"));
+    let settle = |world: &mut World| (0..4).for_each(|_| world.report("h2"));
     let assert_unchanged = |world: &mut World| {
         settle(world);
         assert_eq!((world.host_of(&web), &*address(world, &web)), ("h2", "198.51.100.16"));
