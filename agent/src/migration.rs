@@ -16,6 +16,7 @@
 
 mod channel;
 mod cpu_check;
+mod error;
 mod files;
 mod libvirt_paths;
 mod listener;
@@ -32,7 +33,7 @@ use crate::config::MigrationSettings;
 use crate::desired::Object;
 use crate::desired::migration::Migration;
 use crate::disk::volumes::Volumes;
-use crate::execute::{ActionError, Executor};
+use crate::execute::Executor;
 use crate::ledger::LedgerSnapshot;
 use crate::ledger::migrations::{MigrationActivity, MigrationProgress, MigrationRecord};
 use crate::ledger::power::{PowerRecord, PowerStep};
@@ -40,6 +41,7 @@ use crate::reconcile::Observations;
 use crate::stop::StopSignal;
 use crate::vm::Domain;
 use crate::vm::migration::Migrator;
+use error::{MigrationError, Result};
 pub use libvirt_paths::LibvirtPaths;
 use rempart_identity::Credentials;
 use std::collections::BTreeMap;
@@ -56,36 +58,6 @@ use uuid::Uuid;
 const RETRY: Duration = Duration::from_secs(1);
 /// Interval between checks of a step that waits for the reconciler or for libvirt.
 const POLL: Duration = Duration::from_millis(100);
-
-/// A failed step of a migration. The messages are for operators.
-#[derive(Debug, thiserror::Error)]
-enum MigrationError {
-    #[error(transparent)]
-    Action(ActionError),
-    #[error(transparent)]
-    Io(#[from] std::io::Error),
-    /// The agent on the named side cannot use [`mirror::MirrorTarget::Volume`], and the target needs that.
-    #[error(
-        "the {0}'s agent is too old to migrate the local volumes of a running guest under AppArmor; upgrade that agent first, \
-         which does not interrupt its guests"
-    )]
-    AgentTooOld(&'static str),
-    #[error("this host no longer has the key of {0}; its tenant must unlock it again")]
-    VolumeLocked(String),
-    #[error("{0}")]
-    Other(String),
-    /// The step must be repeated once something else has happened.
-    #[error("waiting for {0}")]
-    Waiting(&'static str),
-}
-
-impl<E: Into<ActionError>> From<E> for MigrationError {
-    fn from(error: E) -> Self {
-        Self::Action(error.into())
-    }
-}
-
-type Result<T, E = MigrationError> = std::result::Result<T, E>;
 
 /// The handles that migrations need.
 pub struct MigrationContext {
@@ -139,7 +111,7 @@ impl Migrations {
                 if let Some(step) = step.filter(|_| busy.values().all(|other| other != uid)) {
                     let (migrations, uid, is_quiet) = (self.clone(), *uid, observed.is_quiet);
                     busy.insert(
-                        running.spawn_blocking(move || migrations.work(uid, step, is_quiet)).id(),
+                        running.spawn_blocking(move || migrations.run_due_steps(uid, step, is_quiet)).id(),
                         uid,
                     );
                 }
@@ -157,7 +129,7 @@ impl Migrations {
     }
 
     /// Runs steps, beginning with `first`, until none is due or one fails. Blocks.
-    fn work(self: &Arc<Self>, uid: Uuid, first: Step, is_quiet: bool) {
+    fn run_due_steps(self: &Arc<Self>, uid: Uuid, first: Step, is_quiet: bool) {
         let _span = tracing::info_span!("migration", %uid).entered();
         tracing::debug!(?first, "a step is due");
         while let Some(record) = self.record(uid)
@@ -192,9 +164,10 @@ impl Migrations {
         let (migration, executor) = (&record.migration, &self.context.executor);
         let lock = self.lock_of(migration.uid);
         let _exclusive = lock.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_foreign = !migration.is_source
+        // If the target never accepted the migration, any copy here is older than that and is not ours to delete.
+        let has_received_nothing = !migration.is_source
             && matches!(record.progress, MigrationProgress::Pending | MigrationProgress::Refused(_));
-        if !is_foreign {
+        if !has_received_nothing {
             self.unlink_shared(migration)?;
             for member in self.ledger().members_of(migration) {
                 match member {

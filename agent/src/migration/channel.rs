@@ -151,16 +151,16 @@ impl Channel {
 
     /// Receives the outcome of a request.
     pub(super) fn outcome<T: DeserializeOwned>(&mut self) -> Result<T> {
-        let outcome: Result<T, String> = self.receive().map_err(lost)?;
-        outcome.map_err(|why| MigrationError::Other(format!("on the target: {why}")))
+        let outcome: Result<T, String> = self.receive().map_err(connection_error)?;
+        outcome.map_err(MigrationError::OnTarget)
     }
 }
 
 /// Describes a failed connection to the target.
-pub(super) fn lost(error: io::Error) -> MigrationError {
+pub(super) fn connection_error(error: io::Error) -> MigrationError {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => MigrationError::Other("the target closed the connection".to_owned()),
-        _ => MigrationError::Other(format!("the connection to the target failed: {error}")),
+        io::ErrorKind::UnexpectedEof => MigrationError::ConnectionClosed,
+        _ => MigrationError::ConnectionFailed(error),
     }
 }
 

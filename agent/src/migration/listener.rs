@@ -28,15 +28,11 @@ impl Migrations {
         if let Some(address) = *listening {
             return Ok(address);
         }
-        let address = self
-            .context
-            .address
-            .ok_or_else(|| MigrationError::Other("migration-address is not set".to_owned()))?;
-        let listener = self.runtime.block_on(tokio::net::TcpListener::bind(address)).map_err(|error| {
-            MigrationError::Other(format!(
-                "cannot listen on {address}: {error}; set migration-address to a free port of this host"
-            ))
-        })?;
+        let address = self.context.address.ok_or(MigrationError::NoListenAddress)?;
+        let listener = self
+            .runtime
+            .block_on(tokio::net::TcpListener::bind(address))
+            .map_err(|error| MigrationError::CannotListen(address, error))?;
         let (address, _runtime) = (listener.local_addr()?, self.runtime.enter());
         let mut connections =
             rempart_identity::accept(listener, &self.context.credentials).map_err(std::io::Error::other)?;
@@ -61,7 +57,7 @@ impl Migrations {
             !record.migration.is_source && record.migration.peer_key == peer_key
         };
         if !self.ledger().migrations.values().any(|record| is_named(&record)) {
-            return Err(MigrationError::Other("this host expects no migration from that peer".to_owned()));
+            return Err(MigrationError::UnexpectedPeer);
         }
         let deadline = Instant::now() + OPEN_TIMEOUT;
         let mut channel =
@@ -72,7 +68,7 @@ impl Migrations {
             Arc::new(move || !migrations.record(uid).is_some_and(|record| accepts(&record, purpose)));
         let record = self.record(uid).filter(|record| is_named(&record) && !is_closed());
         let Some(migration) = record.as_ref().map(|record| &record.migration) else {
-            return channel.reply(Err(MigrationError::Other("it does not expect this migration".to_owned())));
+            return channel.reply(Err(MigrationError::UnexpectedMigration));
         };
         channel.cancelled = is_closed.clone();
         match purpose {
@@ -101,9 +97,7 @@ impl Migrations {
     }
 
     fn connect_locally(&self, migration: &Migration, purpose: Purpose) -> Result<UnixStream> {
-        let instance = migration
-            .instance()
-            .ok_or_else(|| MigrationError::Other("no guest is being migrated".to_owned()))?;
+        let instance = migration.instance().ok_or(MigrationError::NotLive)?;
         if purpose == Purpose::Control {
             return Ok(UnixStream::connect(self.context.libvirt.control_socket())?);
         }

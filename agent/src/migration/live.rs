@@ -70,12 +70,11 @@ impl Migrations {
     ) -> Result<()> {
         let instance = guest.uuid;
         let (migrator, libvirt) = (&self.context.migrator, &self.context.libvirt);
-        let qemu = libvirt
-            .qemu(instance)?
-            .ok_or_else(|| MigrationError::Other("the guest has stopped".to_owned()))?;
+        let qemu = libvirt.qemu(instance)?.ok_or(MigrationError::GuestStopped)?;
         let definition = self.definition_on_target(guest, mirror, layout)?;
         let (link, event) = ControlLink::new();
         libvirt.create_sockets(migration.uid, migrator.qemu_owner()?)?;
+        // libvirt and QEMU connect to local sockets. The agents relay those over mutual TLS, so libvirt needs no network port.
         let mut relays = JoinSet::new();
         let mut listen = |purpose| {
             let socket = self.start_relay(migration, instance, purpose, &mut relays, link.clone());
@@ -94,20 +93,24 @@ impl Migrations {
         let pause_ms = self.context.settings.migration_pause_ms.unwrap_or(default_pause_ms);
         migrator.allow_pause(instance, pause_ms)?;
         let (migrator, cancelled) = (migrator.clone(), self.cancelled(migration.uid));
+        // libvirt's call blocks for the whole transfer, and this thread must stay free to take the decision.
         std::thread::Builder::new().name("migration".to_owned()).spawn(move || {
             let outcome = link.cpu_check.run(|| migrator.send(instance, &request));
             _ = link.events.send(Event::Ended(outcome));
         })?;
         std::thread::scope(|scope| {
             let (_watching, ended) = mpsc::channel();
-            let watcher =
-                scope.spawn(move || self.watch(instance, pause_ms, relays, meter, &cancelled, &ended));
+            let watcher = scope.spawn(move || {
+                self.supervise_transfer(instance, pause_ms, relays, meter, &cancelled, &ended)
+            });
             match event.recv() {
                 Ok(Event::Complete(complete)) => {
+                    // The target has the complete state, and the relay withholds that reply from libvirtd. If libvirtd has stopped
+                    // waiting for it, it may have resumed the guest, and the target's state is stale.
                     qemu.signal(Signal::STOP)?;
                     let handed_over = match complete.is_awaited() {
                         true => self.hand_over(migration, handover),
-                        false => Err(MigrationError::Other("libvirt gave up at the last moment".to_owned())),
+                        false => Err(MigrationError::LibvirtGaveUp),
                     };
                     let is_undecided = self
                         .record(migration.uid)
@@ -128,16 +131,11 @@ impl Migrations {
                 }
                 Ok(Event::Ended(outcome)) => {
                     drop(_watching);
-                    let unproven = "libvirt ended the migration without the target's confirmation";
-                    let why = watcher
-                        .join()
-                        .ok()
-                        .flatten()
-                        .map(str::to_owned)
-                        .or(outcome.err().map(|error| error.to_string()));
-                    Err(MigrationError::Other(why.unwrap_or_else(|| unproven.to_owned())))
+                    // If the watcher has aborted the transfer, libvirt's error is only a consequence of that.
+                    let cause = watcher.join().ok().flatten().or(outcome.err().map(MigrationError::from));
+                    Err(cause.unwrap_or(MigrationError::Unconfirmed))
                 }
-                Err(_) => Err(MigrationError::Other("the call of libvirt panicked".to_owned())),
+                Err(_) => Err(MigrationError::LibvirtPanicked),
             }
         })
     }
@@ -167,13 +165,13 @@ impl Migrations {
             let encrypted = ledger.volumes.get(volume).is_some_and(|record| record.volume.encrypted);
             let disk = GuestDisk { encrypted, ..GuestDisk::new(*volume, source, *slot) };
             document = definition::with_disk_source(&document, &disk)
-                .map_err(|error| MigrationError::Other(error.to_string()))?;
+                .map_err(|error| MigrationError::InvalidDefinition(error.into()))?;
         }
         Ok(document)
     }
 
     /// Reports progress, lengthens the allowed pause, and aborts a transfer that is cancelled or stalled. Returns the reason for that.
-    fn watch(
+    fn supervise_transfer(
         &self,
         instance: Uuid,
         first_pause_ms: u64,
@@ -181,24 +179,21 @@ impl Migrations {
         mut meter: ProgressMeter<'_>,
         cancelled: &Cancelled,
         ended: &mpsc::Receiver<()>,
-    ) -> Option<&'static str> {
+    ) -> Option<MigrationError> {
         let migrator = &self.context.migrator;
         let (mut sent_bytes, mut advanced, mut pause_ms) = (0, Instant::now(), first_pause_ms);
-        let mut aborted: Option<(&'static str, Instant)> = None;
+        let mut aborted: Option<(MigrationError, Instant)> = None;
         while ended.recv_timeout(POLL) == Err(mpsc::RecvTimeoutError::Timeout) {
-            let stalled = (advanced.elapsed() > STALL_TIMEOUT)
-                .then_some("the transfer made no progress for two minutes");
+            let stalled = (advanced.elapsed() > STALL_TIMEOUT).then_some(MigrationError::Stalled);
             aborted = aborted.or_else(|| {
-                cancelled()
-                    .then_some("the migration was cancelled")
-                    .or(stalled)
-                    .map(|why| (why, Instant::now()))
+                cancelled().then_some(MigrationError::Cancelled).or(stalled).map(|why| (why, Instant::now()))
             });
             // libvirt also cancels by itself, when it loses the target.
             if advanced.elapsed() > ABORT_GRACE {
                 migrator.complete_cancellation(instance);
             }
             if let Some((_, since)) = aborted {
+                // libvirt cannot abort while it waits for an unresponsive target, so its connections are cut.
                 if since.elapsed() > ABORT_GRACE {
                     relays.abort_all();
                 }
@@ -213,6 +208,7 @@ impl Migrations {
                     meter.file_bytes + sent_bytes,
                     meter.file_bytes + sent_bytes + progress.remaining_bytes,
                 );
+                // A guest that writes to its memory faster than the network copies it would never finish with a short pause.
                 let wanted = first_pause_ms
                     << progress.passes.saturating_sub(PASSES_AT_FIRST_PAUSE).min(MAX_DOUBLINGS);
                 if wanted > pause_ms && migrator.allow_pause(instance, wanted).is_ok() {

@@ -3,7 +3,7 @@
 //! The source begins a transfer as usual, and ends it before the first file. That proves the connection and both certificates. It
 //! also gives the target the tenant's keys, so the guest can start there even if the source's agent restarts during the shutdown.
 
-use super::channel::{Layout, Offer, Purpose, lost};
+use super::channel::{Layout, Offer, Purpose, connection_error};
 use super::mirror::{Mirror, MirrorTarget};
 use super::receive::check_space;
 use super::{MigrationError, Migrations, Result};
@@ -37,7 +37,9 @@ impl Migrations {
         self.check_keys_of_guest(migration)?;
         let offer = self.offer(migration, &Mirror { disks: Vec::new(), target: MirrorTarget::Volume })?;
         let mut channel = self.open(migration, Purpose::Files, self.cancelled(migration.uid))?;
-        channel.send(&Offer { preflight: Some(" ".repeat(PADDING_BYTES)), ..offer }).map_err(lost)?;
+        channel
+            .send(&Offer { preflight: Some(" ".repeat(PADDING_BYTES)), ..offer })
+            .map_err(connection_error)?;
         // An agent of 0.3.0 responds too, and then logs that the files are missing.
         channel.outcome::<Layout>().map(drop)
     }
@@ -53,7 +55,7 @@ impl Migrations {
             if !shared {
                 files.push((self.context.volumes.file(uid), offered.allocated_bytes));
             } else if executor.disks.volume(uid)?.reload()?.is_none() {
-                return Err(MigrationError::Other(format!("volume {uid} is missing in its storage pool")));
+                return Err(MigrationError::MissingInPool(uid));
             }
         }
         let mut by_file_system: BTreeMap<u64, (PathBuf, u64)> = BTreeMap::new();

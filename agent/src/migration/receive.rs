@@ -22,7 +22,7 @@ impl Migrations {
     /// Returns this host's path of a file of the migration.
     pub(super) fn path_of(&self, migration: &Migration, role: &FileRole) -> Result<PathBuf> {
         let host = &self.context.executor.host;
-        let foreign = || MigrationError::Other(format!("{role:?} is not a file of this migration"));
+        let foreign = || MigrationError::UnexpectedFile(Box::new(role.clone()));
         let instance = || migration.instance().ok_or_else(foreign);
         let copied =
             |uid| migration.volumes().find(|member| *member == (uid, false)).map(|_| uid).ok_or_else(foreign);
@@ -68,9 +68,7 @@ impl Migrations {
     fn accept_offer(&self, migration: &Migration, offer: &Offer) -> Result<Layout> {
         let (executor, ledger) = (&self.context.executor, self.ledger());
         if !offer.volumes.iter().map(|volume| volume.uid).eq(migration.volumes().map(|(uid, _)| uid)) {
-            return Err(MigrationError::Other(
-                "the source offers other volumes than the controllers named".to_owned(),
-            ));
+            return Err(MigrationError::UnexpectedVolumes);
         }
         for volume in &offer.volumes {
             if let Some(key) = volume.key.as_deref().and_then(VolumeKey::from_text) {
@@ -144,18 +142,13 @@ impl Migrations {
     fn attach_base_image(&self, offered: &OfferedVolume, path: &Path) -> Result<()> {
         let executor = &self.context.executor;
         let file = volume::read(path)?.filter(|file| file.base.is_some() == offered.image.is_some());
-        let file = file.ok_or_else(|| {
-            MigrationError::Other(format!("volume {} has an unexpected base image", offered.uid))
-        })?;
+        let file = file.ok_or(MigrationError::UnexpectedBaseImage(offered.uid))?;
         let Some(image) = &offered.image else { return Ok(()) };
         overlay::set_base_image(path, &executor.host.images.file(image))?;
         if self.ledger().volumes.get(&offered.uid).is_some_and(|record| record.volume.pool.is_some()) {
             let key = executor.ledger.keys().of(offered.uid);
             if !file.snapshots.is_empty() || file.encrypted && key.is_none() {
-                return Err(MigrationError::Other(format!(
-                    "volume {} can enter a storage pool only unlocked and without snapshots",
-                    offered.uid
-                )));
+                return Err(MigrationError::CannotEnterPool(offered.uid));
             }
             overlay::flatten(VolumePath { path, key: key.as_ref() })?;
         }
@@ -168,8 +161,7 @@ impl Migrations {
         for offered in &offer.volumes {
             let (path, key) =
                 (executor.host.data.volume_file(offered.uid), executor.ledger.keys().of(offered.uid));
-            let missing =
-                || MigrationError::Other(format!("volume {} is missing on the target", offered.uid));
+            let missing = || MigrationError::MissingOnTarget(offered.uid);
             // The source may have changed a shared volume since the preparation.
             executor.disks.volume(offered.uid)?.reload()?.ok_or_else(missing)?;
             executor.give_ceph_key(offered.uid)?;
@@ -187,11 +179,7 @@ pub(super) fn check_space(directory: &Path, size_bytes: u64) -> Result<()> {
     let disk = usage::of_file_system(directory)?;
     let (needed_mib, free_mib) = (size_bytes >> 20, disk.free_mib.saturating_sub(disk.reserve_mib));
     if needed_mib > free_mib {
-        let why = format!(
-            "not enough disk space in {}: {needed_mib} MiB needed, {free_mib} MiB free",
-            directory.display()
-        );
-        return Err(MigrationError::Other(why));
+        return Err(MigrationError::NoSpace { directory: directory.to_owned(), needed_mib, free_mib });
     }
     Ok(())
 }

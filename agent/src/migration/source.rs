@@ -3,7 +3,9 @@
 //! Invariants: the target hears of a handover only after the ledger holds it and the guest's QEMU here has been killed; an abort is
 //! safe at any point before that record, because nothing else lets the target run.
 
-use super::channel::{Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, lost};
+use super::channel::{
+    Cancelled, Channel, HandOver, Layout, Offer, OfferedVolume, Open, Purpose, connection_error,
+};
 use super::files::{self, FileHead, FileRole, Throttle};
 use super::libvirt_paths::or_missing;
 use super::mirror::{Mirror, MirrorTarget};
@@ -56,11 +58,14 @@ impl ProgressMeter<'_> {
 }
 
 impl Migrations {
+    /// Transfers the members, and ends with either a handover or the decision to abort.
     pub(super) fn send(self: &Arc<Self>, migration: &Migration) -> Result<()> {
+        // An agent that finds this record after a restart knows that the transfer was interrupted, and aborts it.
         self.record_progress(migration.uid, MigrationProgress::Sending, None)?;
         let outcome = self.transfer(migration);
         self.context.libvirt.remove_sockets(migration.uid).ok();
         match outcome {
+            // Only a failure before the handover leads to an abort. After it, the release is repeated until it succeeds.
             Err(error)
                 if self
                     .record(migration.uid)
@@ -76,25 +81,27 @@ impl Migrations {
     fn transfer(self: &Arc<Self>, migration: &Migration) -> Result<()> {
         let domain = migration.instance().map(|uid| self.domain(uid)).transpose()?.flatten();
         let guest = domain.filter(|domain| domain.running);
+        // The target follows the controllers in deciding whether to resume a guest, so their view must still be true.
         if guest.is_some() != migration.live.is_some() {
-            return Err(MigrationError::Other(
-                "the guest has started or stopped since the request".to_owned(),
-            ));
+            return Err(MigrationError::PowerChanged);
         }
+        // The connection comes before the overlays, so that an unreachable target leaves the guest untouched.
         let (mut channel, target) = self.connect(migration, Purpose::Files, self.cancelled(migration.uid))?;
         self.check_target_method(migration, target)?;
         let mirror = Mirror { disks: self.add_overlays(migration, guest.as_ref())?, target };
-        channel.send(&self.offer(migration, &mirror)?).map_err(lost)?;
+        // The target answers the offer with its directories, and with the base images that it lacks.
+        channel.send(&self.offer(migration, &mirror)?).map_err(connection_error)?;
         let layout: Layout = channel.outcome()?;
         let mut meter = ProgressMeter { migrations: self, uid: migration.uid, file_bytes: 0, reported: None };
         let sent = self.send_files(migration, &mut channel, &layout, &mut meter);
         // A target that fails stops reading, and sends its error.
         let serial_log_bytes = match sent {
             Err(MigrationError::Io(error)) => {
-                return Err(channel.outcome::<()>().err().unwrap_or_else(|| lost(error)));
+                return Err(channel.outcome::<()>().err().unwrap_or_else(|| connection_error(error)));
             }
             sent => sent?,
         };
+        // The target confirms that it can open every volume. Until then, giving them away could lose data.
         channel.outcome::<()>()?;
         let handover = HandOverChannel {
             channel: self.open(migration, Purpose::HandOver, self.cancelled(migration.uid))?,
@@ -137,19 +144,16 @@ impl Migrations {
         purpose: Purpose,
         cancelled: Cancelled,
     ) -> Result<(Channel, MirrorTarget)> {
-        let address = migration
-            .peer_address
-            .ok_or_else(|| MigrationError::Other("the target has no address".to_owned()))?;
+        let address = migration.peer_address.ok_or(MigrationError::NoTargetAddress)?;
         let connecting =
             rempart_identity::host_to_host::connect(&self.context.credentials, address, &migration.peer_key);
-        let stream = self.runtime.block_on(connecting).map_err(|error| {
-            MigrationError::Other(format!(
-                "cannot connect to the target at {address}: {error}; allow this port between hosts"
-            ))
-        })?;
+        let stream = self
+            .runtime
+            .block_on(connecting)
+            .map_err(|error| MigrationError::CannotConnect(address, error.into()))?;
         let mut channel = Channel::new(stream, self.runtime.clone(), cancelled);
         let mirror_target = Some(MirrorTarget::Volume);
-        channel.send(&Open { migration: migration.uid, purpose, mirror_target }).map_err(lost)?;
+        channel.send(&Open { migration: migration.uid, purpose, mirror_target }).map_err(connection_error)?;
         let agreed: Option<MirrorTarget> = channel.outcome()?;
         Ok((channel, agreed.unwrap_or_default()))
     }
@@ -162,7 +166,7 @@ impl Migrations {
         for (volume, shared) in migration.volumes() {
             let path = executor.host.data.volume_file(volume);
             let slot = attached.remove(&volume);
-            // An earlier attempt has left one.
+            // An earlier attempt may have left an overlay, whose data must be in the file before that is copied.
             while overlay::exists(&path) {
                 executor.merge_overlay(volume, slot.and(guest).map(|guest| guest.uuid))?;
             }
@@ -173,10 +177,7 @@ impl Migrations {
         }
         let foreign = guest.into_iter().flat_map(|guest| &guest.attached.foreign_disks);
         if let Some(slot) = attached.values().chain(foreign).next() {
-            return Err(MigrationError::Other(format!(
-                "the guest has the unknown disk {}; stop the instance first",
-                crate::vm::definition::target_name(*slot)
-            )));
+            return Err(MigrationError::UnknownDisk(crate::vm::definition::target_name(*slot)));
         }
         if !disks.is_empty() {
             self.check_space_for_overlays()?;
@@ -202,10 +203,7 @@ impl Migrations {
         )?) {
             return Ok(());
         }
-        Err(MigrationError::Other(
-            "the source has too little disk space for the guest's writes; free some, or migrate cold"
-                .to_owned(),
-        ))
+        Err(MigrationError::NoSpaceForOverlays)
     }
 
     pub(super) fn offer(&self, migration: &Migration, mirror: &Mirror) -> Result<Offer> {
@@ -319,8 +317,9 @@ impl Migrations {
     /// Gives the members away for good. A running guest's QEMU must be stopped already.
     pub(super) fn hand_over(&self, migration: &Migration, channel: HandOverChannel) -> Result<()> {
         if (channel.channel.cancelled)() {
-            return Err(MigrationError::Other("the migration was cancelled".to_owned()));
+            return Err(MigrationError::Cancelled);
         }
+        // This record is the point of no return: once it is on disk, the guest never runs here again, even after a crash.
         self.context.executor.ledger.lock().record_migration(
             migration.uid,
             MigrationProgress::HandedOver,
@@ -332,25 +331,27 @@ impl Migrations {
     /// Completes a handover: kills the guest's QEMU, and tells the target unless the controllers already do.
     pub(super) fn release(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
         self.unlink_shared(migration)?;
+        // QEMU is killed before the target hears of the handover, so that the guest never executes on both hosts.
         if let Some(qemu) =
             migration.instance().map(|uid| self.context.libvirt.qemu(uid)).transpose()?.flatten()
         {
             qemu.signal(Signal::KILL)?;
         }
         self.context.executor.ledger.lock().note_activity(migration.uid, MigrationActivity::Killed);
-        let is_known = matches!(migration.order, Some(MigrationOrder::Keep | MigrationOrder::Discard));
-        let told = if is_known { Ok(()) } else { self.tell_target(migration, open) };
-        if is_known || told.is_err() {
+        let controllers_know =
+            matches!(migration.order, Some(MigrationOrder::Keep | MigrationOrder::Discard));
+        let announced = if controllers_know { Ok(()) } else { self.announce_handover(migration, open) };
+        if controllers_know || announced.is_err() {
             self.switch_networks(migration);
         }
-        // Not earlier: the reconciler would compete with the guest's resumption for CPU time.
+        // The reconciler is woken only now, because it would compete with the guest's resumption for CPU time.
         self.context.notify.notify_one();
         // A restored cluster does not list the migration, and waits for this host: it must not depend on the target.
-        told.or_else(|error| migration.order.map_or(Ok(()), |_| Err(error)))?;
+        announced.or_else(|error| migration.order.map_or(Ok(()), |_| Err(error)))?;
         self.record_progress(migration.uid, MigrationProgress::Released, None)
     }
 
-    fn tell_target(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
+    fn announce_handover(&self, migration: &Migration, open: Option<HandOverChannel>) -> Result<()> {
         let deadline = Instant::now() + CONFIRMATION_TIMEOUT;
         let cancelled: Cancelled = Arc::new(move || Instant::now() > deadline);
         let (mut channel, serial_log_bytes) = match open {
@@ -364,11 +365,12 @@ impl Migrations {
             .unwrap_or_default();
         channel
             .send(&HandOver { serial_output: base64::engine::general_purpose::STANDARD.encode(output) })
-            .map_err(lost)?;
+            .map_err(connection_error)?;
+        // The target's firewall needs the tracked connections, or it would drop the replies that the guest expects.
         let networks = self.context.executor.networks.as_ref().zip(migration.live.and(migration.instance()));
         channel
             .send(&networks.map(|(networks, instance)| networks.connections_of(instance)).unwrap_or_default())
-            .map_err(lost)?;
+            .map_err(connection_error)?;
         self.switch_networks(migration);
         channel.outcome()
     }
@@ -385,7 +387,7 @@ impl Migrations {
                     None,
                 );
             }
-            // Reported before the guest resumes, which may need the target's QEMU to release a shared file.
+            // The abort is reported before the guest resumes, which may need the target's QEMU to release a shared file.
             _ => {
                 return self.record_progress(
                     migration.uid,
@@ -396,6 +398,7 @@ impl Migrations {
         };
         let mut power = None;
         if let Some(instance) = migration.live.and(migration.instance()) {
+            // The agent may have crashed after it had stopped QEMU for the handover, and before it could record that.
             self.context.libvirt.qemu(instance)?.map(|qemu| qemu.signal(Signal::CONT)).transpose()?;
             self.context.migrator.complete_cancellation(instance);
             if self.context.migrator.progress(instance)?.is_some() {
@@ -403,6 +406,7 @@ impl Migrations {
                 return Err(MigrationError::Waiting("libvirt to end the migration"));
             }
             self.context.executor.resume_after_commit(instance)?;
+            // If the failed transfer has crashed the guest, the reconciler starts it once more.
             let has_died = |domain: Domain| !domain.running && domain.off_cause == Some(OffCause::Crashed);
             power = self
                 .power_record(migration, PowerStep::Starting)

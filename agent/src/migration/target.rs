@@ -18,6 +18,7 @@ use std::sync::{Arc, PoisonError};
 use uuid::Uuid;
 
 impl Migrations {
+    /// Gets ready to receive the members, and reports the address to send them to, or the obstacle.
     pub(super) fn prepare(self: &Arc<Self>, record: &MigrationRecord) -> Result<()> {
         let migration = &record.migration;
         let prepared = || {
@@ -30,6 +31,7 @@ impl Migrations {
                         .record_progress(migration.uid, MigrationProgress::Refused(why), None)
                         .map(|()| None);
                 }
+                // From this record on, every copy of a member here belongs to the migration, and may be discarded.
                 self.record_progress(migration.uid, MigrationProgress::Accepted, None)?;
             }
             self.prepare_members(migration)?;
@@ -69,9 +71,10 @@ impl Migrations {
 
     fn prepare_members(&self, migration: &Migration) -> Result<()> {
         let (executor, ledger) = (&self.context.executor, self.ledger());
-        let unknown = |object| MigrationError::Other(format!("it has no valid desired state for {object}"));
+
         for (uid, _) in migration.volumes() {
-            let record = ledger.volumes.get(&uid).ok_or_else(|| unknown(Object::Volume(uid)))?;
+            let record =
+                ledger.volumes.get(&uid).ok_or(MigrationError::NoDesiredState(Object::Volume(uid)))?;
             record.volume.pool.as_ref().map(|pool| executor.disks.create_link(uid, pool)).transpose()?;
         }
         let Some(uid) = migration.instance() else { return Ok(()) };
@@ -88,7 +91,9 @@ impl Migrations {
         self.context.libvirt.create_sockets(migration.uid, self.context.migrator.qemu_owner()?)?;
         executor.networks.as_ref().map(|networks| networks.apply_for(uid)).transpose()?;
         // A defined domain also keeps the reconciler from recreating a missing volume.
-        Ok(executor.hypervisor.define(&guest.ok_or_else(|| unknown(Object::Instance(uid)))?)?)
+        Ok(executor
+            .hypervisor
+            .define(&guest.ok_or(MigrationError::NoDesiredState(Object::Instance(uid)))?)?)
     }
 
     /// Returns the members that are in Ceph, with this host's access to each. They must be linked.
@@ -102,7 +107,7 @@ impl Migrations {
         Ok(in_ceph)
     }
 
-    /// Moves the taps of an incoming guest into their networks.
+    /// Attaches the tap devices of an incoming guest to their networks.
     pub(super) fn attach_taps(&self, instance: Uuid) -> Result<()> {
         let Some((networks, domain)) = self.context.executor.networks.as_ref().zip(self.domain(instance)?)
         else {
@@ -137,6 +142,8 @@ impl Migrations {
         // The migration may have turned out cold since the connection was opened.
         let Some(record) = self.record(uid) else { return Ok(()) };
         let migration = &record.migration;
+        // Both the source and the controllers announce a handover. The first announcement is recorded before the guest runs, so
+        // that no later order can discard its data.
         match record.progress {
             MigrationProgress::Pending | MigrationProgress::Accepted => {
                 executor.ledger.lock().record_migration(uid, MigrationProgress::TakingOver, None)?
@@ -146,7 +153,7 @@ impl Migrations {
         }
         let guest = migration.live.and(migration.instance());
         let resumed = guest.map(|instance| {
-            // Before the guest's first packets, which would be treated as new connections.
+            // The firewall must know these connections before the guest's first packets, or it would treat them as new.
             let tracked = connections();
             executor.networks.iter().for_each(|networks| networks.track(&tracked));
             executor.hypervisor.unpause(instance)
@@ -155,6 +162,7 @@ impl Migrations {
         resumed.transpose()?;
         let mut power = None;
         if let Some(instance) = guest {
+            // If QEMU has died since the handover, the guest's memory is lost, and the reconciler boots it from its volumes.
             let is_running = self.domain(instance)?.is_some_and(|domain| domain.running);
             power = self
                 .power_record(migration, if is_running { PowerStep::Settled } else { PowerStep::Starting });

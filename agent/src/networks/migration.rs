@@ -30,7 +30,7 @@ impl Networks {
             .try_for_each(|network| self.apply_desired(network.uid))
     }
 
-    /// Moves those of an incoming guest's taps that it has into their networks. Blocks.
+    /// Attaches the existing tap devices of an incoming guest to their networks. Blocks.
     pub fn attach_incoming(&self, instance: Uuid, taps: &BTreeSet<String>) -> Result<(), NetworkError> {
         for (nic, network) in
             self.nics_of(instance).into_iter().filter(|(nic, _)| taps.contains(&rempart_net::tap(*nic)))

@@ -64,7 +64,7 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
 
 fn planned_move(state: &State, migration: &Object) -> Option<PlannedMove> {
     let detail = migration.migration()?;
-    let blocker = state.transfer_blocker(detail).filter(|_| !detail.is_at_work());
+    let blocker = state.transfer_blocker(detail).filter(|_| !detail.holds_transfer_slot());
     Some(PlannedMove {
         resource: detail.progress.subject.clone(),
         running: is_on(state.by_uid(detail.subject())?),

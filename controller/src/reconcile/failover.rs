@@ -22,17 +22,17 @@ const TICK: Duration = Duration::from_millis(500);
 /// Delay before a resource that no host could take, or a failed request, is tried again.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// One leadership's work on failovers.
-struct Failovers<'a> {
+/// The driver of failovers, which exists for as long as this controller is the leader.
+struct FailoverDriver<'a> {
     node: &'a Node,
     replica: &'a Replica,
     fleet: &'a Fleet,
     liveness: Liveness<'a>,
 }
 
-/// Attends to each silent or fenced host, with one task at a time for each.
+/// Advances the failover of each silent or fenced host. Each has its own task, so that a slow one delays no other.
 pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
-    let failovers = &Failovers { node, replica, fleet, liveness: Liveness::new(replica, fleet) };
+    let failovers = &FailoverDriver { node, replica, fleet, liveness: Liveness::new(replica, fleet) };
     let (mut busy, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -46,15 +46,17 @@ pub(super) async fn run(node: &Node, replica: &Replica, fleet: &Fleet) {
                     detail.fence.is_some() || detail.takes_part_in_fencing() && failovers.liveness.is_silent(host)
                 };
                 for (host, _) in state.hosts().filter(is_due).filter(|(host, _)| busy.insert((*host).to_owned())) {
-                    tasks.push(failovers.attend(host.to_owned()));
+                    tasks.push(failovers.advance_failover(host.to_owned()));
                 }
             }
         }
     }
 }
 
-impl Failovers<'_> {
-    async fn attend(&self, host: String) -> String {
+impl FailoverDriver<'_> {
+    /// Takes the steps that are due for a host, and returns its name. Each step reads the replicated state, so a new leader
+    /// continues where the previous one stopped.
+    async fn advance_failover(&self, host: String) -> String {
         if self.replica.state().fence_of(&host).is_none() {
             self.fence_if_dead(&host).await;
         }
@@ -74,6 +76,7 @@ impl Failovers<'_> {
         if !is_dead(self.node, self.replica, &self.liveness, host).await {
             return;
         }
+        // If the host reconnects before the entry is applied, this index no longer matches, and the fence is refused.
         let changed_index =
             self.replica.state().get(&Urn::global(Kind::Host, host)).map(|object| object.changed_index);
         if let Some(changed_index) = changed_index {
@@ -82,6 +85,7 @@ impl Failovers<'_> {
         }
     }
 
+    /// Has Ceph reject the host's clients. Controllers have no access to Ceph, so one of the other hosts makes the request.
     async fn blocklist(&self, host: &str, fence: &Fence) {
         let is_back = || self.replica.state().hosts().any(|(name, detail)| name == host && detail.reachable);
         for (pool, entry) in fence.blocklists.iter().filter(|(_, entry)| !entry.confirmed && !fence.lifting) {
@@ -100,6 +104,7 @@ impl Failovers<'_> {
                 tracing::warn!(host, peer, error, "failed to add the host to Ceph's blocklist; retrying");
             }
             match outcome {
+                // This entry is the proof that lets the volumes of the storage pool move.
                 Ok(()) => {
                     self.propose(host, FailoverStep::Blocklisted { fence: fence.id, pool: *pool }).await
                 }
@@ -127,12 +132,15 @@ impl Failovers<'_> {
         planning
     }
 
+    /// Lifts the fence of a host that is back and has removed its stale guests.
     async fn lift(&self, host: &str) {
         // A peer may still be adding the host for the previous leader, and would do so after its removal.
         if self.liveness.leading_since.elapsed() >= CEPH_TIMEOUT && self.replica.state().may_lift_fence(host)
         {
             self.propose(host, FailoverStep::Lift).await;
         }
+        // The log must have withdrawn the proof before Ceph admits the host again, or a guest could be restarted beside its old
+        // copy.
         let Some(fence) = self.replica.state().fence_of(host).filter(|fence| fence.lifting).cloned() else {
             return;
         };

@@ -119,7 +119,7 @@ impl Tx {
     fn bind_volume(&mut self, volume: &Arc<Object>, host: &str, instance: &Object) -> Result<(), Refusal> {
         let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
         // A volume that migrates with this instance, or that its guest still holds, does not change hands.
-        if instance.incoming().is_none() && !instance.is_letting_go(&volume.urn) {
+        if instance.incoming().is_none() && !instance.is_detaching(&volume.urn) {
             self.state.check_conflicts(Operation::AttachVolume, volume)?;
         }
         match detail.work.placement() {

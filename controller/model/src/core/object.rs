@@ -239,7 +239,7 @@ impl Object {
     }
 
     /// Returns whether a hot-unplug of `volume` was requested and has not completed.
-    pub(crate) fn is_letting_go(&self, volume: &Urn) -> bool {
+    pub(crate) fn is_detaching(&self, volume: &Urn) -> bool {
         self.detaching_disks().iter().any(|disk| disk.volume == *volume)
     }
 }

@@ -1,13 +1,26 @@
 //! Failover: fencing a failed host, so that its resources can move (`docs/design/0035-failover.md`).
 //!
 //! ```text
-//!   silent ── Fence ──> blocklisting ── Blocklisted ──> fenced ── Evacuate, for each resource
-//!      └───── its BMC or an operator confirms it is off ──┤
-//!                          back, stale guests removed ── Lift ──> lifting ── Lifted ──> in service
+//!   in service
+//!      │ Fence: neither the leader nor its peers reach the host, or an operator fences it
+//!   fencing ──────────────────────────────────────────────────────────────────────────────┐
+//!      │ Blocklisted: Ceph rejects the host. This proof covers the volumes of one pool.   │
+//!      │ PoweredOff, or an operator's confirmation. This proof covers all volumes.        │
+//!   fenced ── Evacuate, once for each covered resource. Local volumes need a recovery.    │
+//!      │ the host reconnects, so no further resource leaves it                            │
+//!   back <────────────────────────────────────────────────────────────────────────────────┘
+//!      │ Lift: the host has removed its stale guests
+//!   lifting
+//!      │ Lifted: Ceph admits the host again
+//!   in service
 //! ```
 //!
-//! Invariants: a resource leaves only a host that is unreachable, and only if a proof covers all its volumes; a blocklist entry is
-//! removed only after it has stopped counting as a proof; a fenced host gets no new resources.
+//! The arrows are the variants of `FailoverStep`. The leader proposes them, and `apply` verifies each against these invariants:
+//!
+//! - A resource leaves only an unreachable host, and only if a proof covers all its volumes. Two guests could otherwise write to
+//!   the same volume.
+//! - A blocklist entry is removed only after it has stopped counting as a proof.
+//! - A fenced host gets no new resources.
 
 pub(crate) mod bmc;
 mod capacity;
@@ -242,9 +255,11 @@ impl State {
     pub fn fence_hold(&self, host: &str, silent: &BTreeSet<String>, now: Timestamp) -> Option<FenceHold> {
         let detail = self.host_detail(host)?;
         let unreachable_since = |detail: &HostDetail| detail.since.filter(|_| !detail.reachable);
+        // A fence can stop guests that are still running, which is worthwhile only if one of them is restarted elsewhere.
         if !self.on_host(host).any(|object| self.restarts_automatically(object, detail)) {
             return Some(FenceHold::NothingToRestart);
         }
+        // A restored control plane does not know where the host's resources have moved since the backup.
         if self.core.restored.as_ref().is_some_and(|restored| {
             unreachable_since(detail).is_some_and(|since| since <= restored.restored_at)
         }) {
@@ -259,6 +274,8 @@ impl State {
             total += 1;
             lost += u32::from(name == host || is_same_outage && other.drain.is_none());
         }
+        // When many hosts fall silent together, a network failure is more likely than their deaths, and fences would make it
+        // worse.
         if lost >= 2 && lost * 2 >= total || lost > 2 && lost * 10 > total {
             return Some(FenceHold::ManyHostsSilent);
         }

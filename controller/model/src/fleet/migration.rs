@@ -1,17 +1,28 @@
 //! Migrations: moving an instance with its volumes, or an unattached volume, to another host.
 //!
 //! ```text
-//!   Preparing ── target ready ──> Queued ── (Stopping) ──> Transferring ── handed over ──> Confirming ── arrived ──┐
-//!       └────────────── failed, cancelled ──────┴──── source aborted ──┘                                           │
-//!                                               └──────────────> CleaningUp <─────────────────────────────────────┘
-//!                                                                    └── discarded ──> Finished
+//!   Preparing ──────────────────────────────────────────────────────────────┐ Before the transfer, the log can end the
+//!      │ the target is ready                                                │ migration: a host fails, a wait times out,
+//!   Queued ─────────────────────────────────────────────────────────────────┤ or a request cancels or supersedes it.
+//!      │ other work has ended; if cold: preflight check, then Stopping ─────┤
+//!   Transferring ── the source aborts ──────────────────────────────────────┤
+//!      │      └──── the source is fenced, so the target decides:            │
+//!      │ handover     ├─ it has discarded its copy, or is fenced too ──┐    │
+//!      ├──────────────┴─ it had taken over already                     │    │
+//!   Confirming ── the target fails over, or is revoked ────────────────┤    │
+//!      │ the target has proven its copy                                │    │
+//!   CleaningUp <───────────────────────────────────────────────────────│────┘
+//!      │ the stale copy is deleted, or its host is fenced or revoked   │
+//!   Finished <─────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Invariants: once a transfer has begun, only the source decides between handover and abort, and the log follows its decision,
-//! unless the source is fenced;
-//! the placement changes only on a handover; a host is told to discard its copy only after the other host's has been proven, by an
-//! arrival or an abort; a guest is shut down only after the source's preflight check has passed, if its agent can run one.
-//! See `docs/design/0033-migration.md`.
+//! Invariants (`docs/design/0033-migration.md`):
+//!
+//! - Once the transfer has begun, only the source decides between handover and abort, and the log follows its decision. The target
+//!   decides instead only after the source has been fenced, because a fenced source can no longer write to the volumes.
+//! - The placement changes only with a handover.
+//! - A host is told to discard its copy only after an arrival or an abort has proven the copy of the other host.
+//! - A guest is shut down only after the source's preflight check has passed, if its agent can run one.
 
 mod apply;
 mod desired;
@@ -21,6 +32,7 @@ mod due;
 pub(crate) mod explain;
 mod gather;
 mod guests;
+pub(crate) mod obstacle;
 mod plan;
 mod rules;
 #[cfg(test)]
@@ -48,6 +60,7 @@ pub use drain_status::drain_status;
 pub(crate) use due::storable;
 pub use due::{DueMigration, due_migrations};
 pub(crate) use gather::{GatherStep, failed_targets, gather_step};
+use obstacle::MoveObstacle;
 pub use plan::choose_target;
 pub(crate) use plan::{MigrationPlan, awaited_change};
 pub(crate) use waits::{GuestOutage, shortened_limit_seconds};
@@ -96,6 +109,7 @@ impl State {
             MigrationPhase::Preparing | MigrationPhase::Queued | MigrationPhase::Stopping => {
                 self.step_before_transfer(migration, detail)
             }
+            // The target has yet to decide. If it fails too, the transfer is abandoned, so that the members can fail over.
             MigrationPhase::Transferring if detail.source_fenced => {
                 let volumes = self.volumes_moving_with(self.by_uid(detail.subject())?);
                 // The target may have written to its own copies, which only a recovery may give up.
@@ -107,6 +121,7 @@ impl State {
                     loses_no_data || evacuation().is_some() || self.fence_of(target)?.recovering;
                 (is_accepted && self.is_fenced_for(target, &volumes)).then_some(MigrationStep::Abandon)
             }
+            // The fenced source may have handed over without reporting it, so only the target knows where the members are.
             MigrationPhase::Transferring if evacuation().is_some() => Some(MigrationStep::LetTargetDecide),
             // A revoked source never reports its decision, which stops mattering once an operator has released the members.
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
@@ -120,7 +135,8 @@ impl State {
             }
             MigrationPhase::Confirming => is_abandoned().then_some(MigrationStep::CleanUp),
             MigrationPhase::CleaningUp => {
-                let is_clean = detail.cleaned_up || is_lost(detail.loser()?);
+                // A lost host cannot delete its copy, which becomes an orphan if that host returns.
+                let is_clean = detail.cleaned_up || is_lost(detail.host_to_clean_up()?);
                 (is_clean && self.guest_outage(detail) != Some(GuestOutage::Starting))
                     .then_some(MigrationStep::Finish)
             }
@@ -130,6 +146,7 @@ impl State {
 
     fn step_before_transfer(&self, migration: &Object, detail: &MigrationDetail) -> Option<MigrationStep> {
         let progress = &detail.progress;
+        // No host can hand over yet, so failing is safe, and it frees the members for a failover or another attempt.
         let is_down = |host: &&String| self.host_detail(host).is_none_or(|host| !host.reachable);
         if let Some(host) = [&progress.source, &progress.target].into_iter().find(is_down) {
             return Some(MigrationStep::Fail(format!("host {host} is unreachable")));
@@ -149,7 +166,7 @@ impl State {
         }
         // The migration may have been queued for hours since its plan was checked.
         Some(match self.check_restart_on(subject, &progress.target) {
-            Err(why) => MigrationStep::Fail(why),
+            Err(why) => MigrationStep::Fail(why.to_string()),
             Ok(()) if detail.preflight.is_none() && self.runs_preflight(&progress.source) => {
                 MigrationStep::RequestPreflight
             }
@@ -158,12 +175,12 @@ impl State {
     }
 
     /// Returns the reason why a guest that is shut down now would not start on `target`, or would soon be stopped there.
-    fn check_restart_on(&self, instance: &Object, target: &str) -> Result<(), String> {
+    fn check_restart_on(&self, instance: &Object, target: &str) -> Result<(), MoveObstacle> {
         match self.host_detail(target) {
             Some(host) if !host.report.hypervisor.available => {
-                Err(format!("libvirt on host {target} is down"))
+                Err(MoveObstacle::TargetLibvirtDown(target.to_owned()))
             }
-            Some(host) if host.drain.is_some() => Err(format!("host {target} is being drained")),
+            Some(host) if host.drain.is_some() => Err(MoveObstacle::TargetDrained(target.to_owned())),
             _ => plan::check_unlocked(self, instance),
         }
     }
@@ -193,7 +210,10 @@ impl State {
             detail.subject() == subject
                 && migration.status.state == Phase::Creating
                 && overdue(self, migration).is_none()
-                && detail.loser().and_then(|host| self.host_detail(host)).is_some_and(|host| host.reachable)
+                && detail
+                    .host_to_clean_up()
+                    .and_then(|host| self.host_detail(host))
+                    .is_some_and(|host| host.reachable)
         })
     }
 

@@ -46,7 +46,7 @@ impl Tx {
         let mut members = Vec::with_capacity(volumes.len());
         let (mut host, mut space) = (None, SpaceRequest::default());
         for volume in &volumes {
-            let (size_gb, detail) = self.check_keepable(Operation::TakeSnapshot, volume)?;
+            let (size_gb, detail) = self.check_snapshot_source(Operation::TakeSnapshot, volume)?;
             host = detail.work.placement().map(|placement| placement.host.clone());
             if self.state.snapshots_of(&volume.urn).count() >= MAX_SNAPSHOTS {
                 let why = format!(
@@ -99,7 +99,7 @@ impl Tx {
 
     /// Checks that a volume can be snapshotted or reverted: it has data and no conflicting operation. Returns its size in GB and its
     /// detail.
-    pub(super) fn check_keepable<'a>(
+    pub(super) fn check_snapshot_source<'a>(
         &self,
         operation: Operation,
         volume: &'a Object,

@@ -134,7 +134,7 @@ impl Activity {
                 .filter_map(move |(snapshot, member)| (member.state == wanted).then_some(&**snapshot))
         };
         match self {
-            Self::Detaching => users().filter(|user| user.is_letting_go(&object.urn)).collect(),
+            Self::Detaching => users().filter(|user| user.is_detaching(&object.urn)).collect(),
             Self::Attaching => users().filter(|user| user.awaits_volume(object.uid)).collect(),
             Self::EnteringPool => {
                 let enters = volume.pool.is_none() && object.incoming().is_some_and(|to| to.pool.is_some());

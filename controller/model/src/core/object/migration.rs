@@ -89,12 +89,12 @@ impl MigrationDetail {
     }
 
     /// Returns the host that is left without the resource; `None` until that is decided.
-    pub(crate) fn loser(&self) -> Option<&str> {
+    pub(crate) fn host_to_clean_up(&self) -> Option<&str> {
         let has_moved = self.progress.outcome? == rempart_api::migration::MigrationOutcome::Succeeded;
         Some(if has_moved { &self.progress.source } else { &self.progress.target })
     }
 
-    pub(crate) fn is_at_work(&self) -> bool {
+    pub(crate) fn holds_transfer_slot(&self) -> bool {
         // A preflight check takes a slot, so that its result is fresh when the guest is shut down.
         matches!(self.progress.phase, MigrationPhase::Stopping | MigrationPhase::Transferring)
             || self.progress.phase == MigrationPhase::Queued && self.preflight.is_some()

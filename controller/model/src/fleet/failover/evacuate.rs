@@ -9,6 +9,7 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::fence::stale_step;
+use super::undo::UndoObstacle;
 use super::{Evacuation, RecoveryUndo, has_local_data};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::object::{Detail, Object, ObservedState};
@@ -21,6 +22,7 @@ use crate::storage::backups::workspace_backups;
 const EPOCH_STEP: u64 = 2;
 
 impl Tx {
+    /// Moves a resource from its fenced host to `target`. Without a target, it completes the deletion of that resource.
     pub(super) fn evacuate(
         &mut self,
         host: &str,
@@ -30,12 +32,14 @@ impl Tx {
     ) -> Result<(), Refusal> {
         let state = self.state.clone();
         let subject = state.get(urn).filter(|subject| subject.is_on_host(host));
+        // The proof is checked again in log order, because the host may have returned since the leader's proposal.
         let evacuation = subject.and_then(|subject| Evacuation::due(&state, subject));
         let evacuation = evacuation.filter(|due| due.is_recovery == recovery).ok_or_else(stale_step)?;
-        evacuation.verify(target).map_err(Refusal::conflict)?;
+        evacuation.verify(target).map_err(|why| Refusal::conflict(why.to_string()))?;
         let subject = evacuation.subject;
         let moves =
             |uid: Uuid| uid == subject.uid || evacuation.volumes.iter().any(|volume| volume.uid == uid);
+        // The failed host can no longer confirm an arrival. Ending that migration keeps the copy on its source, as an orphan.
         for (migration, detail) in state.migrations_of(host) {
             let is_unconfirmed =
                 detail.progress.phase == MigrationPhase::Confirming && detail.progress.target == host;
@@ -60,6 +64,7 @@ impl Tx {
             self.change_object(volume.uid, |tx, volume| tx.rebind(volume, target));
         }
         self.restart_instance(subject, target, outcome);
+        // The move may have brought an instance together with a volume that it was waiting for.
         let awaited =
             if let Detail::Instance(instance) = &subject.detail { instance.awaited_volumes() } else { &[] };
         for uid in awaited.iter().chain([&subject.uid]) {
@@ -77,7 +82,7 @@ impl Tx {
     pub(crate) fn undo_recovery(&mut self, volume: &Object, host: &str, name: Option<&Urn>) -> Outcome {
         let state = self.state.clone();
         let undo = match name.filter(|name| **name != volume.urn) {
-            Some(_) => Err("the file cannot get another name while that volume exists; omit --as".to_owned()),
+            Some(_) => Err(UndoObstacle::Renamed),
             None => RecoveryUndo::plan(&state, volume, host),
         };
         let RecoveryUndo { subject, volumes } = undo.map_err(|why| {
@@ -153,6 +158,7 @@ impl Tx {
         if instance.power_state == PowerState::On {
             (instance.power_state, instance.power_state_since) = (PowerState::Off, Some(self.now));
         }
+        // The guest's detached disks and its last failure belong to the old host.
         instance.leaving.clear();
         let generation = instance.work.observed().generation;
         instance.work.report(ObservedState { generation, ..ObservedState::default() });

@@ -7,6 +7,7 @@ use crate::core::command::FailoverStep;
 use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, Object, RestoredFrom};
 use crate::core::state::State;
+use crate::fleet::migration::obstacle::MoveObstacle;
 use crate::fleet::migration::{MigrationPlan, subjects};
 use crate::storage::backups::workspace_backups;
 
@@ -52,7 +53,7 @@ impl<'a> Evacuation<'a> {
     }
 
     /// Returns the reason why a resource could not leave `host`, also before a fence or a recovery makes that due.
-    pub(crate) fn obstacle(state: &'a State, host: &'a str, subject: &'a Object) -> Option<String> {
+    pub(crate) fn obstacle(state: &'a State, host: &'a str, subject: &'a Object) -> Option<MoveObstacle> {
         let volumes = state.volumes_moving_with(subject);
         match (Evacuation { state, host, subject, volumes, is_recovery: true }).plan() {
             Ok(plan) => plan?.obstacle(),
@@ -61,23 +62,23 @@ impl<'a> Evacuation<'a> {
     }
 
     /// Returns the host that should take the resource, or `None` if only its deletion remains to be completed.
-    pub(crate) fn choose(&self) -> Result<Option<String>, String> {
+    pub(crate) fn choose(&self) -> Result<Option<String>, MoveObstacle> {
         self.plan()?.map(|plan| plan.choose()).transpose()
     }
 
     /// Checks the result of [`Evacuation::choose`].
-    pub(crate) fn verify(&self, target: Option<&str>) -> Result<(), String> {
+    pub(crate) fn verify(&self, target: Option<&str>) -> Result<(), MoveObstacle> {
         match (self.plan()?, target) {
             (None, None) => Ok(()),
             (Some(plan), Some(target)) => plan.check_target(target),
-            _ => Err("the resource has changed meanwhile".to_owned()),
+            _ => Err(MoveObstacle::Changed),
         }
     }
 
-    fn plan(&self) -> Result<Option<MigrationPlan<'a>>, String> {
+    fn plan(&self) -> Result<Option<MigrationPlan<'a>>, MoveObstacle> {
         let (state, subject) = (self.state, self.subject);
         if let Some(awaited) = state.conflicts(Operation::FailOver, subject, Decision::Wait).next() {
-            return Err(format!("migration {} has not finished", awaited.cause.urn.name()));
+            return Err(MoveObstacle::UnfinishedMigration(awaited.cause.urn.name().to_owned()));
         }
         // A volume in a storage pool needs a host to delete it.
         let is_released = subject.is_deleting()
@@ -96,7 +97,7 @@ impl<'a> Evacuation<'a> {
     }
 
     /// Returns the host of the snapshot that one of the volumes is still being copied from: only that host can finish the copy.
-    fn host_of_origin(&self) -> Result<Option<String>, String> {
+    fn host_of_origin(&self) -> Result<Option<String>, MoveObstacle> {
         let origin = |volume: &&Object| match &volume.detail {
             Detail::Volume(copy)
                 if copy.pool.is_some() && copy.may_need_source() && !volume.is_deleting() =>
@@ -111,7 +112,7 @@ impl<'a> Evacuation<'a> {
         };
         match origin.placement().map(|placement| &*placement.host) {
             Some(host) if host == self.host => {
-                Err(format!("it is being copied from volume {}, which has to move first", origin.urn.name()))
+                Err(MoveObstacle::OriginMovesFirst(origin.urn.name().to_owned()))
             }
             host => Ok(host.map(str::to_owned)),
         }

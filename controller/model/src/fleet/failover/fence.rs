@@ -15,6 +15,7 @@ impl Tx {
         match step {
             FailoverStep::Fence(changed_index) => self.begin_fence(host, *changed_index)?,
             FailoverStep::Blocklisted { fence: id, pool } => self.change_host(host, |detail| {
+                // A late confirmation for an earlier fence proves nothing, because its entries may have been removed since.
                 let fence = detail.fence.as_mut().filter(|fence| fence.id == *id);
                 if let Some(entry) = fence.and_then(|fence| fence.blocklists.get_mut(pool)) {
                     (entry.confirmed, detail.fence_obstacle) = (true, None);
@@ -34,6 +35,7 @@ impl Tx {
             FailoverStep::Evacuate { urn, target, recovery } => {
                 self.evacuate(host, urn, target.as_deref(), *recovery)?
             }
+            // From here on, the blocklist no longer counts as a proof, so its entries can be removed safely.
             FailoverStep::Lift if self.state.may_lift_fence(host) => {
                 self.change_fence(host, |fence| fence.lifting = true)
             }
@@ -52,6 +54,7 @@ impl Tx {
     }
 
     fn begin_fence(&mut self, host: &str, changed_index: u64) -> Result<(), Refusal> {
+        // Any change to the host, such as a new session, makes the leader's finding stale.
         let is_unchanged = self.expect(&Urn::global(Kind::Host, host))?.changed_index == changed_index;
         if !is_unchanged || self.state.fence_of(host).is_some() {
             return Err(stale_step());

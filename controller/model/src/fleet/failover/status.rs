@@ -31,7 +31,8 @@ pub(crate) fn failover_status(state: &State, host: &str) -> Option<FailoverStatu
         || state.hosts().filter(|(_, other)| other.was_seen() && !other.reachable).count()
             <= MAX_PLANNED_HOSTS;
     let item = |subject: &Object| {
-        item(state, subject, looks_ahead.then(|| Evacuation::obstacle(state, host, subject)).flatten())
+        let obstacle = looks_ahead.then(|| Evacuation::obstacle(state, host, subject)).flatten();
+        item(state, subject, obstacle.map(|why| why.to_string()))
     };
     Some(FailoverStatus {
         state: match fence {

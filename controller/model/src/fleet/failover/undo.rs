@@ -16,12 +16,43 @@ use crate::core::object::{Detail, InstanceDetail, Object};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
 use crate::fleet::migration::MigrationPlan;
+use crate::fleet::migration::obstacle::MoveObstacle;
 
 /// An instance with its volumes, or an unattached volume, that can return to the host that has its old files.
 pub(crate) struct RecoveryUndo<'a> {
     pub(crate) subject: &'a Object,
     /// The volumes, each with its old file if it has one.
     pub(crate) volumes: Vec<(&'a Object, Option<&'a LastVolume>)>,
+}
+
+/// A reason why a recovery cannot be undone.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UndoObstacle {
+    #[error("instance {0} is being changed; try again afterwards")]
+    InstanceBusy(String),
+    #[error("instance {0} may be running; have its tenant stop it")]
+    MayBeRunning(String),
+    #[error("volume {0} {1}")]
+    Volume(String, VolumeObstacle),
+    #[error("the host cannot take it now ({0})")]
+    Host(MoveObstacle),
+    #[error("the file cannot get another name while that volume exists; omit --as")]
+    Renamed,
+}
+
+/// A reason why one of the volumes cannot return.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum VolumeObstacle {
+    #[error("is being copied; try again afterwards")]
+    BeingCopied,
+    #[error("is being changed; try again afterwards")]
+    BeingChanged,
+    #[error(
+        "of the same instance has no file there; have the tenant detach the instance's data volumes, and attach them again afterwards"
+    )]
+    NoFile,
+    #[error("has a snapshot or an unfinished backup of its present data; have its tenant delete that")]
+    HasSnapshot,
 }
 
 impl State {
@@ -45,7 +76,7 @@ impl State {
 
 impl<'a> RecoveryUndo<'a> {
     /// Plans the return of `volume` to `host`, or returns the obstacle.
-    pub(crate) fn plan(state: &'a State, volume: &'a Object, host: &str) -> Result<Self, String> {
+    pub(crate) fn plan(state: &'a State, volume: &'a Object, host: &str) -> Result<Self, UndoObstacle> {
         let user = state.referrers(&volume.urn).find(|user| user.urn.kind() == Kind::Instance);
         let subject = user.map_or(volume, |user| &**user);
         let source = volume.placement().map_or("", |placement| &placement.host);
@@ -57,28 +88,22 @@ impl<'a> RecoveryUndo<'a> {
                 || state.is_in_unfinished_migration(subject.uid)
                 || state.check_conflicts(Operation::UndoRecovery, subject).is_err();
             if is_changing {
-                return Err(format!(
-                    "instance {} is being changed; try again afterwards",
-                    subject.urn.name()
-                ));
+                return Err(UndoObstacle::InstanceBusy(subject.urn.name().to_owned()));
             }
             // A guest cannot start without one of its volumes, although its tenant may have tried.
             let cannot_start =
                 instance.power_state == PowerState::Off && state.lost_volume_of(subject).is_some();
             if !is_fenced && !cannot_start && !is_stopped(instance) {
-                return Err(format!(
-                    "instance {} may be running; have its tenant stop it",
-                    subject.urn.name()
-                ));
+                return Err(UndoObstacle::MayBeRunning(subject.urn.name().to_owned()));
             }
         }
         let files: Vec<_> = volumes.iter().map(|own| (*own, state.file_left_behind(own, host))).collect();
         for (own, file) in &files {
             check_volume(state, own, file.is_some(), is_fenced)
-                .map_err(|why| format!("volume {} {why}", own.urn.name()))?;
+                .map_err(|why| UndoObstacle::Volume(own.urn.name().to_owned(), why))?;
         }
         let plan = MigrationPlan::for_failover(state, subject, &volumes, source, None);
-        plan.check_return(host).map_err(|why| format!("the host cannot take it now ({why})"))?;
+        plan.check_return(host).map_err(UndoObstacle::Host)?;
         Ok(Self { subject, volumes: files })
     }
 }
@@ -90,22 +115,25 @@ fn is_stopped(instance: &InstanceDetail) -> bool {
         && instance.executed_power_generation == instance.power.generation
 }
 
-fn check_volume(state: &State, volume: &Object, has_file: bool, is_fenced: bool) -> Result<(), &'static str> {
+fn check_volume(
+    state: &State,
+    volume: &Object,
+    has_file: bool,
+    is_fenced: bool,
+) -> Result<(), VolumeObstacle> {
     let Detail::Volume(detail) = &volume.detail else { return Ok(()) };
     let mut snapshots = state.snapshots_of(&volume.urn).map(|(snapshot, _)| snapshot);
     if state.check_conflicts(Operation::UndoRecovery, volume).is_err()
         || state.is_in_unfinished_migration(volume.uid)
     {
-        Err("is being copied; try again afterwards")
+        Err(VolumeObstacle::BeingCopied)
     } else if detail.pool.is_some() {
         let is_busy = !detail.work.is_done() || snapshots.any(|snapshot| state.keeps_host_busy(snapshot));
-        if is_busy && !is_fenced { Err("is being changed; try again afterwards") } else { Ok(()) }
+        if is_busy && !is_fenced { Err(VolumeObstacle::BeingChanged) } else { Ok(()) }
     } else if !has_file {
-        Err(
-            "of the same instance has no file there; have the tenant detach the instance's data volumes, and attach them again afterwards",
-        )
+        Err(VolumeObstacle::NoFile)
     } else if !detail.gone && snapshots.next().is_some() {
-        Err("has a snapshot or an unfinished backup of its present data; have its tenant delete that")
+        Err(VolumeObstacle::HasSnapshot)
     } else {
         Ok(())
     }

@@ -38,6 +38,7 @@ impl Tx {
         let (state, cause) = (self.state.clone(), self.migration_cause);
         let plan = MigrationPlan::new(&state, spec, cause)?;
         let target = host.or(spec.host.as_deref()).unwrap_or_default();
+        // The leader chose the target on an earlier state, and another entry may have used up its capacity since.
         plan.verify(target)?;
         let is_instance = plan.subject.urn.kind() == Kind::Instance;
         let instance = is_instance.then_some((plan.subject, None));
@@ -53,6 +54,7 @@ impl Tx {
                 InventoryKind::Volume
             };
             let shared = pool.as_ref().zip(member.pool()).is_some_and(|(new, old)| new.id == old.id);
+            // With the higher epoch, late reports of the source no longer count after the handover.
             let target_epoch = source_epoch + 1;
             members.push(MigrationMember { uid: member.uid, kind, source_epoch, target_epoch, shared });
             let placement = Placement { host: state.shared_name(target), epoch: target_epoch };
@@ -103,6 +105,7 @@ impl Tx {
         else {
             return;
         };
+        // During the transfer, the source may have handed over already. A rollback would then discard the only current copy.
         if detail.progress.phase != MigrationPhase::Transferring || planted("aborted-without-the-source") {
             self.roll_back(uid, outcome, reason);
         } else if detail.abort.is_none() {
@@ -112,12 +115,14 @@ impl Tx {
         }
     }
 
+    /// Applies a host's event. Hosts repeat their reports, so an event that does not fit the phase or the host is ignored.
     pub(crate) fn migration_report(&mut self, host: &str, MigrationReport { uid, event }: &MigrationReport) {
         use MigrationEvent::{
             Aborted, Arrived, Discarded, HandedOver, PreflightPassed, Ready, Refused, Sending, TakenOver,
         };
         use MigrationPhase::{CleaningUp, Confirming, Preparing, Queued, Stopping, Transferring};
         let Some(detail) = self.migration_detail(*uid) else { return };
+        // A source that was fenced has lost its right to decide, even if it returns.
         let (is_source, is_target) =
             (detail.progress.source == host && !detail.source_fenced, detail.progress.target == host);
         match (event, detail.progress.phase) {
@@ -141,21 +146,26 @@ impl Tx {
             (Sending(sent, total), Transferring) if is_source => self.change_migration(*uid, |detail| {
                 (detail.progress.sent_bytes, detail.progress.total_bytes) = (*sent, *total);
             }),
+            // If the abort was requested, the request's outcome and reason say more than the source's error.
             (Aborted(why), Transferring) if is_source => match &detail.abort {
                 Some(request) => self.roll_back(*uid, request.outcome, &request.reason),
                 None => self.roll_back(*uid, MigrationOutcome::Failed, why),
             },
             (HandedOver, Transferring) if is_source => self.switch_hosts(*uid, &detail),
+            // The source tells the target directly, so the target's report proves the handover and may arrive first.
             (TakenOver | Arrived, Transferring) if is_target => self.switch_hosts(*uid, &detail),
+            // The target never got a handover from the fenced source, and now that its copy is gone, it cannot accept one.
             (Discarded, Transferring) if is_target && detail.source_fenced => {
                 self.abandon_transfer(*uid, &detail)
             }
-            (Discarded, CleaningUp) if detail.loser() == Some(host) => match detail.guest {
+            // If a guest was running, the migration stays open until that runs again, so that it can report a failed start.
+            (Discarded, CleaningUp) if detail.host_to_clean_up() == Some(host) => match detail.guest {
                 Some(_) => self.change_migration(*uid, |detail| detail.cleaned_up = true),
                 None => self.finish_migration(*uid),
             },
             _ => {}
         }
+        // An arrival proves the target's copy, so the source may delete its own. The same report may just have switched the hosts.
         let is_confirming = self.migration_detail(*uid).is_some_and(|now| now.progress.phase == Confirming);
         if *event == Arrived && is_target && is_confirming {
             self.change_migration(*uid, |detail| detail.progress.phase = CleaningUp);
@@ -215,6 +225,7 @@ impl Tx {
                 self.change_migration(uid, |detail| detail.source_fenced = true);
             }
             MigrationStep::Abandon => {
+                // The target may have taken over before it failed, so it must remove that guest before its fence is lifted.
                 if let Some(guest) =
                     detail.members.iter().find(|member| member.kind == InventoryKind::Instance)
                 {

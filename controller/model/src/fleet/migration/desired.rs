@@ -69,7 +69,9 @@ impl State {
                 }
                 (MigrationPhase::Confirming, true) => MigrationOrder::Keep,
                 (MigrationPhase::Confirming, false) => MigrationOrder::TakeOver,
-                (MigrationPhase::CleaningUp, _) if detail.loser() == Some(host) => MigrationOrder::Discard,
+                (MigrationPhase::CleaningUp, _) if detail.host_to_clean_up() == Some(host) => {
+                    MigrationOrder::Discard
+                }
                 // The members were deleted before the target had heard of the handover.
                 (MigrationPhase::CleaningUp, false)
                     if progress.outcome == Some(MigrationOutcome::Succeeded) =>

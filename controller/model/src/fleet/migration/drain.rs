@@ -8,6 +8,7 @@ use rempart_api::migration::{
 };
 use rempart_api::{Kind, Phase, Timestamp};
 
+use super::obstacle::MoveObstacle;
 use super::waits::STALL_LIMIT_SECONDS;
 use super::{MigrationPlan, awaited_change};
 use crate::core::object::instance::is_on;
@@ -94,11 +95,11 @@ pub(crate) fn next_action<'a>(state: &'a State, drain: &DrainDetail, subject: &O
     let failed: Vec<_> = failed.map(|(migration, detail)| (migration.urn.name(), detail)).collect();
     let can_stop = is_reachable && matches!(&subject.detail, Detail::Instance(instance) if instance.power.on);
     let action = next_attempt(state, subject, &failed, None).or_else(|why| match drain.fallback {
-        DrainFallback::Cold if can_stop => next_attempt(state, subject, &failed, Some(why)),
-        DrainFallback::Shutdown if can_stop => Ok(DrainAction::ShutDown(why)),
+        DrainFallback::Cold if can_stop => next_attempt(state, subject, &failed, Some(why.to_string())),
+        DrainFallback::Shutdown if can_stop => Ok(DrainAction::ShutDown(why.to_string())),
         _ => Err(why),
     });
-    action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why))
+    action.unwrap_or_else(|why| DrainAction::None(DrainItemState::Blocked, why.to_string()))
 }
 
 /// Plans a migration after the `failed` ones, which are listed by name, newest first. With a `fallback_reason`, it is cold.
@@ -107,21 +108,18 @@ fn next_attempt(
     subject: &Object,
     failed: &[(&str, &MigrationDetail)],
     fallback_reason: Option<String>,
-) -> Result<DrainAction<'static>, String> {
+) -> Result<DrainAction<'static>, MoveObstacle> {
     let cold = fallback_reason.is_some();
     let reason = |detail: &MigrationDetail| detail.progress.failure.clone().unwrap_or_default();
     let alike: Vec<_> =
         failed.iter().filter(|(_, detail)| detail.progress.live == (is_on(subject) && !cold)).collect();
     if let Some((name, last)) = alike.first().filter(|_| alike.len() >= MAX_ATTEMPTS) {
-        return Err(format!("{MAX_ATTEMPTS} migrations failed ({name}: {})", reason(last)));
+        return Err(MoveObstacle::TooManyFailures(MAX_ATTEMPTS, (*name).to_owned(), reason(last)));
     }
     if let Some((name, attempt)) =
         failed.iter().find(|(_, detail)| cold && detail.guest >= Some(GuestImpact::ShutDown))
     {
-        return Err(format!(
-            "a cold migration failed, and a drain restarts a guest only once ({name}: {})",
-            reason(attempt)
-        ));
+        return Err(MoveObstacle::ColdAttemptFailed((*name).to_owned(), reason(attempt)));
     }
     let spec = MigrationSpec { resource: subject.urn.to_string(), cold, ..MigrationSpec::default() };
     let plan = MigrationPlan::of(state, subject, &spec, MigrationCause::Drain)?;
@@ -133,10 +131,7 @@ fn next_attempt(
             detail.progress.target == target && detail.progress.total_bytes == 0
         };
         if has_customer_key(state, subject) || failed.iter().any(has_sent_nothing) {
-            return Err(format!(
-                "the agent on its host {} is too old to prove that a cold migration would work; upgrade it first",
-                plan.source
-            ));
+            return Err(MoveObstacle::NoPreflight(plan.source.to_owned()));
         }
     }
     Ok(DrainAction::Migrate { spec, target, fallback_reason })

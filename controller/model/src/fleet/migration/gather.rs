@@ -10,6 +10,7 @@ use rempart_api::migration::{MigrationCause, MigrationOutcome, MigrationSpec};
 use rempart_api::{Kind, Phase};
 
 use super::MigrationPlan;
+use super::obstacle::MoveObstacle;
 use super::plan::check_source;
 use crate::core::capacity::HostOffer;
 use crate::core::object::Object;
@@ -27,7 +28,7 @@ pub(crate) enum GatherStep<'a> {
     /// This volume is in another zone than the instance, and volumes never change zones.
     OtherZone { volume: &'a Object, zone: &'a str },
     /// This volume cannot move now. The reason may name hosts.
-    Blocked { volume: &'a Object, why: String },
+    Blocked { volume: &'a Object, why: MoveObstacle },
     /// No host would have room for the instance and these volumes.
     NoCapacity { demand: PlacementDemand, volumes: Vec<&'a Object> },
 }
@@ -92,7 +93,11 @@ fn choose_move<'a>(
     obstacle
 }
 
-fn step_of_volume<'a>(state: &'a State, volume: &'a Object, host: &str) -> Result<GatherStep<'a>, String> {
+fn step_of_volume<'a>(
+    state: &'a State,
+    volume: &'a Object,
+    host: &str,
+) -> Result<GatherStep<'a>, MoveObstacle> {
     let Err(why) = MigrationPlan::of(state, volume, &request(volume, host), MigrationCause::Attachment)
         .and_then(|plan| plan.choose())
     else {

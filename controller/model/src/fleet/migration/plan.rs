@@ -1,16 +1,16 @@
 //! Decides whether a resource can move, and where to. The leader chooses the target, and `apply` verifies it.
-//!
-//! The reasons name hosts, so they are for operators only.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 use rempart_api::fleet::VolumePool;
 use rempart_api::migration::{LOCAL_DISK, MigrationCause, MigrationSpec};
 use rempart_api::{ErrorCode, Kind, Phase, Urn};
 use uuid::Uuid;
 
-use crate::core::capacity::requirements::{Connectivity, PlacementRule};
+use super::obstacle::{MemberCondition, MoveObstacle};
+use crate::core::capacity::requirements::Connectivity;
 use crate::core::conflicts::{Activity, Conflict, Decision, Operation};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, HostDetail, Object};
@@ -18,9 +18,6 @@ use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::state::State;
 use crate::fleet::placement;
 use crate::storage::volumes::space::SpaceRequest;
-
-const STALE_COPY: &str =
-    "may have a stale copy of a volume; adopt or quarantine it with rempart fleet orphans";
 
 /// A report with this many orphans may omit others.
 const MAX_LEFTOVERS: usize = 100;
@@ -47,7 +44,7 @@ pub(crate) struct MigrationPlan<'a> {
 /// The reason why the resource cannot move, or why each host cannot take it.
 pub fn choose_target(state: &State, spec: &MigrationSpec) -> Result<String, Refusal> {
     let plan = MigrationPlan::new(state, spec, MigrationCause::Operator)?;
-    plan.choose().map_err(|why| cannot_move(plan.subject, &why))
+    plan.choose().map_err(|why| cannot_move(plan.subject, why))
 }
 
 /// Returns the request for the next migration that an instance waits for.
@@ -61,7 +58,7 @@ pub(crate) fn awaited_change(instance: &Object) -> Option<(MigrationSpec, Migrat
     Some((MigrationSpec { resource: uid.to_string(), ..MigrationSpec::default() }, cause))
 }
 
-fn cannot_move(subject: &Object, why: &str) -> Refusal {
+fn cannot_move(subject: &Object, why: impl Display) -> Refusal {
     Refusal::conflict(format!("{} cannot be migrated: {why}", subject.urn))
         .with_code(ErrorCode::CannotMigrate, [subject.urn.clone()])
 }
@@ -79,7 +76,7 @@ impl<'a> MigrationPlan<'a> {
             let why = "names no instance or volume; list them with: rempart fleet instances";
             return Err(Refusal::invalid(vec![FieldError::new("/spec/resource", why)]));
         };
-        Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, &why))
+        Self::of(state, named, spec, cause).map_err(|why| cannot_move(named, why))
     }
 
     /// Plans the move of `named`, or returns the reason why it cannot leave its host.
@@ -88,8 +85,8 @@ impl<'a> MigrationPlan<'a> {
         named: &'a Object,
         spec: &MigrationSpec,
         cause: MigrationCause,
-    ) -> Result<Self, String> {
-        let source = &*named.placement().ok_or("it is not on any host yet")?.host;
+    ) -> Result<Self, MoveObstacle> {
+        let source = &*named.placement().ok_or(MoveObstacle::Unplaced)?.host;
         let user = state.referrers(&named.urn).find(|user| user.urn.kind() == Kind::Instance);
         let user = user.and_then(|user| Some((&**user, &*user.placement()?.host)));
         let (subject, required_host) = match user {
@@ -118,14 +115,14 @@ impl<'a> MigrationPlan<'a> {
         if let Some(conflict) =
             state.conflicts(operation_for(subject, live), subject, Decision::Refuse).next()
         {
-            return Err(describe_conflict(state, conflict));
+            return Err(obstacle_from(state, conflict));
         }
         let pool_of = |volume: &'a Object| {
             let requested =
                 spec.pool.as_deref().filter(|_| named.uid == subject.uid || named.uid == volume.uid);
             Ok((volume, target_pool(state, volume, requested)?))
         };
-        let volumes = volumes.into_iter().map(pool_of).collect::<Result<_, String>>()?;
+        let volumes = volumes.into_iter().map(pool_of).collect::<Result<_, MoveObstacle>>()?;
         Ok(MigrationPlan { state, subject, volumes, source, live, required_host, cause: Some(cause) })
     }
 
@@ -142,24 +139,24 @@ impl<'a> MigrationPlan<'a> {
     }
 
     /// Returns the suitable host with the most free memory, or the reasons of all hosts.
-    pub(crate) fn choose(&self) -> Result<String, String> {
+    pub(crate) fn choose(&self) -> Result<String, MoveObstacle> {
         self.choose_avoiding(&[])
     }
 
     /// Like [`Self::choose`], but prefers the hosts that occur least often among the targets of failed attempts.
-    pub(super) fn choose_avoiding(&self, failed: &[&str]) -> Result<String, String> {
+    pub(super) fn choose_avoiding(&self, failed: &[&str]) -> Result<String, MoveObstacle> {
         if let Some(host) = &self.required_host {
             return self
                 .check_target(host)
                 .map(|()| host.clone())
-                .map_err(|why| format!("host {host}: {why}"));
+                .map_err(|why| MoveObstacle::RequiredHost(host.clone(), Box::new(why)));
         }
         let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
         let mut best: Option<((Reverse<usize>, u64), &str)> = None;
         for host in self.state.of_kind(Kind::Host).filter(|host| host.urn.name() != self.source) {
             let name = host.urn.name();
             match self.check_target(name) {
-                Err(why) => refusals.entry(why).or_default().push(name.to_owned()),
+                Err(why) => refusals.entry(why.to_string()).or_default().push(name.to_owned()),
                 Ok(()) => {
                     let failures = failed.iter().filter(|target| **target == name).count();
                     let rank = (Reverse(failures), placement::free_memory_mib(self.state, host));
@@ -171,8 +168,8 @@ impl<'a> MigrationPlan<'a> {
             let reasons =
                 refusals.into_iter().map(|(why, hosts)| format!("{}: {why}", list_names(hosts.into_iter())));
             match reasons.collect::<Vec<_>>().join("; ") {
-                none if none.is_empty() => "there is no other host".to_owned(),
-                reasons => format!("no host can take it ({reasons})"),
+                none if none.is_empty() => MoveObstacle::NoOtherHost,
+                reasons => MoveObstacle::NoSuitableHost(reasons),
             }
         })
     }
@@ -182,24 +179,26 @@ impl<'a> MigrationPlan<'a> {
         if self.required_host.as_deref().is_some_and(|required| required != host) {
             return Err(cannot_move(self.subject, "it has changed meanwhile; try again"));
         }
-        self.check_target(host).map_err(|why| cannot_move(self.subject, &format!("host {host}: {why}")))
+        self.check_target(host).map_err(|why| {
+            cannot_move(self.subject, MoveObstacle::RequiredHost(host.to_owned(), Box::new(why)))
+        })
     }
 
     /// Returns the reason why `host` cannot take the resource.
-    pub(crate) fn check_target(&self, host: &str) -> Result<(), String> {
+    pub(crate) fn check_target(&self, host: &str) -> Result<(), MoveObstacle> {
         if self.volumes.iter().any(|(volume, _)| self.state.file_left_behind(volume, host).is_some()) {
-            return Err(STALE_COPY.to_owned());
+            return Err(MoveObstacle::StaleCopy);
         }
         self.check_host(host, |target| self.check_failover_target(target))
     }
 
     /// Does the same for a resource that is to use the files that it left on `host`.
-    pub(crate) fn check_return(&self, host: &str) -> Result<(), String> {
+    pub(crate) fn check_return(&self, host: &str) -> Result<(), MoveObstacle> {
         self.check_host(host, |_| Ok(()))
     }
 
     /// Returns the reason why no host can take the resource. Unlike [`Self::choose`], it stops at the first host that can.
-    pub(crate) fn obstacle(&self) -> Option<String> {
+    pub(crate) fn obstacle(&self) -> Option<MoveObstacle> {
         let has_target = self.required_host.is_none()
             && self.state.hosts().any(|(host, _)| self.check_target(host).is_ok());
         if has_target { None } else { self.choose().err() }
@@ -208,45 +207,46 @@ impl<'a> MigrationPlan<'a> {
     fn check_host(
         &self,
         host: &str,
-        check_failover: impl Fn(&HostDetail) -> Result<(), String>,
-    ) -> Result<(), String> {
+        check_failover: impl Fn(&HostDetail) -> Result<(), MoveObstacle>,
+    ) -> Result<(), MoveObstacle> {
         let state = self.state;
         let (source, target) =
-            state.host_detail(self.source).zip(state.host_detail(host)).ok_or("no such host")?;
+            state.host_detail(self.source).zip(state.host_detail(host)).ok_or(MoveObstacle::UnknownHost)?;
         if host == self.source {
-            return Err("the resource is already there; choose another host".to_owned());
+            return Err(MoveObstacle::SameHost);
         }
         let mut space = SpaceRequest::default();
         for (volume, pool) in &self.volumes {
             space.add_moved(volume, pool.as_ref());
         }
         let is_attachment = self.cause == Some(MigrationCause::Attachment);
-        placement::takes_migration(state, self.subject, space, host, is_attachment).map_err(describe)?;
+        placement::takes_migration(state, self.subject, space, host, is_attachment)
+            .map_err(MoveObstacle::Placement)?;
         match target.report.migration {
             _ if self.cause.is_none() => check_failover(target)?,
-            None => return Err("its agent is too old for migrations".to_owned()),
-            Some(support) if !support.receives => return Err("its agent has no migration-address".to_owned()),
+            None => return Err(MoveObstacle::AgentTooOldForMigrations),
+            Some(support) if !support.receives => return Err(MoveObstacle::NoMigrationAddress),
             Some(_) => {}
         }
         let is_member =
             |uid: Uuid| uid == self.subject.uid || self.volumes.iter().any(|(volume, _)| volume.uid == uid);
         let mut earlier = state.migrations_of(host).chain(state.migrations_of(self.source));
-        let is_in_the_way = |detail: &crate::core::object::MigrationDetail| {
+        let blocks_the_move = |detail: &crate::core::object::MigrationDetail| {
             // Until the resource is proven on its new host, the copy that it left behind must stay usable.
             let is_unproven = detail.progress.phase == rempart_api::migration::MigrationPhase::Confirming;
             let ends_with_failover =
                 is_unproven && self.cause.is_none() && detail.progress.target == self.source;
             !ends_with_failover
-                && (is_unproven || detail.loser() == Some(host))
+                && (is_unproven || detail.host_to_clean_up() == Some(host))
                 && detail.members.iter().any(|member| is_member(member.uid))
         };
-        if let Some((migration, _)) = earlier.find(|(_, detail)| is_in_the_way(detail)) {
-            return Err(format!("migration {} has not finished", migration.urn.name()));
+        if let Some((migration, _)) = earlier.find(|(_, detail)| blocks_the_move(detail)) {
+            return Err(MoveObstacle::UnfinishedMigration(migration.urn.name().to_owned()));
         }
         self.check_guest(host, source, target)
     }
 
-    fn check_failover_target(&self, target: &HostDetail) -> Result<(), String> {
+    fn check_failover_target(&self, target: &HostDetail) -> Result<(), MoveObstacle> {
         let leftovers = &target.report.leftovers;
         for (volume, pool) in &self.volumes {
             // The host would take the old file for the restored volume.
@@ -255,66 +255,64 @@ impl<'a> MigrationPlan<'a> {
                     || leftovers.iter().any(|left| left.uid == volume.uid && !self.state.is_set_aside(left))
             };
             if pool.is_none() && may_have_copy() {
-                return Err(STALE_COPY.to_owned());
+                return Err(MoveObstacle::StaleCopy);
             }
             if !target.takes_part_in_fencing()
                 && (pool.is_some() || self.state.newest_backup(volume).is_some())
             {
-                return Err("its agent is too old for failovers".to_owned());
+                return Err(MoveObstacle::AgentTooOldForFailovers);
             }
         }
         Ok(())
     }
 
     /// Checks that the guest would notice no difference on the target.
-    fn check_guest(&self, host: &str, source: &HostDetail, target: &HostDetail) -> Result<(), String> {
+    fn check_guest(&self, host: &str, source: &HostDetail, target: &HostDetail) -> Result<(), MoveObstacle> {
         let Detail::Instance(instance) = &self.subject.detail else { return Ok(()) };
         let Some(hardware) = &instance.hardware else { return Ok(()) };
         if source.report.virtualization.acceleration != target.report.virtualization.acceleration {
-            return Err("one host uses KVM and the other emulates guests".to_owned());
+            return Err(MoveObstacle::OtherAcceleration);
         }
         if let Some(missing) = self.state.missing_hardware(host, hardware) {
-            return Err(format!("no support for {missing}"));
+            return Err(MoveObstacle::MissingHardware(missing));
         }
         // A guest's kernel chooses instructions and registers by vendor when it boots, and would crash after the handover.
         if let (Some(from), Some(to)) = (&source.traits.cpu_vendor, &target.traits.cpu_vendor)
             && self.live
             && from != to
         {
-            return Err(format!("its CPU vendor is {to} instead of {from}, so the guest can only move cold"));
+            return Err(MoveObstacle::OtherCpuVendor(to.clone(), from.clone()));
         }
         let needed = Connectivity::required(self.state, self.subject).min(Connectivity::of_host(source));
         if Connectivity::of_host(target) < needed {
             let network =
                 if needed >= Connectivity::Outbound { "the external network" } else { "tenant networks" };
-            return Err(format!("no access to {network}"));
+            return Err(MoveObstacle::NoAccess(network));
         }
         let is_ipv4 =
             |host: &HostDetail| host.report.network.as_ref().map(|network| network.tunnel_address.is_ipv4());
         if needed != Connectivity::Isolated && is_ipv4(source) != is_ipv4(target) {
-            return Err("its tunnels use another IP version".to_owned());
+            return Err(MoveObstacle::OtherIpVersion);
         }
         Ok(())
     }
 }
 
-pub(super) fn check_source(state: &State, host: &str) -> Result<(), String> {
+pub(super) fn check_source(state: &State, host: &str) -> Result<(), MoveObstacle> {
     match state.host_detail(host) {
-        Some(detail) if !detail.reachable => Err(format!("its host {host} is unreachable")),
+        Some(detail) if !detail.reachable => Err(MoveObstacle::SourceUnreachable(host.to_owned())),
         Some(detail) if !detail.report.hypervisor.available => {
-            Err(format!("libvirt on its host {host} is down"))
+            Err(MoveObstacle::SourceLibvirtDown(host.to_owned()))
         }
         Some(detail) if detail.report.migration.is_some() => Ok(()),
-        _ => Err(format!("the agent on its host {host} is too old for migrations; upgrade it first")),
+        _ => Err(MoveObstacle::SourceAgentTooOld(host.to_owned())),
     }
 }
 
 /// Refuses a move that needs a key which the source no longer has. A guest could neither continue nor start on the target.
-pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), String> {
+pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), MoveObstacle> {
     match state.locked_volume(subject) {
-        Some(volume) => {
-            Err(format!("volume {} is locked; have its tenant supply the key", volume.urn.name()))
-        }
+        Some(volume) => Err(MoveObstacle::Locked(volume.urn.name().to_owned())),
         None => Ok(()),
     }
 }
@@ -327,38 +325,38 @@ fn operation_for(member: &Object, live: bool) -> Operation {
     }
 }
 
-fn describe_conflict(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -> String {
-    let (noun, name) = (busy.urn.kind().noun(), busy.urn.name());
+fn obstacle_from(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -> MoveObstacle {
+    let member = |condition| MoveObstacle::Member(busy.urn.clone(), condition);
     match activity {
-        _ if activity.is_migration() => format!("{noun} {name} is already being migrated"),
-        Activity::Attaching => format!("{noun} {name} waits for a volume from another host"),
-        Activity::ImageAwaitingStop => format!("an image of {} waits for the guest to stop", busy.urn),
+        _ if activity.is_migration() => member(MemberCondition::Migrating),
+        Activity::Attaching => member(MemberCondition::AwaitsVolume),
+        Activity::ImageAwaitingStop => MoveObstacle::ImageAwaitsStop(busy.urn.clone()),
         Activity::DetachingOverdue => {
             let volume = state.held_volume(busy).unwrap_or_default();
-            format!("its guest does not release the detached volume {volume}, so it can only move cold")
+            MoveObstacle::VolumeNotReleased(volume.to_owned())
         }
-        _ => format!("{noun} {name} is being resized or rebuilt"),
+        _ => member(MemberCondition::ChangingOffline),
     }
 }
 
-fn check_member(state: &State, member: &Object, live: bool) -> Result<(), String> {
+fn check_member(state: &State, member: &Object, live: bool) -> Result<(), MoveObstacle> {
     let Some(work) = member.work() else { return Ok(()) };
     let conflicts = state.conflicts(operation_for(member, live), member, Decision::Refuse);
     // Of several activities, the recorded refusals of migrations name the last.
     let conflict = conflicts.filter(|conflict| conflict.busy.uid == member.uid).last();
     let condition = match (conflict, work.observed().obstacle()) {
-        _ if member.is_deleting() => "is being deleted".to_owned(),
+        _ if member.is_deleting() => MemberCondition::Deleting,
         (Some(conflict), _) if conflict.activity.is_migration() => {
-            return Err(describe_conflict(state, conflict));
+            return Err(obstacle_from(state, conflict));
         }
-        (_, Some(failure)) if failure.awaits_key() => "is locked; have its tenant supply the key".to_owned(),
-        (_, Some(failure)) => format!("has a problem on its host ({})", failure.reason),
-        _ if member.status.state == Phase::Error => "is in state error".to_owned(),
-        _ if !work.is_provisioned() => "is being created".to_owned(),
-        (Some(conflict), None) => return Err(describe_conflict(state, conflict)),
+        (_, Some(failure)) if failure.awaits_key() => MemberCondition::Locked,
+        (_, Some(failure)) => MemberCondition::Failing(failure.reason.clone()),
+        _ if member.status.state == Phase::Error => MemberCondition::Failed,
+        _ if !work.is_provisioned() => MemberCondition::Creating,
+        (Some(conflict), None) => return Err(obstacle_from(state, conflict)),
         (None, None) => return Ok(()),
     };
-    Err(format!("{} {} {condition}", member.urn.kind().noun(), member.urn.name()))
+    Err(MoveObstacle::Member(member.urn.clone(), condition))
 }
 
 /// Returns a volume's storage pool on the target.
@@ -366,14 +364,11 @@ fn target_pool(
     state: &State,
     volume: &Object,
     requested: Option<&str>,
-) -> Result<Option<VolumePool>, String> {
+) -> Result<Option<VolumePool>, MoveObstacle> {
     let current = volume.pool();
     let from = current.map_or(LOCAL_DISK, |pool| &pool.name);
     if requested.is_some_and(|to| to != from && (state.is_ceph_pool(from) || state.is_ceph_pool(to))) {
-        return Err(format!(
-            "volume {} cannot move into or out of Ceph; have its tenant copy a snapshot or restore a backup to a volume of another SKU",
-            volume.urn.name()
-        ));
+        return Err(MoveObstacle::CephBoundary(volume.urn.name().to_owned()));
     }
     match requested {
         Some(LOCAL_DISK) => Ok(None),
@@ -381,10 +376,7 @@ fn target_pool(
             let has_image = matches!(&volume.detail, Detail::Volume(detail) if detail.content.is_some());
             // A pooled file has no backing image, and QEMU cannot merge one into existing snapshots.
             if current.is_none() && has_image && state.snapshots_of(&volume.urn).next().is_some() {
-                return Err(format!(
-                    "the snapshots of volume {} depend on its image, so it cannot move into a storage pool; have them deleted first",
-                    volume.urn.name()
-                ));
+                return Err(MoveObstacle::SnapshotsNeedImage(volume.urn.name().to_owned()));
             }
             if current.is_none() && has_image {
                 check_unlocked(state, volume)?;
@@ -392,18 +384,5 @@ fn target_pool(
             Ok(Some(VolumePool { name: name.to_owned(), id: None, made: true }))
         }
         _ => Ok(current.cloned()),
-    }
-}
-
-fn describe(rule: PlacementRule) -> String {
-    let description = match rule {
-        PlacementRule::Pool => "without the storage pool",
-        PlacementRule::Revoked => "revoked",
-        rule => rule.tenant_description(),
-    };
-    match description.split_once(' ') {
-        Some(("with", rest)) => format!("has {rest}"),
-        Some(("without", rest)) => format!("lacks {rest}"),
-        _ => format!("is {description}"),
     }
 }

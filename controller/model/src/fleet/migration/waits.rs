@@ -55,8 +55,9 @@ impl TransferBlocker<'_> {
     fn is_stalled(self, state: &State) -> bool {
         match self {
             Self::BusyHost(host) => {
-                let mut at_work = state.migrations_of(host).filter(|(_, other)| other.is_at_work());
-                at_work.all(|(other, _)| overdue(state, other).is_some())
+                let mut transfers =
+                    state.migrations_of(host).filter(|(_, other)| other.holds_transfer_slot());
+                transfers.all(|(other, _)| overdue(state, other).is_some())
             }
             Self::Work(object) => {
                 let step = current_step(state, object).map(|current| current.step);
@@ -103,12 +104,14 @@ impl State {
     /// Returns the work that a prepared migration waits for; `None` if its transfer can begin.
     pub(crate) fn transfer_blocker<'a>(&'a self, detail: &'a MigrationDetail) -> Option<TransferBlocker<'a>> {
         let is_full = |host: &&String| {
-            let at_work = self.migrations_of(host).filter(|(_, other)| other.is_at_work()).count();
-            self.migration_support(host).is_none_or(|support| at_work >= support.max_parallel as usize)
+            let transfers = self.migrations_of(host).filter(|(_, other)| other.holds_transfer_slot()).count();
+            self.migration_support(host).is_none_or(|support| transfers >= support.max_parallel as usize)
         };
         let progress = &detail.progress;
-        if let Some(host) =
-            [&progress.source, &progress.target].into_iter().find(is_full).filter(|_| !detail.is_at_work())
+        if let Some(host) = [&progress.source, &progress.target]
+            .into_iter()
+            .find(is_full)
+            .filter(|_| !detail.holds_transfer_slot())
         {
             return Some(TransferBlocker::BusyHost(host));
         }

@@ -36,7 +36,7 @@ impl Tx {
     pub(crate) fn admit_new_backup(&mut self, object: &mut Object, spec: &BackupSpec) -> Result<(), Refusal> {
         let (mut members, mut disks) = (Vec::new(), Vec::new());
         for volume in self.source_volumes(&object.urn, &spec.snapshot()) {
-            let (size_gb, volume_detail) = self.check_keepable(Operation::TakeSnapshot, &volume)?;
+            let (size_gb, volume_detail) = self.check_snapshot_source(Operation::TakeSnapshot, &volume)?;
             let Spec::BlockStorage(volume_spec) = &volume.spec else { continue };
             let (urn, uid) = (&volume.urn, volume.uid);
             members.push(SnapshotVolume { volume: urn.clone(), uid, size_gb, state: SnapshotState::Asked });

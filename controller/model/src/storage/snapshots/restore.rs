@@ -132,7 +132,7 @@ impl Tx {
         }
         for member in &detail.volumes {
             let volume = self.expect(&member.volume)?;
-            self.check_keepable(Operation::RestoreSnapshot, &volume)?;
+            self.check_snapshot_source(Operation::RestoreSnapshot, &volume)?;
             if let Some(user) = self.state.referrers(&member.volume).find(|user| is_on(user)) {
                 return Err(Refusal::restore_under_guest(&member.volume, &user.urn));
             }

@@ -29,7 +29,7 @@ pub(crate) fn explain_volume(
         return Some(migrating);
     }
     if !object.is_deleting() {
-        if let Some(user) = state.referrers(&object.urn).find(|user| user.is_letting_go(&object.urn)) {
+        if let Some(user) = state.referrers(&object.urn).find(|user| user.is_detaching(&object.urn)) {
             let message = format!("{} The instance is {}.", waiting_for_guest_message("it"), user.urn);
             return Some(Explanation::new("WaitsForGuest", message.clone(), message));
         }
