@@ -14,8 +14,8 @@ const MODEL: &str = "controller/model/src/";
 /// Each folder may use those before it. Any other module belongs to the top layer, which may use all of them.
 const LAYERS: &[&str] = &["core", "iam", "network", "storage", "compute", "fleet", "cluster"];
 
-/// Methods of the model that have a namesake in the standard library.
-const STANDARD_METHODS: &[&str] = &["skip"];
+/// Methods of the model that have a namesake in `api` or in the standard library.
+const NAMESAKES: &[&str] = &["members", "skip"];
 
 fn layer_of(module: &str) -> usize {
     LAYERS.iter().position(|layer| *layer == module).unwrap_or(LAYERS.len())
@@ -42,7 +42,7 @@ fn shared_methods<'a>(files: &'a [(&SourceFile, String)]) -> BTreeMap<&'a str, u
             }
         }
     }
-    lowest.retain(|name, _| shared.contains(name) && !STANDARD_METHODS.contains(name));
+    lowest.retain(|name, _| shared.contains(name) && !NAMESAKES.contains(name));
     lowest
 }
 
