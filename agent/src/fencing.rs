@@ -44,12 +44,31 @@ impl Fencing {
     }
 }
 
-/// Carries out a request, and returns the reason if it failed.
-pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> Result<(), String> {
+/// The reason why a request was not carried out. The leader shows it to operators.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FencingError {
+    #[error("{0:?} is not an IP address")]
+    InvalidAddress(String),
+    #[error("{0} may be alive")]
+    MayBeAlive(SocketAddr),
+    #[error("this host does not have the storage pool, or does not know the request")]
+    Unsupported,
+    #[error("it does not have its desired state yet")]
+    NoDesiredState,
+    #[error("it may still use volume {0}, which has moved to another host")]
+    StaleVolume(Uuid),
+    #[error(transparent)]
+    Ceph(#[from] rempart_ceph::CephError),
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
+}
+
+/// Carries out a request.
+pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> Result<(), FencingError> {
     let addresses = request
         .addresses
         .iter()
-        .map(|text| text.parse().map_err(|_| format!("{text:?} is not an IP address")));
+        .map(|text| text.parse().map_err(|_| FencingError::InvalidAddress(text.clone())));
     let addresses: Vec<IpAddr> = addresses.collect::<Result<_, _>>()?;
     let action = request.action();
     if action == FencingAction::Probe {
@@ -57,22 +76,22 @@ pub(crate) async fn serve(context: SessionContext, request: FencingRequest) -> R
             addresses.into_iter().map(|address| (address, MIGRATION_PORT).into()),
             PROBE_DURATION,
         );
-        return responding.await.map_or(Ok(()), |address| Err(format!("{address} may be alive")));
+        return responding.await.map_or(Ok(()), |address| Err(FencingError::MayBeAlive(address)));
     }
     let in_ceph = move || {
         let pool = request.pool_id.parse().ok().and_then(|id| context.ceph.by_id(id));
         match (action, pool) {
             (FencingAction::Blocklist, Some(pool)) => {
                 tracing::warn!(?addresses, "adding a failed host to Ceph's blocklist");
-                pool.blocklist(&addresses).map_err(|error| error.to_string())
+                pool.blocklist(&addresses).map_err(FencingError::Ceph)
             }
             (FencingAction::Unblock, Some(pool)) => unblock(&context, &pool, request.fence, &addresses),
             // The server was reinstalled without the storage pool.
             (FencingAction::Unblock, None) => Ok(()),
-            _ => Err("this host does not have the storage pool, or does not know the request".to_owned()),
+            _ => Err(FencingError::Unsupported),
         }
     };
-    tokio::task::spawn_blocking(in_ceph).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(in_ceph).await?
 }
 
 /// Returns an address at which a kernel accepts or refuses a connection within `limit`, or that this host fails to probe.
@@ -93,18 +112,23 @@ async fn first_to_respond(
     tokio::time::timeout(limit, probes.join_next()).await.ok()??.ok()
 }
 
-fn unblock(context: &SessionContext, pool: &CephPool, fence: u64, fenced: &[IpAddr]) -> Result<(), String> {
+fn unblock(
+    context: &SessionContext,
+    pool: &CephPool,
+    fence: u64,
+    fenced: &[IpAddr],
+) -> Result<(), FencingError> {
     let mut lifted = context.fencing.lifted.lock().unwrap_or_else(PoisonError::into_inner);
     if lifted.contains(&(fence, pool.id)) {
         return Ok(());
     }
     if context.ledger.admission().state() != AdmissionState::Current {
-        return Err("it does not have its desired state yet".to_owned());
+        return Err(FencingError::NoDesiredState);
     }
     if let Some(volume) = stale_volume(context) {
-        return Err(format!("it may still use volume {volume}, which has moved to another host"));
+        return Err(FencingError::StaleVolume(volume));
     }
-    context.ceph.leave_blocklist(pool, fenced).map_err(|error| error.to_string())?;
+    context.ceph.leave_blocklist(pool, fenced)?;
     tracing::info!(pool = pool.pool, "left Ceph's blocklist");
     lifted.insert((fence, pool.id));
     Ok(())

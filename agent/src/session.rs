@@ -245,7 +245,11 @@ impl Session {
             Some(Message::FencingRequest(request)) => {
                 let (id, context, outgoing) = (request.id, self.context.clone(), self.outgoing.downgrade());
                 tokio::spawn(async move {
-                    let failure = fencing::serve(context, request).await.err().unwrap_or_default();
+                    let failure = fencing::serve(context, request)
+                        .await
+                        .err()
+                        .map(|error| error.to_string())
+                        .unwrap_or_default();
                     let reply =
                         wire::agent_message::Message::FencingReply(wire::FencingReply { id, failure });
                     if let Some(outgoing) = outgoing.upgrade() {

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rempart_model::State;
-use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
+use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::{FencingReply, FencingRequest, Instance, Presence};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -55,7 +55,7 @@ impl Fleet {
             pending.retain(|_, waiting| !waiting.is_closed());
             pending.insert((host.to_owned(), id), sender);
         }
-        self.send_to_host(host, ControllerSays::FencingRequest(FencingRequest { id, ..request }))
+        self.send_to_host(host, MessageToAgent::FencingRequest(FencingRequest { id, ..request }))
             .then_some(())?;
         let failure = timeout(limit, reply).await.ok()?.ok()?;
         Some(if failure.is_empty() { Ok(()) } else { Err(failure) })

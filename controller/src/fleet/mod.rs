@@ -29,7 +29,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::Stream;
-use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
+use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::fleet_server::{Fleet as FleetRpc, FleetServer};
 use rempart_proto::agent::v1::{
     AgentMessage, ControllerMessage, GivenKey, LeadershipReply, LeadershipRequest, NotLeader, OpenConsole,
@@ -150,15 +150,15 @@ impl Fleet {
     /// Asks the agent of `host` to call back for a console, without waiting. Returns false if the agent is not connected to this
     /// replica or is not reading.
     pub fn request_console(&self, host: &str, request: OpenConsole) -> bool {
-        self.send_to_host(host, ControllerSays::OpenConsole(request))
+        self.send_to_host(host, MessageToAgent::OpenConsole(request))
     }
 
     /// Passes a tenant's key on to the agent of `host`, in the same way.
     pub fn send_key(&self, host: &str, key: GivenKey) -> bool {
-        self.send_to_host(host, ControllerSays::GivenKey(key))
+        self.send_to_host(host, MessageToAgent::GivenKey(key))
     }
 
-    fn send_to_host(&self, host: &str, message: ControllerSays) -> bool {
+    fn send_to_host(&self, host: &str, message: MessageToAgent) -> bool {
         let message = ControllerMessage { message: Some(message) };
         match self.sessions().get(host) {
             Some(newest) => newest.outgoing.try_send(Ok(message)).is_ok(),
@@ -278,7 +278,7 @@ impl FleetRpc for Fleet {
                 return session::run(fleet, host, certificate, incoming, sender).await;
             }
             let redirect = NotLeader { leader_address: fleet.leader_address() };
-            let message = ControllerMessage { message: Some(ControllerSays::NotLeader(redirect)) };
+            let message = ControllerMessage { message: Some(MessageToAgent::NotLeader(redirect)) };
             // The channel has capacity: this is its first message.
             let _ = sender.try_send(Ok(message));
         });

@@ -10,8 +10,8 @@ use rempart_model::{
     ClusterVersion, Command, CompareCommand, Detail, HostSeen, MigrationCommand, ObjectReport, ReportCommand,
     State,
 };
-use rempart_proto::agent::v1::agent_message::Message as AgentSays;
-use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
+use rempart_proto::agent::v1::agent_message::Message as MessageFromAgent;
+use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::{
     Acknowledged, AgentMessage, ControllerMessage, Desired, Everything, Heartbeat, Hello, NotLeader,
     Observed, Stamp, Welcome,
@@ -91,7 +91,7 @@ async fn serve(
     let first = timeout(SESSION_TIMEOUT, incoming.message()).await.map_err(|_| {
         Status::deadline_exceeded("timed out waiting for the Hello that must begin the session")
     })??;
-    let Some(AgentMessage { message: Some(AgentSays::Hello(hello)) }) = first else {
+    let Some(AgentMessage { message: Some(MessageFromAgent::Hello(hello)) }) = first else {
         return Err(Status::invalid_argument("the session must begin with a Hello"));
     };
     let own = stamp(&fleet.inner.replica.state());
@@ -145,7 +145,7 @@ async fn serve(
     let state = fleet.inner.replica.state();
     let cluster_id = state.core().cluster_id.map(|id| id.to_string()).unwrap_or_default();
     let heartbeat_seconds = u32::try_from(HEARTBEAT_INTERVAL.as_secs()).unwrap_or(5);
-    send(outgoing, ControllerSays::Welcome(Welcome { cluster_id, heartbeat_seconds, term: open.term }))
+    send(outgoing, MessageToAgent::Welcome(Welcome { cluster_id, heartbeat_seconds, term: open.term }))
         .await?;
     let mut ordered = orders(&state, host);
     let mut sent = LastSent::default();
@@ -155,7 +155,7 @@ async fn serve(
         true => inventory_request(&state),
         false => full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?,
     };
-    send(outgoing, ControllerSays::Desired(first)).await?;
+    send(outgoing, MessageToAgent::Desired(first)).await?;
 
     let mut leadership = fleet.inner.node.leadership();
     let mut last_word = Instant::now();
@@ -172,31 +172,31 @@ async fn serve(
                 last_word = Instant::now();
                 fleet.inner.fencing.note_heard(host);
                 match message.message {
-                    Some(AgentSays::Observed(mut observed)) => {
+                    Some(MessageFromAgent::Observed(mut observed)) => {
                         has_withheld_locks |= migrations::withhold_locks(&fleet.inner.replica.state(), &mut observed);
                         propose_reports(open, &hello, certificate, &mut known, &mut in_flight, observed, outgoing).await?;
                     }
                     // The silence makes the agent check whether another leader has been elected.
-                    Some(AgentSays::Heartbeat(_)) if !fleet.inner.node.hears_from_quorum() => {}
-                    Some(AgentSays::Heartbeat(_)) => {
+                    Some(MessageFromAgent::Heartbeat(_)) if !fleet.inner.node.hears_from_quorum() => {}
+                    Some(MessageFromAgent::Heartbeat(_)) => {
                         answer_heartbeat(outgoing, fleet.inner.node.members().borrow().addresses.values(), &mut controllers);
                         // The cluster version may have been raised since.
                         addresses.record(open).await?;
                         if !opening.is_awaited() && let Some(update) = policy_update(fleet, host, &mut sent, &mut carried)? {
-                            send(outgoing, ControllerSays::Desired(update)).await?;
+                            send(outgoing, MessageToAgent::Desired(update)).await?;
                         }
                     }
-                    Some(AgentSays::HostSurvey(survey)) => {
+                    Some(MessageFromAgent::HostSurvey(survey)) => {
                         addresses.set_survey(&survey)?;
                         addresses.record(open).await?;
                     }
-                    Some(AgentSays::PublicAddresses(public)) => {
+                    Some(MessageFromAgent::PublicAddresses(public)) => {
                         addresses.set_public(&public)?;
                         addresses.record(open).await?;
                     }
-                    Some(AgentSays::FencingReply(reply)) => fleet.inner.fencing.deliver(host, reply),
+                    Some(MessageFromAgent::FencingReply(reply)) => fleet.inner.fencing.deliver(host, reply),
                     None => {}
-                    Some(AgentSays::Hello(_)) => {
+                    Some(MessageFromAgent::Hello(_)) => {
                         // Its earlier reports still count.
                         while !in_flight.is_empty() {
                             acknowledge(outgoing, in_flight.next().await?).await?;
@@ -211,7 +211,7 @@ async fn serve(
                 let state = fleet.inner.replica.state();
                 ordered = orders(&state, host);
                 let full = full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
-                send(outgoing, ControllerSays::Desired(full)).await?;
+                send(outgoing, MessageToAgent::Desired(full)).await?;
             }
             () = changes.notified() => {
                 let mut changed = changes.take();
@@ -235,7 +235,7 @@ async fn serve(
                     ordered = orders(&state, host);
                     let mut full = full_state(fleet, &state, host, &ordered, &mut sent, &mut carried)?;
                     full.instances.extend(evictions);
-                    send(outgoing, ControllerSays::Desired(full)).await?;
+                    send(outgoing, MessageToAgent::Desired(full)).await?;
                 }
                 let mut desired = delta(fleet, &state, host, &changed, &mut sent)?;
                 let all_networks = itself || desired.migrations.is_some();
@@ -250,13 +250,13 @@ async fn serve(
                 }
                 if desired != empty_message(&state) {
                     log_requests(&desired);
-                    send(outgoing, ControllerSays::Desired(desired)).await?;
+                    send(outgoing, MessageToAgent::Desired(desired)).await?;
                 }
             }
             _ = leadership.changed() => {
                 if !fleet.inner.node.is_leader() {
                     let redirect = NotLeader { leader_address: fleet.leader_address() };
-                    send(outgoing, ControllerSays::NotLeader(redirect)).await?;
+                    send(outgoing, MessageToAgent::NotLeader(redirect)).await?;
                     return Ok("this replica is no longer the leader");
                 }
             }
@@ -283,7 +283,7 @@ fn log_requests(desired: &Desired) {
 }
 
 /// Sends a message, with a timeout. A slow agent blocks only its own session.
-async fn send(outgoing: &AgentSender, message: ControllerSays) -> Result<(), Status> {
+async fn send(outgoing: &AgentSender, message: MessageToAgent) -> Result<(), Status> {
     let message = ControllerMessage { message: Some(message) };
     match timeout(Duration::from_secs(10), outgoing.send(Ok(message))).await {
         Ok(Ok(())) => Ok(()),
@@ -302,7 +302,7 @@ fn answer_heartbeat<'a>(
     let known: Vec<String> = known.cloned().collect();
     let controllers = if known == *last_sent { Vec::new() } else { known.clone() };
     let beat = Heartbeat { unix_ms: crate::replica::now().unix_ms(), controllers };
-    if outgoing.try_send(Ok(ControllerMessage { message: Some(ControllerSays::Heartbeat(beat)) })).is_ok() {
+    if outgoing.try_send(Ok(ControllerMessage { message: Some(MessageToAgent::Heartbeat(beat)) })).is_ok() {
         *last_sent = known;
     }
 }
@@ -436,7 +436,7 @@ async fn propose_reports(
 /// Acknowledges a report once it is fully applied.
 async fn acknowledge(outgoing: &AgentSender, applied: Option<u64>) -> Result<(), Status> {
     match applied {
-        Some(sequence) => send(outgoing, ControllerSays::Acknowledged(Acknowledged { sequence })).await,
+        Some(sequence) => send(outgoing, MessageToAgent::Acknowledged(Acknowledged { sequence })).await,
         None => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 //! Sessions without gRPC, through which the simulator's agents take part in failovers.
 
-use rempart_proto::agent::v1::controller_message::Message as ControllerSays;
+use rempart_proto::agent::v1::controller_message::Message as MessageToAgent;
 use rempart_proto::agent::v1::{ControllerMessage, FencingReply, FencingRequest};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -26,7 +26,7 @@ impl SimulatedSession {
         replies.for_each(|reply| exchanges.deliver(host, reply));
         let messages = std::iter::from_fn(|| self.outgoing.try_recv().ok()?.ok()?.message);
         let request = |message| {
-            if let ControllerSays::FencingRequest(request) = message { Some(request) } else { None }
+            if let MessageToAgent::FencingRequest(request) = message { Some(request) } else { None }
         };
         messages.filter_map(request).collect()
     }

@@ -64,7 +64,6 @@ impl Tx {
             self.check_gateway_unused(&old)?;
         }
         self.check_no_unfinished_migration(&old)?;
-        self.check_not_restored(&old)?;
         let mut object = (*old).clone();
         object.deleted_at = Some(self.now);
         object.count_request(self.now);
@@ -128,6 +127,7 @@ fn deletion_of(kind: Kind) -> Option<Operation> {
         Kind::Instance => Some(Operation::DeleteInstance),
         Kind::BlockStorage => Some(Operation::DeleteVolume),
         Kind::Snapshot => Some(Operation::DeleteSnapshot),
+        Kind::Backup => Some(Operation::DeleteBackup),
         _ => None,
     }
 }

@@ -63,6 +63,7 @@ listed! {
         RestoreSnapshot => "Restore a snapshot",
         CopySnapshot => "Copy a snapshot to a new volume",
         DeleteSnapshot => "Delete a snapshot",
+        DeleteBackup => "Delete a backup",
         CreateImage => "Create an image from a volume",
         MigrateLive => "Migrate an instance live",
         MigrateCold => "Migrate an instance cold",
@@ -77,9 +78,11 @@ listed! {
 pub enum Decision {
     /// The activity is not in the way. The operation's other rules still apply.
     Allow,
-    /// The operation is accepted, and takes effect when the activity has ended.
+    /// The operation is accepted, and takes effect when the activity has ended. Migrations and failovers consult this decision.
+    /// Other operations wait because of the order in which an agent works, so for them it only supplies the explanation.
     Wait,
-    /// The operation is accepted, and ends the activity.
+    /// The operation is accepted, and ends the activity. This decision aborts a migration; the operation itself must undo any other
+    /// activity.
     Supersede,
     /// The operation is refused.
     Refuse,

@@ -228,7 +228,11 @@ impl Command {
             Self::Batch(batch) => {
                 let since = |step: &BatchStep| match step {
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
-                    other => other.put().map(|put| put.spec.since()),
+                    BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
+                    BatchStep::Delete(_)
+                    | BatchStep::Start(_)
+                    | BatchStep::Resize { .. }
+                    | BatchStep::ReplaceBootVolume { .. } => None,
                 };
                 batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }

@@ -4,13 +4,15 @@
 //!   Preparing ──────────────────────────────────────────────────────────────┐ Before the transfer, the log can end the
 //!      │ the target is ready                                                │ migration: a host fails, a wait times out,
 //!   Queued ─────────────────────────────────────────────────────────────────┤ or a request cancels or supersedes it.
-//!      │ other work has ended; if cold: preflight check, then Stopping ─────┤
+//!      │ other work has ended; if cold, the preflight check has passed      │
+//!   Stopping (only for a cold migration of a running guest) ────────────────┤
+//!      │ the guest is off                                                   │
 //!   Transferring ── the source aborts ──────────────────────────────────────┤
 //!      │      └──── the source is fenced, so the target decides:            │
 //!      │ handover     ├─ it has discarded its copy, or is fenced too ──┐    │
 //!      ├──────────────┴─ it had taken over already                     │    │
 //!   Confirming ── the target fails over, or is revoked ────────────────┤    │
-//!      │ the target has proven its copy                                │    │
+//!      │ the target reports the arrival                                │    │
 //!   CleaningUp <───────────────────────────────────────────────────────│────┘
 //!      │ the stale copy is deleted, or its host is fenced or revoked   │
 //!   Finished <─────────────────────────────────────────────────────────┘

@@ -15,6 +15,7 @@
 mod copy;
 pub(crate) mod desired;
 pub(crate) mod explain;
+mod removal;
 mod restore;
 pub(crate) mod rules;
 

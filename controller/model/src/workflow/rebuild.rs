@@ -13,7 +13,7 @@ use super::launch::login_name_of;
 use super::lookup::{image_size_gb, invalid};
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
-use crate::core::conflicts::Operation;
+use crate::core::conflicts::{Activity, Decision, Operation};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::Refusal;
@@ -47,7 +47,7 @@ impl Planner<'_> {
     pub(super) fn rebuild(&mut self, urn: &Urn, request: &Rebuild) -> Result<(), Refusal> {
         let instance = self.existing(urn)?;
         instance.check_not_protected()?;
-        self.state().check_conflicts(Operation::Rebuild, &instance)?;
+        self.check_volumes_not_replaced(Operation::Rebuild, &instance)?;
         let old = self.state().targets(&instance, Kind::BlockStorage).next();
         let old = self.existing(&old.ok_or_else(|| Refusal::not_found(urn))?)?;
         old.check_not_protected()?;
@@ -70,7 +70,7 @@ impl Planner<'_> {
             request,
             request.image.as_ref().map(|_| login_name_of(&image)),
         )?;
-        let delete_old = !self.has_snapshots(&old.urn);
+        let delete_old = !self.state().is_kept_by_snapshots(&old.urn);
         self.change_offline(
             &instance,
             BatchStep::ReplaceBootVolume { urn: urn.clone(), volume: volume.clone(), delete_old },
@@ -84,9 +84,16 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns whether a snapshot or an unfinished backup prevents the deletion of `volume`.
-    pub(super) fn has_snapshots(&self, volume: &Urn) -> bool {
-        self.state().snapshots_of(volume).any(|(copy, _)| self.state().prevents_deletion(copy))
+    /// Refuses to plan for volumes that are about to be replaced. Other conflicts are reported by the last step, after any invalid input.
+    pub(super) fn check_volumes_not_replaced(
+        &self,
+        operation: Operation,
+        instance: &Object,
+    ) -> Result<(), Refusal> {
+        self.state()
+            .conflicts(operation, instance, Decision::Refuse)
+            .find(|conflict| matches!(conflict.activity, Activity::Rebuilding | Activity::RestoringInPlace))
+            .map_or(Ok(()), |conflict| Err(conflict.refusal(self.state())))
     }
 
     /// Returns the volumes that an unfinished rebuild or restore of `instance` has yet to delete.
@@ -111,7 +118,8 @@ impl Planner<'_> {
         let is_down = host.is_some_and(
             |host| matches!(&host.detail, Detail::Host(host) if !host.reachable || host.is_revoked()),
         );
-        let replaces_volumes = !matches!(step, BatchStep::Resize { .. });
+        let replaces_volumes =
+            matches!(step, BatchStep::ReplaceBootVolume { .. } | BatchStep::RollBack { .. });
         if is_down && (is_on(instance) || replaces_volumes) {
             let why = format!(
                 "the host of {} is unavailable, so nothing was changed; try again when it is back",

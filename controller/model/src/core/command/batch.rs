@@ -114,11 +114,4 @@ impl BatchStep {
             BatchStep::RollBack { .. } => "restore",
         }
     }
-
-    pub(crate) fn put(&self) -> Option<&PutCommand> {
-        match self {
-            BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put),
-            _ => None,
-        }
-    }
 }

@@ -11,8 +11,8 @@ use crate::core::transition::{Step, current_step, overdue};
 use crate::core::version::ClusterVersion;
 
 listed! {
-    /// Unfinished work on an instance, a volume or a snapshot. If several activities rule an operation out, its refusal names the
-    /// first. Refusals are recorded for retries, so keep the order.
+    /// Unfinished work on an instance, a volume, a snapshot or a backup. If several activities rule an operation out, its refusal
+    /// names the first. Refusals are recorded for retries, so keep the order.
     Activity {
         /// The guest has not released a detached volume yet.
         Detaching => "a detachment",
@@ -50,6 +50,8 @@ listed! {
         CopyingSnapshot => "a snapshot copy",
         /// A backup of the volume is not stored yet.
         BackingUp => "a backup",
+        /// A new volume has yet to be filled from this backup.
+        RestoringBackup => "a restore from that backup",
     }
 }
 
@@ -68,6 +70,9 @@ impl Activity {
             Detail::Instance(instance) => return self.on_instance(state, subject, instance),
             Detail::Volume(volume) => self.causes_on_volume(state, subject, volume),
             Detail::Snapshot(_) => Vec::from_iter(self.cause_on_snapshot(state, subject)),
+            Detail::Backup(_) if self == Self::RestoringBackup => {
+                Vec::from_iter(pending_restore_of(state, subject))
+            }
             _ => Vec::new(),
         };
         causes.into_iter().map(|cause| (subject, cause)).collect()
@@ -105,7 +110,8 @@ impl Activity {
             Self::EnteringPool
             | Self::PreparingMigration
             | Self::Transferring
-            | Self::StoppedForMigration => false,
+            | Self::StoppedForMigration
+            | Self::RestoringBackup => false,
             // Work on the data of a volume concerns its instance too.
             Self::Changing
             | Self::RestoringSnapshot
@@ -170,7 +176,8 @@ impl Activity {
             | Self::PreparingMigration
             | Self::Transferring
             | Self::StoppedForMigration
-            | Self::AwaitingCapacity => Vec::new(),
+            | Self::AwaitingCapacity
+            | Self::RestoringBackup => Vec::new(),
         }
     }
 
@@ -198,6 +205,16 @@ fn offline_change(state: &State, object: &Object) -> Option<Activity> {
     } else {
         (!change.migration || object.incoming().is_none()).then_some(Activity::Resizing)
     }
+}
+
+/// Returns a volume that still needs the data of `backup`.
+fn pending_restore_of<'a>(state: &'a State, backup: &'a Object) -> Option<&'a Object> {
+    state.of_tenant(Kind::BlockStorage, backup.urn.tenant()).map(|volume| &**volume).find(|volume| {
+        let Detail::Volume(detail) = &volume.detail else { return false };
+        !volume.is_deleting()
+            && detail.may_need_source()
+            && detail.restored_from().is_some_and(|from| from.backup == backup.uid)
+    })
 }
 
 fn is_restoring(snapshot: &Object) -> bool {

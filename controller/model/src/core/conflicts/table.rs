@@ -8,7 +8,7 @@
 use super::Activity::{
     self, Attaching, AwaitingCapacity, BackingUp, Changing, CopyingSnapshot, CreatingImage, Detaching,
     DetachingOverdue, EnteringPool, ImageAwaitingStop, PreparingMigration, Rebuilding, Resizing,
-    RestoringInPlace, RestoringSnapshot, StoppedForMigration, TakingSnapshot, Transferring,
+    RestoringBackup, RestoringInPlace, RestoringSnapshot, StoppedForMigration, TakingSnapshot, Transferring,
 };
 use super::Decision::{self, Allow, Refuse, Supersede, Wait};
 use super::Operation;
@@ -25,7 +25,8 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             PreparingMigration | Transferring => Supersede,
             StoppedForMigration | Resizing | Rebuilding | RestoringInPlace | RestoringSnapshot => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Changing
-            | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp
+            | RestoringBackup => Allow,
         },
         Operation::Stop => match activity {
             PreparingMigration | Transferring => Supersede,
@@ -33,7 +34,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             StoppedForMigration | Resizing | Rebuilding | RestoringInPlace => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Changing
             | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot
-            | BackingUp => Allow,
+            | BackingUp | RestoringBackup => Allow,
         },
         Operation::Resize => match activity {
             // The target has reserved capacity for the current size.
@@ -41,20 +42,20 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             AwaitingCapacity | Resizing => Supersede,
             Detaching | DetachingOverdue | Attaching | EnteringPool | Rebuilding | RestoringInPlace
             | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
-            | CopyingSnapshot | BackingUp => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::Rebuild | Operation::ChangeBootVolume => match activity {
             PreparingMigration | Transferring | StoppedForMigration | Rebuilding | RestoringInPlace => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
-            | CopyingSnapshot | BackingUp => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::RestoreInPlace => match activity {
             // The restore pairs the backup's volumes with the disks that the guest has now.
             Detaching | DetachingOverdue | Attaching | PreparingMigration | Transferring
             | StoppedForMigration | Rebuilding | RestoringInPlace => Refuse,
             EnteringPool | AwaitingCapacity | Resizing | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::Reinitialize => match activity {
             // The restore would overwrite the new instance-id with that of its backup.
@@ -63,33 +64,33 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | Changing
             | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot
-            | BackingUp => Allow,
+            | BackingUp | RestoringBackup => Allow,
         },
         Operation::ChangeDataVolumes => match activity {
             PreparingMigration | Transferring | StoppedForMigration | RestoringInPlace => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop
-            | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::UpgradeHardware | Operation::ChangeNics | Operation::AddRoutedAddress => match activity {
             // The target was chosen and prepared for the current hardware and addresses.
             PreparingMigration | Transferring | StoppedForMigration => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::DeleteInstance => match activity {
             PreparingMigration | Transferring | StoppedForMigration | Attaching | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace => Supersede,
             Detaching | DetachingOverdue | EnteringPool | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::AttachVolume => match activity {
             Detaching | PreparingMigration | Transferring => Refuse,
             RestoringSnapshot => Wait,
             DetachingOverdue | Attaching | EnteringPool | StoppedForMigration | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace | Changing | CreatingImage | ImageAwaitingStop
-            | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::GrowBootVolume => match activity {
             // The successor of the volume already has its size, so the growth would be lost.
@@ -98,14 +99,14 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Transferring | RestoringSnapshot => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Changing | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::GrowDataVolume => match activity {
             RestoringInPlace => Refuse,
             Transferring | RestoringSnapshot => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | Changing | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::DeleteVolume => match activity {
             Detaching => Refuse,
@@ -113,7 +114,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             CreatingImage | ImageAwaitingStop => Wait,
             DetachingOverdue | Attaching | EnteringPool | StoppedForMigration | AwaitingCapacity
             | Resizing | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | TakingSnapshot
-            | CopyingSnapshot | BackingUp => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::TakeSnapshot => match activity {
             Detaching | Attaching | RestoringSnapshot => Refuse,
@@ -123,9 +124,8 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Rebuilding | RestoringInPlace => Refuse,
             Transferring => Wait,
             DetachingOverdue | PreparingMigration | StoppedForMigration | AwaitingCapacity | Resizing
-            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => {
-                Allow
-            }
+            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp
+            | RestoringBackup => Allow,
         },
         Operation::RestoreSnapshot => match activity {
             Detaching | Attaching | EnteringPool | Rebuilding | RestoringInPlace | RestoringSnapshot
@@ -134,14 +134,15 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             TakingSnapshot => refuse_from_version_5,
             Transferring => Wait,
             DetachingOverdue | PreparingMigration | StoppedForMigration | AwaitingCapacity | Resizing
-            | Changing | CopyingSnapshot | BackingUp => Allow,
+            | Changing | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::CopySnapshot => match activity {
             // The copy is created on the host that the snapshot is about to leave.
             PreparingMigration | Transferring => Refuse,
             Detaching | DetachingOverdue | Attaching | EnteringPool | StoppedForMigration
             | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot
-            | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | CreatingImage | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp
+            | RestoringBackup => Allow,
         },
         Operation::DeleteSnapshot => match activity {
             CopyingSnapshot => Refuse,
@@ -150,7 +151,16 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Transferring => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace
-            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | BackingUp => Allow,
+            | Changing | CreatingImage | ImageAwaitingStop | TakingSnapshot | BackingUp | RestoringBackup => {
+                Allow
+            }
+        },
+        Operation::DeleteBackup => match activity {
+            RestoringBackup => Refuse,
+            Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration | Transferring
+            | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace
+            | Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | TakingSnapshot
+            | CopyingSnapshot | BackingUp => Allow,
         },
         Operation::CreateImage => match activity {
             // A volume records only one pending image.
@@ -158,7 +168,7 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Transferring | Changing | RestoringSnapshot => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | PreparingMigration
             | StoppedForMigration | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace
-            | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
         Operation::MigrateLive => match activity {
             Attaching | PreparingMigration | Transferring | StoppedForMigration | Resizing | Rebuilding
@@ -166,13 +176,14 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             // Only a shutdown would end these.
             DetachingOverdue | ImageAwaitingStop => Refuse,
             Detaching | Changing | RestoringSnapshot | CreatingImage | CopyingSnapshot | BackingUp => Wait,
-            EnteringPool | AwaitingCapacity | TakingSnapshot => Allow,
+            EnteringPool | AwaitingCapacity | TakingSnapshot | RestoringBackup => Allow,
         },
         Operation::MigrateCold => match activity {
             Attaching | PreparingMigration | Transferring | StoppedForMigration | Resizing | Rebuilding
             | RestoringInPlace | ImageAwaitingStop => Refuse,
             Changing | RestoringSnapshot | CreatingImage | CopyingSnapshot | BackingUp => Wait,
-            Detaching | DetachingOverdue | EnteringPool | AwaitingCapacity | TakingSnapshot => Allow,
+            Detaching | DetachingOverdue | EnteringPool | AwaitingCapacity | TakingSnapshot
+            | RestoringBackup => Allow,
         },
         Operation::MigrateVolume => match activity {
             PreparingMigration | Transferring => Refuse,
@@ -180,21 +191,23 @@ pub fn decide(operation: Operation, activity: Activity, version: ClusterVersion)
             Changing | RestoringSnapshot | CreatingImage | ImageAwaitingStop | CopyingSnapshot
             | BackingUp => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | StoppedForMigration
-            | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace | TakingSnapshot => Allow,
+            | AwaitingCapacity | Resizing | Rebuilding | RestoringInPlace | TakingSnapshot
+            | RestoringBackup => Allow,
         },
         Operation::FailOver => match activity {
             // The target may have taken over already. All other work continues on the new host.
             PreparingMigration | Transferring | StoppedForMigration => Wait,
             Detaching | DetachingOverdue | Attaching | EnteringPool | AwaitingCapacity | Resizing
             | Rebuilding | RestoringInPlace | Changing | RestoringSnapshot | CreatingImage
-            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp => Allow,
+            | ImageAwaitingStop | TakingSnapshot | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
+        // A volume in a storage pool must also be idle to change its host, unless that host is fenced (`fleet/failover/undo.rs`).
         Operation::UndoRecovery => match activity {
             Detaching | DetachingOverdue | Attaching | PreparingMigration | Transferring
             | StoppedForMigration | Resizing | Rebuilding | RestoringInPlace | CreatingImage
             | ImageAwaitingStop => Refuse,
             EnteringPool | AwaitingCapacity | Changing | RestoringSnapshot | TakingSnapshot
-            | CopyingSnapshot | BackingUp => Allow,
+            | CopyingSnapshot | BackingUp | RestoringBackup => Allow,
         },
     }
 }

@@ -71,6 +71,7 @@ fn request(
         Operation::DeleteInstance => delete(world, vm()),
         Operation::DeleteVolume => delete(world, volume(disk)),
         Operation::DeleteSnapshot => delete(world, snapshot("data")),
+        Operation::DeleteBackup => delete(world, in_workspace(Kind::Backup, "monday")),
         Operation::AttachVolume => (volume(disk), world.put(&instance(name), instance_spec(disk)).map(drop)),
         Operation::GrowBootVolume => grow(world, volume("vm-boot")),
         Operation::GrowDataVolume => grow(world, volume("data")),
@@ -131,6 +132,9 @@ fn begin(world: &mut World, activity: Activity) -> Option<&'static str> {
         }
         Activity::Resizing => attempt(world, Operation::Resize).ok()?,
         Activity::Rebuilding => attempt(world, Operation::Rebuild).ok()?,
+        Activity::RestoringBackup => {
+            drop(world.workflow(&instance("copy"), "restore", json!({"backup": "monday"})).ok()?)
+        }
         Activity::RestoringInPlace => attempt(world, Operation::RestoreInPlace).ok()?,
         Activity::Changing => attempt(world, Operation::GrowDataVolume).ok()?,
         Activity::RestoringSnapshot => attempt(world, Operation::RestoreSnapshot).ok()?,
@@ -147,7 +151,7 @@ fn begin(world: &mut World, activity: Activity) -> Option<&'static str> {
         }
     }
     let is_present = |urn: &Urn| !activity.occurrences(&world.state, world.get(urn)).is_empty();
-    [vm(), volume(disk)].iter().any(is_present).then_some(disk)
+    [vm(), volume(disk), in_workspace(Kind::Backup, "monday")].iter().any(is_present).then_some(disk)
 }
 
 #[test]
@@ -218,6 +222,47 @@ fn a_snapshot_restore_that_cannot_proceed_can_be_given_up() {
         fail(&mut world);
         attempt(&mut world, Operation::DeleteSnapshot).unwrap();
     }
+}
+
+#[test]
+fn a_tenant_is_deleted_during_work_on_its_snapshots() {
+    for activity in [Activity::RestoringSnapshot, Activity::TakingSnapshot, Activity::CopyingSnapshot] {
+        let (mut world, tenant) = (idle(5, false), Urn::global(Kind::Tenant, "t1"));
+        begin(&mut world, activity).unwrap();
+        world.updated(&tenant, json!({"owners": ["alice"], "suspended": true}));
+        world.deleted(&tenant);
+        while world.apply(Command::WindDown(crate::WindDownCommand { tenant: "t1".into() })).is_ok() {
+            world.converge();
+        }
+        assert!(world.is_gone(&snapshot("data")) && world.is_gone(&volume("data")), "{activity:?}");
+    }
+}
+
+#[test]
+fn an_invalid_rebuild_is_reported_before_a_migration() {
+    let mut world = idle(4, true);
+    begin(&mut world, Activity::PreparingMigration).unwrap();
+    let refusal = world.workflow(&vm(), "rebuild", json!({"image": "missing"})).unwrap_err();
+    assert_ne!(refusal.code, Some(ErrorCode::Migrating));
+}
+
+#[test]
+fn a_migration_waits_first_for_the_same_work_as_in_earlier_releases() {
+    let mut world = idle(4, false);
+    world.created(&snapshot("boot"), json!({"blockStorageRef": "vm-boot"}));
+    world.created(&snapshot("whole"), json!({"instanceRef": "vm"}));
+    world.converge();
+    world.revert(&snapshot("whole")).unwrap();
+    let mut reports = world.converged_reports("h1");
+    reports.retain(|report| report.uid() == world.get(&volume("vm-boot")).uid);
+    world.send_report("h1", reports);
+    let mut copy = world.put_command(&volume("clone"), volume_spec(20));
+    copy.extensions.insert(rempart_api::snapshot::COPIED_FROM.into(), "boot".into());
+    world.apply(Command::Put(Box::new(copy))).unwrap();
+    attempt(&mut world, Operation::MigrateCold).unwrap();
+    let migration = world.get(&Urn::global(Kind::Migration, "m")).migration().unwrap();
+    let awaited = world.state.transfer_blocker(migration).unwrap().describe(&world.state);
+    assert!(awaited.contains("clone"), "{awaited}");
 }
 
 #[test]

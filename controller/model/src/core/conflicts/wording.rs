@@ -11,6 +11,16 @@ impl Conflict<'_> {
     /// Returns the refusal for a tenant's request.
     pub(crate) fn refusal(&self, state: &State) -> Refusal {
         let (busy, cause) = (&self.busy.urn, &self.cause.urn);
+        // Waiting for these activities would not help, so the refusal names the running guest instead.
+        if self.operation == Operation::RestoreSnapshot
+            && matches!(
+                self.activity,
+                Activity::CreatingImage | Activity::ImageAwaitingStop | Activity::TakingSnapshot
+            )
+            && let Some(user) = state.referrers(busy).find(|user| is_on(user))
+        {
+            return Refusal::restore_under_guest(busy, &user.urn);
+        }
         let (why, code) = match (self.operation, self.activity) {
             (Operation::RestoreInPlace, Activity::Detaching | Activity::Attaching) => (
                 format!("a volume of {busy} is being attached or detached; try again when it is active"),
@@ -36,7 +46,17 @@ impl Conflict<'_> {
                 | Activity::Transferring
                 | Activity::StoppedForMigration,
             ) => return Refusal::migrating(busy),
-            (_, Activity::Rebuilding | Activity::RestoringInPlace) => {
+            (_, Activity::RestoringInPlace) => (
+                format!(
+                    "instance {} is being restored from a backup; try again when it is active",
+                    cause.name()
+                ),
+                None,
+            ),
+            (Operation::GrowBootVolume, Activity::Rebuilding) => {
+                (format!("{} is being rebuilt; try again when it is active", cause.name()), None)
+            }
+            (_, Activity::Rebuilding) => {
                 (format!("{cause} is being rebuilt; try again when it is active"), None)
             }
             (Operation::DeleteSnapshot, Activity::RestoringSnapshot) => (
@@ -47,18 +67,13 @@ impl Conflict<'_> {
                 format!("{busy} is being restored from {cause}; try again when that snapshot is active"),
                 None,
             ),
-            (Operation::RestoreSnapshot, Activity::CreatingImage | Activity::ImageAwaitingStop) => {
-                if let Some(user) = state.referrers(busy).find(|user| is_on(user)) {
-                    return Refusal::restore_under_guest(busy, &user.urn);
-                }
-                (
-                    format!(
-                        "volume {} is being copied to an image; try again when that image is active",
-                        busy.name()
-                    ),
-                    Some(ErrorCode::BeingCopied),
-                )
-            }
+            (Operation::RestoreSnapshot, Activity::CreatingImage | Activity::ImageAwaitingStop) => (
+                format!(
+                    "volume {} is being copied to an image; try again when that image is active",
+                    busy.name()
+                ),
+                Some(ErrorCode::BeingCopied),
+            ),
             (_, Activity::CreatingImage | Activity::ImageAwaitingStop) => (
                 format!("{busy} is being copied to {cause}; try again when that image is active"),
                 Some(ErrorCode::BeingCopied),
@@ -70,6 +85,13 @@ impl Conflict<'_> {
                     cause.name()
                 ),
                 Some(ErrorCode::BeingCopied),
+            ),
+            (_, Activity::RestoringBackup) => (
+                format!(
+                    "{cause} will be restored from {busy} when an instance first uses it; delete the backup after that, or delete the \
+                     volume first"
+                ),
+                None,
             ),
             (_, Activity::CopyingSnapshot) => (
                 format!(

@@ -15,8 +15,7 @@ use crate::core::answer::{Answer, Outcome};
 use crate::core::object::{Detail, Object, ObservedState};
 use crate::core::refusal::Refusal;
 use crate::core::stored_failures::unrecovered_volume_failure;
-use crate::core::tx::{Deletion as _, Tx};
-use crate::storage::backups::workspace_backups;
+use crate::core::tx::Tx;
 
 /// The rise of an epoch in a failover. The epoch in between evicts the stale copy, and may have been a migration's target epoch.
 const EPOCH_STEP: u64 = 2;
@@ -169,20 +168,7 @@ impl Tx {
 
     /// Makes a local volume start again from its newest verified backup, or marks it as lost. Its snapshots were on the same disk.
     fn recover_volume(&mut self, before: &Object) -> VolumeOutcome {
-        let snapshots = self.state.snapshots_of(&before.urn).map(|(snapshot, _)| snapshot.urn.clone());
-        for urn in snapshots.filter(|urn| urn.kind() == Kind::Snapshot).collect::<Vec<_>>() {
-            // One that cannot be deleted yet is reported as lost by the new host.
-            let _ = self.delete_resource(urn);
-        }
-        // An unfinished backup would never complete, and would hold its schedule up.
-        let unfinished = workspace_backups(&self.state, &before.urn)
-            .filter(|(_, backup)| !backup.is_stored() && backup.contains_volume(before.uid));
-        for urn in unfinished.map(|(backup, _)| backup.urn.clone()).collect::<Vec<_>>() {
-            let _ = self.delete_resource(urn);
-        }
-        self.forget_snapshots_of(&before.urn);
-        let left = self.state.snapshots_of(&before.urn).filter(|(snapshot, _)| !snapshot.is_deleting());
-        let snapshots_gb = left.map(|(_, member)| member.size_gb).sum();
+        let snapshots_gb = self.discard_lost_snapshots(before);
         let (backup, mut image) = (self.state.newest_backup(before).map(|(from, _)| from), None);
         self.change_object(before.uid, |tx, object| {
             let Detail::Volume(volume) = &mut object.detail else { return };

@@ -46,7 +46,7 @@ impl Tx {
                     return;
                 };
                 fence.blocklists.clear();
-                // The host has failed again meanwhile, and an operator has confirmed that.
+                // The fence stays if an operator has confirmed a new failure meanwhile, or the host has further guests to remove.
                 detail.fence.take_if(|fence| fence.confirmed_by.is_none() && fence.evicted.is_empty());
             }),
         }

@@ -11,7 +11,7 @@ use rempart_api::Kind;
 use rempart_api::compute::PowerState;
 use rempart_api::fleet::{LastObject, LastVolume, LeftoverPart};
 
-use crate::core::conflicts::Operation;
+use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, InstanceDetail, Object};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
@@ -86,7 +86,9 @@ impl<'a> RecoveryUndo<'a> {
             let is_changing = !subject.is_on_host(source)
                 || subject.is_deleting()
                 || state.is_in_unfinished_migration(subject.uid)
-                || state.check_conflicts(Operation::UndoRecovery, subject).is_err();
+                || state
+                    .conflicts(Operation::UndoRecovery, subject, Decision::Refuse)
+                    .any(|conflict| conflict.busy.uid == subject.uid);
             if is_changing {
                 return Err(UndoObstacle::InstanceBusy(subject.urn.name().to_owned()));
             }

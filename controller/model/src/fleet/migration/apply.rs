@@ -226,6 +226,7 @@ impl Tx {
             }
             MigrationStep::Abandon => {
                 // The target may have taken over before it failed, so it must remove that guest before its fence is lifted.
+                // Every epoch below the recorded one is stale, which has to include the epoch that the target was given.
                 if let Some(guest) =
                     detail.members.iter().find(|member| member.kind == InventoryKind::Instance)
                 {
@@ -249,6 +250,7 @@ impl Tx {
         if let Some(guest) =
             subject.filter(|guest| matches!(&guest.detail, Detail::Instance(instance) if instance.power.on))
         {
+            // The guest ended with its source, so it needs a new order to start. A refusal must not prevent the failover.
             let _ = self.set_power((*guest).clone(), true, false);
         }
     }

@@ -38,7 +38,7 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     let mut remaining: Vec<DrainItem> = subjects(state, host).map(item).collect();
     // Migrations to this host, and those whose copy it still has.
     let others = state.migrations_of(host).filter(|(_, detail)| match detail.host_to_clean_up() {
-        Some(loser) => loser == host || detail.progress.phase == MigrationPhase::Confirming,
+        Some(stale_host) => stale_host == host || detail.progress.phase == MigrationPhase::Confirming,
         None => detail.progress.target == host,
     });
     remaining.extend(others.map(|(migration, detail)| {

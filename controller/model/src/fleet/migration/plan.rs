@@ -111,7 +111,7 @@ impl<'a> MigrationPlan<'a> {
         for member in std::iter::once(subject).chain(volumes.iter().copied()) {
             check_member(state, member, live)?;
         }
-        // Only those activities of its volumes remain that rule out the migration of a running instance.
+        // The remaining activities end only with a shutdown. They come last, so that nobody stops a guest that cannot move anyway.
         if let Some(conflict) =
             state.conflicts(operation_for(subject, live), subject, Decision::Refuse).next()
         {
@@ -317,7 +317,7 @@ pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), Move
     }
 }
 
-fn operation_for(member: &Object, live: bool) -> Operation {
+pub(super) fn operation_for(member: &Object, live: bool) -> Operation {
     match member.urn.kind() {
         Kind::Instance if live => Operation::MigrateLive,
         Kind::Instance => Operation::MigrateCold,
@@ -343,7 +343,9 @@ fn check_member(state: &State, member: &Object, live: bool) -> Result<(), MoveOb
     let Some(work) = member.work() else { return Ok(()) };
     let conflicts = state.conflicts(operation_for(member, live), member, Decision::Refuse);
     // Of several activities, the recorded refusals of migrations name the last.
-    let conflict = conflicts.filter(|conflict| conflict.busy.uid == member.uid).last();
+    let conflict = conflicts
+        .filter(|conflict| conflict.busy.uid == member.uid && conflict.activity != Activity::DetachingOverdue)
+        .last();
     let condition = match (conflict, work.observed().obstacle()) {
         _ if member.is_deleting() => MemberCondition::Deleting,
         (Some(conflict), _) if conflict.activity.is_migration() => {

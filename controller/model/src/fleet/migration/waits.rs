@@ -125,8 +125,15 @@ impl State {
     /// Returns the object whose work on `member` must end on the current host.
     fn work_on<'a>(&'a self, member: &'a Object, detail: &MigrationDetail) -> Option<&'a Object> {
         if let Detail::Instance(instance) = &member.detail {
-            // This includes a detachment. The instance's volumes are members of their own.
-            return (!is_settled(instance)).then_some(member);
+            // The instance's volumes are members of their own, and a detachment counts only until the instance is settled.
+            let mut awaited = self.conflicts(
+                super::plan::operation_for(member, detail.progress.live),
+                member,
+                Decision::Wait,
+            );
+            return (!is_settled(instance)
+                || awaited.any(|work| work.busy.uid == member.uid && work.activity != Activity::Detaching))
+            .then_some(member);
         }
         // A backup's snapshot moves with its volume, so the target can store it. That wastes the source's work, so the migration waits,
         // but not for a failing backup, nor while its guest is off. Agents of 0.3.0 would keep storing it beside the target.
@@ -138,10 +145,20 @@ impl State {
                 && (detail.progress.phase == MigrationPhase::Stopping
                     || TransferBlocker::Work(backup).is_stalled(self))
         };
-        let mut awaited = self.conflicts(Operation::MigrateVolume, member, Decision::Wait);
-        awaited
-            .find(|work| work.activity != Activity::BackingUp || !can_follow(work.cause))
+        // The chosen work decides the time limit and the stored failure, so all releases must choose alike: the volume's own work, then
+        // its image, then its snapshots and backups in the order of their URNs.
+        let precedence = |cause: &&'a Object| match &cause.detail {
+            _ if cause.uid == member.uid => (0, None),
+            Detail::Image(_) => (1, None),
+            Detail::Volume(copy) => {
+                (2, copy.copied_from.and_then(|from| self.by_uid(from.snapshot)).map(|source| &source.urn))
+            }
+            _ => (2, Some(&cause.urn)),
+        };
+        self.conflicts(Operation::MigrateVolume, member, Decision::Wait)
+            .filter(|work| work.activity != Activity::BackingUp || !can_follow(work.cause))
             .map(|work| work.cause)
+            .min_by_key(precedence)
     }
 
     /// Returns the reason why a waiting migration fails, if it has missed a shortened deadline.

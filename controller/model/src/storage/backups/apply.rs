@@ -347,26 +347,6 @@ impl Tx {
         Ok(backup)
     }
 
-    /// Refuses to delete a backup while a volume still has to be restored from it.
-    pub(crate) fn check_not_restored(&self, backup: &Object) -> Result<(), Refusal> {
-        if backup.urn.kind() != Kind::Backup {
-            return Ok(());
-        }
-        let is_waiting = |volume: &&Arc<Object>| {
-            matches!(&volume.detail, Detail::Volume(detail)
-                if detail.may_need_source() && detail.restored_from().is_some_and(|from| from.backup == backup.uid))
-        };
-        let volumes = self.state.of_tenant(Kind::BlockStorage, backup.urn.tenant());
-        match volumes.filter(|volume| !volume.is_deleting()).find(is_waiting) {
-            Some(volume) => Err(Refusal::conflict(format!(
-                "{} will be restored from {} when an instance first uses it; delete the backup after that, or delete the volume \
-                 first",
-                volume.urn, backup.urn
-            ))),
-            None => Ok(()),
-        }
-    }
-
     /// Starts a schedule's grace period if the change from `old` to `new` can release backups. Which ones it releases depends on the
     /// time zone database, so `apply` must not compute them.
     pub(crate) fn start_grace_period(&self, detail: &mut Detail, new: &ScheduleSpec, old: &ScheduleSpec) {

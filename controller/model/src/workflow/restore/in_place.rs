@@ -43,7 +43,7 @@ impl Planner<'_> {
         }
         let (instance, state) = (self.existing(urn)?, self.state().clone());
         instance.check_not_protected()?;
-        self.state().check_conflicts(Operation::RestoreInPlace, &instance)?;
+        self.check_volumes_not_replaced(Operation::RestoreInPlace, &instance)?;
         let mut unmatched: Vec<&Object> = state.linked(&instance, Kind::BlockStorage).collect();
         self.check_restorable(&instance, &unmatched, backup, detail)?;
         // The id of the plan then covers the backup, which its changes would not otherwise name.
@@ -167,7 +167,7 @@ impl Planner<'_> {
         let reasons = [
             (keep_old, KeepReason::Requested),
             (old.is_protected(), KeepReason::Protected),
-            (self.has_snapshots(&old.urn), KeepReason::HasSnapshots),
+            (self.state().is_kept_by_snapshots(&old.urn), KeepReason::HasSnapshots),
         ];
         let reason = reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason));
         match reason {
