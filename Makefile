@@ -72,6 +72,11 @@ bench: ## Benchmark release builds: requests, simulated hosts, memory, guest sta
 	REMPART_PROGRAMS=$$programs $(CARGO) test --release --locked -p rempart-tests --test e2e ::figures:: -- --ignored --nocapture --test-threads=1; \
 	$(CARGO) test --release --locked -p rempart-net --test packets -- --ignored --nocapture --test-threads=1
 
+.PHONY: bench-gateway
+bench-gateway: ## Measure the model gateway beside the bare engine (five minutes once built)
+	scripts/test-tools
+	$(CARGO) test --release --locked -p rempart-model-gateway --test model_gateway overhead -- --ignored --nocapture
+
 # A failing seed prints the command that reproduces it. `make test` runs a fixed set and a few random seeds.
 SEEDS ?= 50
 .PHONY: sim
@@ -161,6 +166,7 @@ as-root:
 lint: ## Check formatting, lints and the web console's types; warnings are errors
 	$(CARGO) fmt --all --check
 	scripts/web check
+	if command -v ruff >/dev/null; then ruff check --no-cache model-gateway; ruff format --no-cache --check model-gateway; fi
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
 
 .PHONY: fmt

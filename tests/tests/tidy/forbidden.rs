@@ -167,6 +167,7 @@ const MAY_SLEEP: Exceptions = &[
         "controller/src/store/projection/tests/queue.rs",
         "paces a consumer; lets a pusher come to wait before the end",
     ),
+    ("model-gateway/tests/gateway.py", "`until`: polls for a condition"),
     ("tests/released/make", "`wait_for`: polls until a command succeeds"),
     ("demo/src/directory.rs", "polls until the children of a killed command release the lock"),
     ("demo/src/processes.rs", "polls until the signalled processes have exited"),

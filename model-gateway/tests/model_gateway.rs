@@ -1,0 +1,47 @@
+//! Runs the scenarios of `scenarios.py`, which use the official Python client, llama.cpp and real models.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::process::Command;
+
+fn python(arguments: &[&str]) {
+    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/openai");
+    if !tools.join("smol.gguf").exists() || Command::new("llama-server").arg("--version").output().is_err() {
+        // The test runner reads this line. `eprintln!` would be captured.
+        let _ = writeln!(
+            std::io::stderr(),
+            "\nSKIPPED: llama.cpp or a test model is not installed; see scripts/test-tools"
+        );
+        return;
+    }
+    let mut python = Command::new(tools.join("bin/python"));
+    python.arg("-B").args(arguments).env("GATEWAY", env!("CARGO_BIN_EXE_rempart-model-gateway"));
+    assert!(python.status().expect("Python starts").success());
+}
+
+macro_rules! scenarios {
+    ($($name:ident,)+) => {$(
+        #[test]
+        fn $name() {
+            python(&["tests/scenarios.py", stringify!($name)]);
+        }
+    )+};
+}
+
+scenarios! {
+    answers_equal_those_of_the_bare_engine,
+    abandoned_requests_stop_the_engine_and_are_counted,
+    keys_change_without_a_restart,
+    only_listed_paths_and_fields_are_served,
+    each_key_has_its_own_limits,
+    embeddings_are_served_and_counted,
+    counts_add_up_and_survive_restarts,
+    a_failed_engine_is_explained_and_restarted,
+    prompts_and_keys_leave_no_trace,
+}
+
+#[test]
+#[ignore = "a benchmark: make bench-gateway"]
+fn overhead() {
+    python(&["tests/overhead.py"]);
+}

@@ -1,0 +1,213 @@
+"""Uses the gateway with the official `openai` client. `model_gateway.rs` runs each scenario as a test."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import openai
+
+from gateway import MODELS, Gateway, until
+
+CHAT = "/v1/chat/completions"
+# SmolLM2 goes on counting, for far longer than any test waits.
+ENDLESS = {"model": "m", "prompt": "1, 2, 3, 4, 5, 6,", "temperature": 0, "max_tokens": 4000}
+
+
+def failure(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except openai.APIError as error:
+        return error
+    raise AssertionError(f"accepted: {options}")
+
+
+def endless_stream(gateway, key="a"):
+    stream = gateway.client(key).completions.create(**ENDLESS, stream=True)
+    next(stream)
+    return stream
+
+
+def answers_equal_those_of_the_bare_engine():
+    with Gateway("smol", "--parallel 1").start() as gateway:
+        client = gateway.client()
+        assert [model.id for model in client.models.list()] == [client.models.retrieve("m").id] == ["m"]
+        request = {"messages": [{"role": "user", "content": "Capital of France?"}], "max_tokens": 8, "temperature": 0}
+        bare = gateway.call("POST", CHAT, request, to_engine=True)[1]
+        whole = gateway.chat(**request)
+        assert whole.to_dict()["choices"] == bare["choices"] and "Paris" in whole.choices[0].message.content
+        assert (whole.object, whole.model, whole.model_extra) == ("chat.completion", "m", {})
+        del bare["usage"]["prompt_tokens_details"]
+        assert whole.usage.to_dict() == bare["usage"]
+
+        chunks = list(gateway.chat(**request, stream=True))
+        assert "".join(chunk.choices[0].delta.content or "" for chunk in chunks) == whole.choices[0].message.content
+        assert not any(chunk.usage or chunk.model_extra for chunk in chunks)
+        *_, last = gateway.chat(**request, stream=True, stream_options={"include_usage": True})
+        assert (last.choices, last.usage) == ([], whole.usage)
+        assert len(gateway.chat(**request, logprobs=True).choices[0].logprobs.content) == 8
+        assert (gateway.usage(), gateway.usage("b")) == ((4 * whole.usage.prompt_tokens, 32), (0, 0))
+
+        assert client.completions.create(**ENDLESS | {"max_tokens": 20}, stop=", 9").choices[0].text == " 7, 8"
+        schema = {"type": "object", "properties": {"z": {"const": "é"}, "a": {"const": 1}}, "required": ["z", "a"]}
+        response_format = {"type": "json_schema", "json_schema": {"name": "x", "schema": schema}}
+        history = [*request["messages"], whole.choices[0].message.model_dump(), {"role": "user", "content": "JSON"}]
+        answer = gateway.chat(messages=history, response_format=response_format, max_tokens=60)
+        assert list(json.loads(answer.choices[0].message.content).items()) == [("z", "é"), ("a", 1)]
+
+
+def abandoned_requests_stop_the_engine_and_are_counted():
+    with Gateway("smol", "--parallel 1").start() as gateway:
+        prompt = len(gateway.call("POST", "/tokenize", {"content": ENDLESS["prompt"]}, to_engine=True)[1]["tokens"])
+        for key, stream in [("a", True), ("b", False)]:
+            connection = gateway.send("POST", "/v1/completions", ENDLESS | {"stream": stream}, key)
+            until(lambda key=key: gateway.usage(key)[1] >= 10)
+            connection.close()
+            generated = gateway.idle_slot()["next_token"][0]["n_decoded"]
+            counted = gateway.usage(key)
+            # The engine generates a few tokens more before it notices the cancellation. Nobody pays for those.
+            assert counted[0] == prompt and generated - 8 <= counted[1] <= generated < 200, (counted, generated)
+
+
+def keys_change_without_a_restart():
+    with Gateway("smol").start() as gateway:
+        assert isinstance(failure(gateway.chat, key="c"), openai.AuthenticationError)
+        revoked, kept = endless_stream(gateway), endless_stream(gateway, "b")
+        gateway.set_keys("b", "c")
+        assert failure(list, revoked).code == failure(gateway.chat).code == "invalid_api_key"
+        gateway.chat(key="c")
+        before = gateway.usage("b")
+        until(lambda: gateway.usage("b") > before)
+        (gateway.dir / "keys").unlink()
+        assert failure(list, kept).code == "invalid_api_key"
+
+
+def only_listed_paths_and_fields_are_served():
+    with Gateway("toy", "--max-output-tokens 9 --context-tokens 256 --max-request-bytes 4000").start() as gateway:
+        hidden = ["/", "/slots", "/metrics", "/props", "/completion", "/v1/responses", "/v1/embeddings", "/v1/../slots"]
+        for method in ["GET", "POST"]:
+            for path in [*hidden, CHAT, "/v1/completions", "/v1/models", "/v1/models/m", "/v1/usage"]:
+                assert gateway.call(method, path, key=None)[0] == 401, path
+            for path in hidden:
+                assert gateway.call(method, path)[1]["error"]["code"] == "unknown_url", path
+        image = {"type": "image_url", "image_url": {"url": f"http://{gateway.address}/health"}}
+        for field, value in [
+            ("n", 2),
+            ("n_predict", 100),
+            ("max_tokens", -1),
+            ("max_completion_tokens", 0),
+            ("temperature", "0"),
+            ("top_logprobs", 1000),
+            ("stream", "yes"),
+            ("tool_choice", {"type": "function", "function": {"name": "f"}}),
+            ("tools", json.loads("[" * 200 + "]" * 200)),
+            ("messages", None),
+            ("messages", ["Hello"]),
+            ("messages", [{"role": "user", "content": [image]}]),
+        ]:
+            error = failure(gateway.chat, extra_body={field: value})
+            assert (error.status_code, error.param) == (400, field), error
+        assert failure(gateway.client().completions.create, model="m", prompt=["a", "b"]).param == "prompt"
+        assert failure(gateway.chat, model="other").code == "model_not_found"
+        for stream in [False, True]:
+            assert failure(gateway.chat, "a" * 300, stream=stream).code == "context_length_exceeded"
+        assert failure(gateway.chat, "a" * 4000).status_code == 413
+        assert gateway.call("POST", CHAT, "{")[1]["error"]["code"] == "invalid_json"
+        assert gateway.usage() == (0, 0)
+        for max_tokens in [None, 10**12]:
+            answer = gateway.chat(max_tokens=max_tokens, n=1, user="u", stop=None)
+            assert answer.usage.completion_tokens == len(answer.choices[0].message.content) == 9
+
+
+def each_key_has_its_own_limits():
+    for flag, unit in [("--requests-per-minute", "requests a minute"), ("--tokens-per-minute", "tokens a minute")]:
+        with Gateway("toy", f"{flag} 1").start() as gateway:
+            gateway.chat()
+            error = failure(gateway.chat)
+            assert isinstance(error, openai.RateLimitError) and unit in error.message
+            assert int(error.response.headers["retry-after"]) > 1
+            gateway.chat(key="b")
+    with Gateway("smol", "--concurrent-requests 1").start() as gateway:
+        with endless_stream(gateway):
+            assert "concurrent requests" in failure(gateway.chat).message
+            gateway.chat(key="b")
+        until(lambda: gateway.call("POST", "/v1/completions", ENDLESS | {"max_tokens": 1})[0] == 200)
+
+
+def embeddings_are_served_and_counted():
+    with Gateway("smol", "--embeddings --pooling mean --context-tokens 256").start() as gateway:
+        create = gateway.client().embeddings.create
+        request = {"model": "m", "input": ["a cat", "l'été à Paris"]}
+        answer, bare = create(**request), gateway.call("POST", "/v1/embeddings", request, to_engine=True)[1]
+        for ours, theirs in zip(answer.data, bare["data"], strict=True):
+            assert sum(a * b for a, b in zip(ours.embedding, theirs["embedding"], strict=True)) > 0.999
+        assert failure(create, model="m", input="1 " * 300).code == "context_length_exceeded"
+        for invalid in ["", [], [[1, 2]], ["a"] * 2049]:
+            assert failure(create, model="m", input=invalid).param == "input"
+        assert "/v1/embeddings" in failure(gateway.chat).message
+        assert gateway.usage() == (bare["usage"]["prompt_tokens"], 0) == (answer.usage.prompt_tokens, 0)
+
+
+def counts_add_up_and_survive_restarts():
+    with Gateway("toy").start() as gateway:
+        with ThreadPoolExecutor(8) as threads:
+            answers = list(threads.map(lambda n: gateway.chat("a" * n, max_tokens=n), range(1, 25)))
+        expected = (sum(answer.usage.prompt_tokens for answer in answers), 300)
+        gateway.process.terminate()
+        assert gateway.process.wait() == 0
+        assert gateway.start().usage() == expected
+        second = subprocess.run(gateway.command, cwd=gateway.dir, capture_output=True, text=True, check=False)
+        assert second.returncode == 1 and "another gateway" in second.stderr
+
+        gateway.chat()
+        until(lambda: json.loads((gateway.dir / "state/usage.json").read_text())["a"]["completion_tokens"] == 304)
+        engine = Path(f"/proc/{gateway.engine_pid()}/exe")
+        gateway.process.kill()
+        gateway.process.wait()
+        until(lambda: not os.path.exists(engine))
+        assert gateway.start().usage()[1] == 304
+
+
+def a_failed_engine_is_explained_and_restarted():
+    with tempfile.TemporaryDirectory() as directory:
+        model = Path(directory, "model.gguf")
+        model.write_bytes((MODELS / "toy.gguf").read_bytes()[:100_000])
+        with Gateway(model.with_suffix("")).start(ready=False) as gateway:
+            until(lambda: failure(gateway.chat).code == "model_failed")
+            assert "corrupted or incomplete" in failure(gateway.chat).message
+            assert gateway.call("GET", "/health", key=None) == (503, None)
+            os.rename(shutil.copy(MODELS / "smol.gguf", directory), model)
+            until(lambda: gateway.call("GET", "/health", key=None)[0] == 200)
+
+            stream = endless_stream(gateway)
+            received = [next(stream) for _ in range(3)]
+            os.kill(gateway.engine_pid(), signal.SIGKILL)
+            assert failure(received.extend, stream).code == "engine_error"
+            assert gateway.usage()[1] == 1 + len(received)
+            until(lambda: len(gateway.log("the model is ready")) == 2)
+            gateway.chat()
+
+
+def prompts_and_keys_leave_no_trace():
+    with Gateway("toy").start() as gateway:
+        answer = gateway.chat("CANARY", max_tokens=20).choices[0].message.content
+        assert "CANARY" in failure(gateway.chat, response_format={"type": "CANARY"}).message
+        failure(gateway.chat, tools=[{"type": "CANARY"}])
+        failure(gateway.chat, key="CANARY")
+        gateway.call("GET", "/CANARY?CANARY")
+        engine = Path(f"/proc/{gateway.engine_pid()}")
+        assert (engine / "ns/net").readlink() != Path("/proc/self/ns/net").readlink()
+        gateway.process.terminate()
+        gateway.process.wait()
+        files = {file.name: file.read_text() for file in gateway.dir.rglob("*") if file.is_file()}
+        assert sorted(files) == ["keys", "log", "usage.json"]
+        assert not any(secret in text for text in files.values() for secret in ["CANARY", "secret-a", answer])
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
