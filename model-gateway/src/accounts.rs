@@ -116,7 +116,7 @@ impl Accounts {
         Ok(permit)
     }
 
-    /// Charges an admitted request for the tokens by which its `reported` count exceeds its `charged` one, and raises the latter.
+    /// Charges the tokens that were reported since the last call. `charged` is the running total of the request.
     pub(crate) fn charge(&self, name: &str, charged: &mut TokenCount, reported: TokenCount, now: Instant) {
         let mut accounts = self.lock();
         let Some(account) = accounts.get_mut(name) else { return };
@@ -135,6 +135,11 @@ impl Accounts {
 
     fn all_usage(&self) -> BTreeMap<String, TokenCount> {
         self.lock().iter().map(|(name, account)| (name.clone(), account.usage)).collect()
+    }
+
+    /// Fails if the counts could not be saved.
+    pub(crate) async fn check_writable(&self) -> io::Result<()> {
+        self.save(&self.all_usage()).await
     }
 
     /// Runs `work`, and saves the counts periodically and after it has ended.

@@ -2,6 +2,7 @@
 
 mod llama_cpp;
 mod process;
+mod slots;
 
 use std::fs::DirBuilder;
 use std::io;
@@ -9,14 +10,17 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize as _;
+use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::watch;
 
 use crate::accounts::TokenCount;
 use crate::error::ApiError;
 use crate::request::{InferenceRequest, Task};
 use crate::settings::EngineSettings;
+use llama_cpp::EventReader;
+pub(crate) use slots::Slot;
+use slots::Slots;
 
 /// The time for which the engine may be silent. A large model on a CPU needs minutes for one batch of a prompt.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -26,8 +30,7 @@ pub(crate) struct Engine {
     socket: PathBuf,
     client: reqwest::Client,
     readiness: watch::Sender<Result<(), ApiError>>,
-    /// Requests queue here, and not in the engine, where the wait would count as silence.
-    slots: Semaphore,
+    slots: Slots,
 }
 
 /// A report of the engine about a request.
@@ -56,7 +59,7 @@ impl Engine {
                 .build()
                 .map_err(io::Error::other)?,
             readiness: watch::Sender::new(Err(ApiError::Loading)),
-            slots: Semaphore::new(settings.parallel.get().into()),
+            slots: Slots::new(settings.parallel.get()),
             settings,
             socket,
         })
@@ -68,26 +71,32 @@ impl Engine {
     }
 
     /// Waits until the engine has capacity for another request.
-    pub(crate) async fn reserve(&self) -> Result<SemaphorePermit<'_>, ApiError> {
-        let slot = self.slots.acquire().await.map_err(|_| ApiError::EngineLost)?;
+    pub(crate) async fn reserve(&self, key_name: &str) -> Result<Slot<'_>, ApiError> {
+        let slot = self.slots.reserve(key_name).await;
         self.check_ready().map(|()| slot)
     }
 
     /// Returns the embeddings for a request, and its tokens.
     pub(crate) async fn embed(&self, request: InferenceRequest) -> Result<(Value, TokenCount), ApiError> {
-        let answer: Value = self.send(request).await?.json().await?;
+        llama_cpp::check_inputs(self, &request).await?;
+        let answer: Value = self.post(request.task.path(), &request.fields).await?.json().await?;
         let tokens = TokenCount::deserialize(&answer["usage"]).map_err(|_| ApiError::EngineLost)?;
         Ok((answer, tokens))
     }
 
-    /// Starts to generate text. Dropping the result cancels the work.
-    pub(crate) async fn generate(&self, request: InferenceRequest) -> Result<Generation<'_>, ApiError> {
-        Ok(Generation { settings: &self.settings, response: self.send(request).await?, unread: Vec::new() })
+    /// Starts to generate text.
+    pub(crate) async fn generate<'a>(
+        &'a self,
+        request: InferenceRequest,
+        slot: Slot<'a>,
+    ) -> Result<Generation<'a>, ApiError> {
+        let reader = EventReader::new(&request);
+        let response = self.post(request.task.path(), &llama_cpp::body(request, &slot)).await?;
+        Ok(Generation { engine: self, slot, reader, response, unread: Vec::new() })
     }
 
-    async fn send(&self, request: InferenceRequest) -> Result<reqwest::Response, ApiError> {
-        let url = format!("http://localhost{}", request.task.path());
-        let response = self.client.post(url).json(&llama_cpp::body(request)).send().await?;
+    async fn post(&self, path: &str, body: &impl Serialize) -> Result<reqwest::Response, ApiError> {
+        let response = self.client.post(format!("http://localhost{path}")).json(body).send().await?;
         match response.status().is_success() {
             true => Ok(response),
             false => Err(llama_cpp::error(&response.json::<Value>().await?["error"], &self.settings)),
@@ -101,7 +110,9 @@ impl Engine {
             return self.embed(request).await.map(drop);
         }
         let body = br#"{"model": "", "messages": [{"role": "user", "content": "a"}]}"#;
-        let mut generation = self.generate(InferenceRequest::parse(Task::Chat, body, "", 1)?).await?;
+        let mut generation = self
+            .generate(InferenceRequest::parse(Task::Chat, body, "", 1)?, self.slots.reserve("").await)
+            .await?;
         while generation.next().await?.is_some() {}
         Ok(())
     }
@@ -115,12 +126,20 @@ impl From<reqwest::Error> for ApiError {
 
 /// The server-sent events of one answer.
 pub(crate) struct Generation<'a> {
-    settings: &'a EngineSettings,
+    engine: &'a Engine,
+    slot: Slot<'a>,
+    reader: EventReader,
     response: reqwest::Response,
     unread: Vec<u8>,
 }
 
 impl Generation<'_> {
+    /// Ends an incomplete answer, and returns all tokens that the engine has generated for it, if the engine still runs.
+    pub(crate) async fn cancel(self) -> Option<u64> {
+        drop(self.response);
+        tokio::time::timeout(SILENCE_TIMEOUT, self.reader.final_count(self.engine, &self.slot)).await.ok()?
+    }
+
     /// Returns the next event; `None` only if the answer is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<EngineEvent>, ApiError> {
         loop {
@@ -134,7 +153,9 @@ impl Generation<'_> {
                 Some(b"[DONE]") => return Ok(None),
                 Some(data) => {
                     let fields = serde_json::from_slice(data).map_err(|_| ApiError::EngineLost)?;
-                    return llama_cpp::event(fields, self.settings).map(Some);
+                    let event = self.reader.read(fields, &self.engine.settings)?;
+                    self.slot.has_own_cache |= event.chunk.is_some();
+                    return Ok(Some(event));
                 }
             }
         }

@@ -27,12 +27,12 @@ pub(crate) enum ApiError {
     RateLimited { limit: u32, unit: &'static str, seconds: u64 },
     #[error("The model is loading. Try again shortly.")]
     Loading,
-    #[error(
-        "The model could not be started. Check its file and the available memory. The engine reported: {0}"
-    )]
+    #[error("The model could not be started. The engine reported: {0}")]
     LoadFailed(String),
     #[error("The engine refused the request: {0}")]
     EngineRefused(String),
+    #[error("The model's answer does not have the requested format. Simplify `response_format` or `tools`.")]
+    UnusableAnswer,
     #[error("The engine could not answer the request: {0}")]
     EngineFailed(String),
     #[error("The engine stopped answering. Send the request again.")]
@@ -46,7 +46,9 @@ impl ApiError {
             Self::UnknownRoute { .. } => (StatusCode::NOT_FOUND, "unknown_url"),
             Self::UnknownModel { .. } => (StatusCode::NOT_FOUND, "model_not_found"),
             Self::Malformed(_) => (StatusCode::BAD_REQUEST, "invalid_json"),
-            Self::InvalidField { .. } | Self::EngineRefused(_) => (StatusCode::BAD_REQUEST, "invalid_value"),
+            Self::InvalidField { .. } | Self::EngineRefused(_) | Self::UnusableAnswer => {
+                (StatusCode::BAD_REQUEST, "invalid_value")
+            }
             Self::TooLarge { .. } => (StatusCode::PAYLOAD_TOO_LARGE, "request_too_large"),
             Self::Incomplete => (StatusCode::REQUEST_TIMEOUT, "request_timeout"),
             Self::ContextExceeded { .. } => (StatusCode::BAD_REQUEST, "context_length_exceeded"),

@@ -84,7 +84,7 @@ fn parse(file: &[u8]) -> HashMap<String, String> {
         }
     }
     match keys.len() {
-        0 => tracing::warn!("the key file is missing or has no keys, so all requests are refused"),
+        0 => tracing::warn!("the key file is missing, unreadable or empty, so all requests are refused"),
         count => tracing::info!(count, "loaded the API keys"),
     }
     keys

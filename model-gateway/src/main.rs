@@ -9,7 +9,7 @@
 //! Invariants: no prompt, answer or key is logged or stored; the engine has no network, and receives only listed fields; every token
 //! that the engine reports is counted, whether or not the client stays to read it.
 //!
-//! Deliberately absent: several tenants on one engine, whose prompt cache would reveal what another tenant has asked.
+//! Deliberately absent: several tenants on one engine, because one flaw in it would expose the prompts of all.
 
 mod accounts;
 mod answer;
@@ -73,6 +73,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
             .context("cannot create the engine's socket in --state-dir")?,
         settings,
     });
+    gateway.accounts.check_writable().await.with_context(|| format!("cannot write {}", usage.display()))?;
     let address = gateway.settings.listen;
     let listener = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
     tracing::info!(address = %listener.local_addr()?, "listening");

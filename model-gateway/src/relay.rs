@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use crate::accounts::{Accounts, TokenCount};
-use crate::engine::Engine;
+use crate::engine::{Engine, Generation};
 use crate::error::ApiError;
 use crate::keys::{ApiKey, KeyFile};
 use crate::request::{InferenceRequest, Task};
@@ -49,11 +49,7 @@ impl Gateway {
         let permit = Arc::new(permit);
         let chunks = Chunks { receiver, _open_request: permit.clone() };
         tokio::spawn(async move {
-            let outcome = tokio::select! {
-                biased;
-                () = self.keys.revoked(&key) => Err(ApiError::InvalidKey),
-                outcome = self.answer(&key, request, &client) => outcome,
-            };
+            let outcome = self.answer(&key, request, &client).await;
             drop(permit);
             if let Err(error) = outcome {
                 let _ = client.send(Err(error));
@@ -62,41 +58,65 @@ impl Gateway {
         chunks
     }
 
+    /// Waits until the client has left, or fails once its key is revoked.
+    async fn cancelled(&self, key: &ApiKey, client: &ChunkSender) -> Result<(), ApiError> {
+        tokio::select! {
+            () = self.keys.revoked(key) => Err(ApiError::InvalidKey),
+            () = client.closed() => Ok(()),
+        }
+    }
+
     async fn answer(
         &self,
         key: &ApiKey,
         request: InferenceRequest,
         client: &ChunkSender,
     ) -> Result<(), ApiError> {
-        let _slot = tokio::select! {
-            () = client.closed() => return Ok(()),
-            slot = self.engine.reserve() => slot?,
+        let slot = tokio::select! {
+            biased;
+            outcome = self.cancelled(key, client) => return outcome,
+            slot = self.engine.reserve(&key.name) => slot?,
+        };
+        let mut charged = TokenCount::default();
+        let mut charge = |reported: TokenCount| {
+            self.accounts.charge(&key.name, &mut charged, reported, Instant::now());
+            charged
         };
         if request.task == Task::Embedding {
-            // The engine counts embeddings only at the end, so they are completed even if the client has left.
+            // The engine counts embeddings only at the end, so they are never cancelled.
             let (answer, tokens) = self.engine.embed(request).await?;
-            self.accounts.charge(&key.name, &mut TokenCount::default(), tokens, Instant::now());
+            charge(tokens);
             self.deliver(answer, client);
             return Ok(());
         }
-        self.generate(key, request, client).await
+        let wants_usage = request.includes_usage || !request.is_streamed;
+        let mut generation = self.engine.generate(request, slot).await?;
+        // The first event has the length of the prompt, so it is read even if the client has left already.
+        let first = generation.next().await?.ok_or(ApiError::EngineLost)?;
+        charge(first.tokens);
+        first.chunk.into_iter().for_each(|chunk| self.deliver(chunk, client));
+        let outcome = tokio::select! {
+            outcome = self.cancelled(key, client) => outcome,
+            outcome = self.pass_on(&mut generation, &mut charge, wants_usage, client) => match outcome {
+                Ok(()) => return Ok(()),
+                failure => failure,
+            },
+        };
+        charge(TokenCount { prompt_tokens: 0, completion_tokens: generation.cancel().await.unwrap_or(0) });
+        outcome
     }
 
-    async fn generate(
+    /// Passes an answer on until it is complete. `charge` takes each reported count, and returns the request's total.
+    async fn pass_on(
         &self,
-        key: &ApiKey,
-        request: InferenceRequest,
+        generation: &mut Generation<'_>,
+        mut charge: impl FnMut(TokenCount) -> TokenCount,
+        wants_usage: bool,
         client: &ChunkSender,
     ) -> Result<(), ApiError> {
-        let wants_usage = request.includes_usage || !request.is_streamed;
-        let mut generation = self.engine.generate(request).await?;
         let (mut tokens, mut first_chunk) = (TokenCount::default(), None);
         while let Some(event) = generation.next().await? {
-            self.accounts.charge(&key.name, &mut tokens, event.tokens, Instant::now());
-            // The engine completes its current step in any case, so cancelling only after its report loses no count.
-            if client.is_closed() {
-                return Ok(());
-            }
+            tokens = charge(event.tokens);
             if let Some(chunk) = event.chunk {
                 first_chunk.get_or_insert_with(|| chunk.clone());
                 self.deliver(chunk, client);

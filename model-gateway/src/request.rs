@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 use serde_json::value::RawValue;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 
@@ -60,6 +60,7 @@ pub(crate) struct InferenceRequest {
     /// Whether the client wants its stream to end with the token counts.
     pub(crate) includes_usage: bool,
     pub(crate) max_tokens: u64,
+    pub(crate) top_logprobs: usize,
     /// All other fields.
     pub(crate) fields: BTreeMap<String, Field>,
 }
@@ -69,26 +70,41 @@ impl InferenceRequest {
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         let malformed = |error: serde_json::Error| ApiError::Malformed(error.to_string());
         let given: BTreeMap<String, &RawValue> = serde_json::from_slice(body).map_err(malformed)?;
-        if given.get("model").and_then(|raw| serde_json::from_str::<String>(raw.get()).ok()).as_deref()
-            != Some(model)
-        {
+        let invalid = |field: &str, problem: &str| ApiError::InvalidField {
+            field: field.into(),
+            problem: problem.into(),
+        };
+        let named = given.get("model").and_then(|raw| serde_json::from_str::<String>(raw.get()).ok());
+        if named.ok_or_else(|| invalid("model", "is required"))? != model {
             return Err(ApiError::UnknownModel { served: model.to_owned() });
         }
-        let mut request =
-            Self { task, is_streamed: false, includes_usage: false, max_tokens, fields: BTreeMap::new() };
+        let mut request = Self {
+            task,
+            is_streamed: false,
+            includes_usage: false,
+            max_tokens,
+            top_logprobs: 0,
+            fields: BTreeMap::new(),
+        };
         for (field, raw) in given {
             request.accept(&field, raw).map_err(|problem| ApiError::InvalidField { field, problem })?;
         }
-        if !request.fields.contains_key(task.required_field()) {
-            return Err(ApiError::InvalidField {
-                field: task.required_field().into(),
-                problem: "is required".into(),
-            });
+        let has = |field: &str| request.fields.contains_key(field);
+        if !has(task.required_field()) {
+            return Err(invalid(task.required_field(), "is required"));
+        }
+        if has("tools") && has("logprobs") {
+            return Err(invalid("logprobs", "cannot be combined with `tools`"));
+        }
+        if !has("tools")
+            && matches!(request.fields.get("tool_choice"), Some(Field::Checked(choice)) if choice == "required")
+        {
+            return Err(invalid("tool_choice", "needs `tools`"));
         }
         Ok(request)
     }
 
-    /// Takes over one field. An error continues the sentence "The field ...".
+    /// Validates and stores one field. An error continues the sentence "The field ...".
     fn accept(&mut self, name: &str, raw: &RawValue) -> Result<(), String> {
         use Task::{Chat, Completion, Embedding};
         // This also limits the nesting of verbatim fields, which the engine reads recursively.
@@ -120,9 +136,21 @@ impl InferenceRequest {
             (Chat | Completion, "seed" | "top_k") => require(value.is_i64(), "an integer")?,
             (Chat | Completion, "stop") => strings(&value, 0..=MAX_STOP_SEQUENCES)?,
             (Chat, "messages") => check_messages(&mut value)?,
+            (Chat, "logprobs") if value == false => return Ok(()),
             (Chat, "logprobs" | "parallel_tool_calls") => boolean(&value).map(drop)?,
+            // More alternatives would take over 100 MB for a long answer.
             (Chat, "top_logprobs") => {
-                require(value.as_u64().is_some_and(|count| count <= 20), "an integer from 0 to 20")?
+                self.top_logprobs = serde_json::from_value(value).unwrap_or(usize::MAX);
+                return require(self.top_logprobs <= 5, "an integer from 0 to 5");
+            }
+            // The engine enforces JSON only if it has a schema.
+            (Chat, "response_format") if value["type"] == "json_object" => {
+                value = json!({"type": "json_schema", "json_schema": {"schema": {"type": "object"}}});
+            }
+            (Chat, "response_format")
+                if value["type"] == "json_schema" && !value["json_schema"]["schema"].is_object() =>
+            {
+                return Err("must have its schema in `json_schema.schema`".into());
             }
             // The engine would silently ignore the choice of one named function.
             (Chat, "tool_choice") => one_of(&value, &["auto", "none", "required"]).map_err(|problem| {
@@ -146,6 +174,11 @@ impl InferenceRequest {
     }
 }
 
+/// Returns the items of a list, or else the value as the only item.
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
 fn require(holds: bool, expected: &str) -> Result<(), String> {
     holds.then_some(()).ok_or_else(|| format!("must be {expected}"))
 }
@@ -165,7 +198,7 @@ fn one_of(value: &Value, choices: &[&str]) -> Result<(), String> {
 
 /// Accepts a string or a list of them. Token ids are refused, because clients compute them with another model's vocabulary.
 fn strings(value: &Value, count: RangeInclusive<usize>) -> Result<(), String> {
-    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    let items = items(value);
     require(items.iter().all(Value::is_string), "text, not token ids or objects")?;
     if items.len() < *count.start() || items.iter().any(|item| item == "") {
         return Err("must not be empty or contain an empty string".into());
@@ -190,9 +223,7 @@ fn check_messages(messages: &mut Value) -> Result<(), String> {
             content => content.is_string(),
         };
         if !is_text {
-            return Err(format!(
-                "has a message at index {index} whose content is not text; images, audio and files are not supported"
-            ));
+            return Err(format!("has a message at index {index} whose content is missing or is not text"));
         }
         // Clients send earlier answers back together with fields of their own.
         let fields = MESSAGE_FIELDS.map(|field| (field.to_owned(), message[field].take()));

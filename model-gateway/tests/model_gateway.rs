@@ -30,6 +30,7 @@ macro_rules! scenarios {
 
 scenarios! {
     answers_equal_those_of_the_bare_engine,
+    a_tool_call_equals_that_of_the_bare_engine,
     abandoned_requests_stop_the_engine_and_are_counted,
     keys_change_without_a_restart,
     only_listed_paths_and_fields_are_served,
@@ -38,6 +39,7 @@ scenarios! {
     counts_add_up_and_survive_restarts,
     a_failed_engine_is_explained_and_restarted,
     prompts_and_keys_leave_no_trace,
+    a_cached_prompt_serves_only_its_own_key,
 }
 
 #[test]

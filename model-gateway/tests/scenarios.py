@@ -50,7 +50,8 @@ def answers_equal_those_of_the_bare_engine():
         assert not any(chunk.usage or chunk.model_extra for chunk in chunks)
         *_, last = gateway.chat(**request, stream=True, stream_options={"include_usage": True})
         assert (last.choices, last.usage) == ([], whole.usage)
-        assert len(gateway.chat(**request, logprobs=True).choices[0].logprobs.content) == 8
+        logprobs = gateway.chat(**request, logprobs=True).choices[0].logprobs.content
+        assert [token.top_logprobs for token in logprobs] == [[]] * 8
         assert (gateway.usage(), gateway.usage("b")) == ((4 * whole.usage.prompt_tokens, 32), (0, 0))
 
         assert client.completions.create(**ENDLESS | {"max_tokens": 20}, stop=", 9").choices[0].text == " 7, 8"
@@ -59,19 +60,54 @@ def answers_equal_those_of_the_bare_engine():
         history = [*request["messages"], whole.choices[0].message.model_dump(), {"role": "user", "content": "JSON"}]
         answer = gateway.chat(messages=history, response_format=response_format, max_tokens=60)
         assert list(json.loads(answer.choices[0].message.content).items()) == [("z", "é"), ("a", 1)]
+        json_mode = gateway.chat(response_format={"type": "json_object"}, max_tokens=10)
+        assert json_mode.choices[0].message.content.startswith("{")
+
+
+def a_tool_call_equals_that_of_the_bare_engine():
+    parameters = {"type": "object", "properties": {"ok": {"type": "boolean"}}, "required": ["ok"]}
+    call = {"id": "1", "type": "function", "function": {"name": "W", "arguments": '{"ok":true}'}}
+    # SmolLM2 was not trained for tools, but it imitates its earlier answers.
+    question, answer = {"role": "user", "content": "Call W"}, {"role": "assistant", "tool_calls": [call]}
+    request = {"messages": [question, answer] * 2 + [question], "max_tokens": 50, "temperature": 0}
+    request["tools"] = [{"type": "function", "function": {"name": "W", "parameters": parameters}}]
+    request |= {"tool_choice": "required", "parallel_tool_calls": False}
+    with Gateway("smol", "--parallel 1").start() as gateway:
+        (ours,) = gateway.chat(**request).choices[0].message.tool_calls
+        (bare,) = gateway.call("POST", CHAT, request, to_engine=True)[1]["choices"][0]["message"]["tool_calls"]
+        assert ours.id and ours.to_dict() == bare | {"id": ours.id}
 
 
 def abandoned_requests_stop_the_engine_and_are_counted():
     with Gateway("smol", "--parallel 1").start() as gateway:
-        prompt = len(gateway.call("POST", "/tokenize", {"content": ENDLESS["prompt"]}, to_engine=True)[1]["tokens"])
-        for key, stream in [("a", True), ("b", False)]:
-            connection = gateway.send("POST", "/v1/completions", ENDLESS | {"stream": stream}, key)
-            until(lambda key=key: gateway.usage(key)[1] >= 10)
+
+        def abandon(key, path, request, is_under_way):
+            connection = gateway.send("POST", path, request, key)
+            until(lambda: is_under_way(gateway.usage(key)))
             connection.close()
             generated = gateway.idle_slot()["next_token"][0]["n_decoded"]
-            counted = gateway.usage(key)
-            # The engine generates a few tokens more before it notices the cancellation. Nobody pays for those.
-            assert counted[0] == prompt and generated - 8 <= counted[1] <= generated < 200, (counted, generated)
+            # This request gets the only slot once the abandoned one has been counted.
+            gateway.chat(max_tokens=3)
+            assert generated < 1000
+            return generated
+
+        def length(text):
+            return len(gateway.call("POST", "/tokenize", {"content": text}, to_engine=True)[1]["tokens"])
+
+        gateway.set_keys("a", "streamed", "whole", "held-back", "in-prompt")
+        until(lambda: len(gateway.log("loaded the API keys")) == 2)
+        for key in ["streamed", "whole"]:
+            generated = abandon(key, "/v1/completions", ENDLESS | {"stream": key == "streamed"}, lambda n: n[1] >= 10)
+            assert gateway.usage(key) == (length(ENDLESS["prompt"]), generated)
+
+        # The engine cannot enforce this pattern, and sends no event for text that does not match it.
+        schema = {"type": "json_schema", "json_schema": {"schema": {"type": "string", "pattern": "^\\d+$"}}}
+        request = {"model": "m", "messages": [{"role": "user", "content": "Tell a story"}], "temperature": 0}
+        generated = abandon("held-back", CHAT, request | {"response_format": schema}, lambda n: n[1])
+        assert gateway.usage("held-back")[1] == generated
+
+        abandon("in-prompt", "/v1/completions", ENDLESS | {"prompt": "1 " * 2000}, lambda n: n[0])
+        assert gateway.usage("in-prompt") == (length("1 " * 2000), 0)
 
 
 def keys_change_without_a_restart():
@@ -155,7 +191,7 @@ def embeddings_are_served_and_counted():
 
 def counts_add_up_and_survive_restarts():
     with Gateway("toy").start() as gateway:
-        with ThreadPoolExecutor(8) as threads:
+        with ThreadPoolExecutor(6) as threads:
             answers = list(threads.map(lambda n: gateway.chat("a" * n, max_tokens=n), range(1, 25)))
         expected = (sum(answer.usage.prompt_tokens for answer in answers), 300)
         gateway.process.terminate()
@@ -179,7 +215,9 @@ def a_failed_engine_is_explained_and_restarted():
         model.write_bytes((MODELS / "toy.gguf").read_bytes()[:100_000])
         with Gateway(model.with_suffix("")).start(ready=False) as gateway:
             until(lambda: failure(gateway.chat).code == "model_failed")
-            assert "corrupted or incomplete" in failure(gateway.chat).message
+            # The engine sometimes exits before its logging thread has written the cause.
+            message = failure(gateway.chat).message
+            assert "corrupted or incomplete" in message or "check the model's file" in message, message
             assert gateway.call("GET", "/health", key=None) == (503, None)
             os.rename(shutil.copy(MODELS / "smol.gguf", directory), model)
             until(lambda: gateway.call("GET", "/health", key=None)[0] == 200)
@@ -197,7 +235,7 @@ def prompts_and_keys_leave_no_trace():
     with Gateway("toy").start() as gateway:
         answer = gateway.chat("CANARY", max_tokens=20).choices[0].message.content
         assert "CANARY" in failure(gateway.chat, response_format={"type": "CANARY"}).message
-        failure(gateway.chat, tools=[{"type": "CANARY"}])
+        assert failure(gateway.chat, tools=[{"type": "CANARY"}]).status_code == 400
         failure(gateway.chat, key="CANARY")
         gateway.call("GET", "/CANARY?CANARY")
         engine = Path(f"/proc/{gateway.engine_pid()}")
@@ -207,6 +245,21 @@ def prompts_and_keys_leave_no_trace():
         files = {file.name: file.read_text() for file in gateway.dir.rglob("*") if file.is_file()}
         assert sorted(files) == ["keys", "log", "usage.json"]
         assert not any(secret in text for text in files.values() for secret in ["CANARY", "secret-a", answer])
+
+
+def a_cached_prompt_serves_only_its_own_key():
+    with Gateway("toy", "--parallel 1").start() as gateway:
+
+        def tokens_read():
+            metrics = gateway.send("GET", "/metrics", to_engine=True).getresponse().read().decode()
+            return int(metrics.split("\nllamacpp:prompt_tokens_total ")[1].split()[0])
+
+        for key, is_cached in [("a", False), ("a", True), ("b", False), ("a", False)]:
+            # A refused request leaves the other key's prompt in the cache.
+            failure(gateway.chat, "x" * 5000, key)
+            before = tokens_read()
+            gateway.chat("x" * 100, key)
+            assert (tokens_read() - before < 100) == is_cached, key
 
 
 if __name__ == "__main__":

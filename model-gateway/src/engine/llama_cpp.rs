@@ -2,19 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
-use super::EngineEvent;
+use super::{Engine, EngineEvent, Slot};
 use crate::accounts::TokenCount;
 use crate::error::ApiError;
-use crate::request::{Field, InferenceRequest, Task};
+use crate::request::{Field, InferenceRequest, items};
 use crate::settings::EngineSettings;
 
 /// The engine reports progress, and notices a cancellation, only between batches of a prompt.
 const BATCH_TOKENS: u64 = 512;
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// An upper bound for the tokens that a tokenizer adds around a text.
+const SPECIAL_TOKENS: usize = 8;
 
 pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, socket: &Path) {
     let (context, slots) = (u64::from(settings.context_tokens.get()), u64::from(settings.parallel.get()));
@@ -22,7 +26,16 @@ pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, so
     let batch = if settings.embeddings { context } else { BATCH_TOKENS };
     command.arg("--model").arg(&settings.model).arg("--host").arg(socket);
     // By default, the cache of earlier prompts grows to 8 GiB, whatever the size of the memory.
-    command.args(["--offline", "--no-ui", "--cache-ram", "0", "--log-verbosity", "1", "--no-log-prefix"]);
+    command.args([
+        "--offline",
+        "--no-ui",
+        "--metrics",
+        "--cache-ram",
+        "0",
+        "--log-verbosity",
+        "1",
+        "--no-log-prefix",
+    ]);
     // The engine divides its context among the slots.
     for (flag, value) in [
         ("--ctx-size", context * slots),
@@ -41,48 +54,103 @@ pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, so
     }
 }
 
-pub(super) fn body(request: InferenceRequest) -> BTreeMap<String, Field> {
+/// Refuses a text that is too long to embed. The engine would first work on all other texts, and then report no count.
+pub(super) async fn check_inputs(engine: &Engine, request: &InferenceRequest) -> Result<(), ApiError> {
+    let Some(Field::Checked(input)) = request.fields.get("input") else { return Ok(()) };
+    let limit = engine.settings.context_tokens.get() as usize;
+    for text in
+        items(input).iter().filter_map(Value::as_str).filter(|text| text.len() + SPECIAL_TOKENS >= limit)
+    {
+        let answer: Value =
+            engine.post("/tokenize", &json!({"content": text, "add_special": true})).await?.json().await?;
+        if items(&answer["tokens"]).len() >= limit {
+            return Err(ApiError::ContextExceeded { limit: limit as u64 });
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn body(request: InferenceRequest, slot: &Slot<'_>) -> BTreeMap<String, Field> {
     let mut fields = request.fields;
+    let mut added = vec![
+        ("max_tokens", json!(request.max_tokens)),
+        ("id_slot", json!(slot.id)),
+        ("cache_prompt", json!(slot.has_own_cache)),
+        ("stream", json!(true)),
+        ("stream_options", json!({"include_usage": true})),
+        // These two report the prompt and the answer as they advance, so even a crash of the engine leaves a count.
+        ("return_progress", json!(true)),
+        ("timings_per_token", json!(true)),
+    ];
     // In a completion, the engine ignores a stop sequence that is not in a list.
-    if let Some(Field::Checked(stop @ Value::String(_))) = fields.get_mut("stop") {
-        *stop = json!([stop]);
+    if let Some(Field::Checked(stop)) = fields.get("stop") {
+        added.push(("stop", json!(items(stop))));
     }
-    if request.task != Task::Embedding {
-        let added = [
-            ("max_tokens", json!(request.max_tokens)),
-            ("stream", json!(true)),
-            ("stream_options", json!({"include_usage": true})),
-            // A cancelled request gets no final count. These two report the prompt and the answer as they advance.
-            ("return_progress", json!(true)),
-            ("timings_per_token", json!(true)),
-        ];
-        fields.extend(added.map(|(name, value)| (name.to_owned(), Field::Checked(value))));
+    // The engine computes 20 alternatives by default, and no probability at all for none.
+    if fields.contains_key("logprobs") {
+        added.push(("top_logprobs", json!(request.top_logprobs.max(1))));
     }
+    fields.extend(added.into_iter().map(|(name, value)| (name.to_owned(), Field::Checked(value))));
     fields
 }
 
-/// Separates the counts from a chunk. They include cache hits, which would tell one key what another has asked.
-pub(super) fn event(
-    mut chunk: Map<String, Value>,
-    settings: &EngineSettings,
-) -> Result<EngineEvent, ApiError> {
-    if let Some(failure) = chunk.get("error") {
-        return Err(error(failure, settings));
+/// The reader of one answer's events.
+pub(super) struct EventReader {
+    top_logprobs: usize,
+    /// The count of the slot's previous answer, which the engine shows until it has read the whole prompt.
+    stale_count: Option<u64>,
+}
+
+impl EventReader {
+    pub(super) fn new(request: &InferenceRequest) -> Self {
+        Self { top_logprobs: request.top_logprobs, stale_count: None }
     }
-    let count = |value: &Value| value.as_u64().unwrap_or(0);
-    if let Some(progress) = chunk.get("prompt_progress") {
-        let tokens = TokenCount { prompt_tokens: count(&progress["processed"]), completion_tokens: 0 };
-        return Ok(EngineEvent { tokens, chunk: None });
+
+    /// Separates the counts from a chunk.
+    pub(super) fn read(
+        &mut self,
+        mut chunk: Map<String, Value>,
+        settings: &EngineSettings,
+    ) -> Result<EngineEvent, ApiError> {
+        if let Some(failure) = chunk.get("error") {
+            return Err(error(failure, settings));
+        }
+        let [usage, timings, progress] =
+            ["usage", "timings", "prompt_progress"].map(|name| chunk.remove(name).unwrap_or_default());
+        let generated = timings["predicted_n"].as_u64();
+        self.stale_count = generated.filter(|_| progress["processed"] != progress["total"]);
+        if let Some(prompt_tokens) = progress["total"].as_u64() {
+            return Ok(EngineEvent {
+                tokens: TokenCount { prompt_tokens, completion_tokens: 0 },
+                chunk: None,
+            });
+        }
+        let tokens = TokenCount::deserialize(usage)
+            .unwrap_or(TokenCount { prompt_tokens: 0, completion_tokens: generated.unwrap_or(0) });
+        let mut chunk = Value::Object(chunk);
+        if let Some(Value::Array(alternatives)) =
+            chunk.pointer_mut("/choices/0/logprobs/content/0/top_logprobs")
+        {
+            alternatives.truncate(self.top_logprobs);
+        }
+        Ok(EngineEvent { tokens, chunk: chunk["choices"][0].is_object().then_some(chunk) })
     }
-    let [usage, timings] = ["usage", "timings"].map(|name| chunk.remove(name).unwrap_or_default());
-    let tokens = TokenCount::deserialize(usage).unwrap_or_else(|_| TokenCount {
-        prompt_tokens: count(&timings["cache_n"]) + count(&timings["prompt_n"]),
-        completion_tokens: count(&timings["predicted_n"]),
-    });
-    Ok(EngineEvent {
-        tokens,
-        chunk: Some(Value::Object(chunk)).filter(|chunk| chunk["choices"][0].is_object()),
-    })
+
+    /// Waits until the slot has stopped, and returns its count. Events miss the last tokens, and all those that the engine holds back while it
+    /// parses a tool call or JSON.
+    pub(super) async fn final_count(&self, engine: &Engine, slot: &Slot<'_>) -> Option<u64> {
+        loop {
+            let slots: Value =
+                engine.client.get("http://localhost/slots").send().await.ok()?.json().await.ok()?;
+            let state = &slots[usize::from(slot.id)];
+            if state["is_processing"] != true {
+                return state["next_token"][0]["n_decoded"]
+                    .as_u64()
+                    .filter(|count| Some(*count) != self.stale_count);
+            }
+            tokio::time::sleep(IDLE_POLL_INTERVAL).await;
+        }
+    }
 }
 
 pub(super) fn error(error: &Value, settings: &EngineSettings) -> ApiError {
@@ -95,6 +163,9 @@ pub(super) fn error(error: &Value, settings: &EngineSettings) -> ApiError {
     }
     match error["code"].as_u64() {
         Some(503) => ApiError::Loading,
+        _ if message.starts_with("Failed to parse input") => ApiError::UnusableAnswer,
+        // Clients would retry these mistakes of theirs, which the engine reports as its own.
+        _ if message.starts_with("Failed to parse") => ApiError::EngineRefused(message),
         Some(400..500) => ApiError::EngineRefused(message),
         _ => ApiError::EngineFailed(message),
     }

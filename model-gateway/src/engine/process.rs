@@ -5,7 +5,7 @@
 //!      └── the engine ends or refuses the probe ──> failed, with the reason, until a later start succeeds
 //! ```
 //!
-//! The engine quotes requests in its error output. That output is therefore kept only until it is ready, when it has seen no prompt.
+//! The engine quotes requests in its error output. The gateway therefore keeps only the output from before the first prompt.
 
 use std::convert::Infallible;
 use std::io;
@@ -29,7 +29,7 @@ const KEPT_OUTPUT_BYTES: u64 = 1024;
 enum StartError {
     #[error("cannot run the engine through unshare(1): {0}")]
     Spawn(#[from] io::Error),
-    #[error("{} ({status})", output.trim().replace('\n', "; "))]
+    #[error("{} ({status})", output.trim().lines().next().unwrap_or("it ended without a message; check the model's file and the available memory"))]
     Exited { status: ExitStatus, output: String },
     #[error("{0}")]
     ProbeRefused(String),

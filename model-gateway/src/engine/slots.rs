@@ -1,0 +1,48 @@
+//! Assigns the engine's slots, each of which works on one request and caches its last prompt.
+//!
+//! Requests queue here and not in the engine, so the gateway knows which slot to ask for the count of a cancelled request, and whose
+//! prompt a slot has cached.
+
+use std::sync::{Mutex, PoisonError};
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+pub(super) struct Slots {
+    queue: Semaphore,
+    /// The idle slots, least recently used first, each with the name of the key whose prompt it has cached.
+    idle: Mutex<Vec<(u16, Option<String>)>>,
+}
+
+/// A slot that is reserved until it is dropped.
+pub(crate) struct Slot<'a> {
+    pub(super) id: u16,
+    /// Whether the cached prompt is that of the same key. Reusing another key's would show in the response time.
+    pub(super) has_own_cache: bool,
+    key_name: String,
+    slots: &'a Slots,
+    _turn: SemaphorePermit<'a>,
+}
+
+impl Slots {
+    pub(super) fn new(count: u16) -> Self {
+        Self {
+            queue: Semaphore::new(count.into()),
+            idle: Mutex::new((0..count).map(|id| (id, None)).collect()),
+        }
+    }
+
+    pub(super) async fn reserve(&self, key_name: &str) -> Slot<'_> {
+        let turn = self.queue.acquire().await.expect("the queue is never closed");
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let own = idle.iter().rposition(|(_, cached)| cached.as_deref() == Some(key_name));
+        let (id, _) = idle.remove(own.unwrap_or(0));
+        Slot { id, has_own_cache: own.is_some(), key_name: key_name.to_owned(), slots: self, _turn: turn }
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        let cached = self.has_own_cache.then(|| self.key_name.clone());
+        self.slots.idle.lock().unwrap_or_else(PoisonError::into_inner).push((self.id, cached));
+    }
+}
