@@ -22,7 +22,8 @@ use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Status, backup, compute, effective_rules, migration, network, snapshot, ssh_key, storage, workspace,
+    Status, backup, compute, effective_rules, inference, migration, network, snapshot, ssh_key, storage,
+    workspace,
 };
 use declare::kinds;
 use info::Declaration;
@@ -235,6 +236,12 @@ kinds! {
         provider: Fleet, scope: Global, metadata: Global, since: 4, export: No,
         spec: migration::MigrationSpec, status: Some(migration::MigrationStatus),
         with: [short_name, actions(&["cancel"])],
+    }
+    Model {
+        name: "model", collection: "models", noun: "model",
+        words: ["model", "models"],
+        provider: Catalogue, scope: Global, metadata: Global, since: 5, export: No,
+        spec: inference::ModelSpec, status: Some(inference::ModelStatus),
     }
 }
 

@@ -26,6 +26,7 @@ pub mod fields;
 pub mod fleet;
 pub mod fleet_network;
 pub mod identity;
+pub mod inference;
 pub mod installation;
 pub mod json;
 mod kind;

@@ -8,8 +8,8 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
     apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, export,
-    failover, fleet, host, image, import, launch, mcp, migration, net, nic, power, protection, public_ip,
-    rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
+    failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
+    public_ip, rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
 use crate::plumbing::kinds::KindName;
@@ -197,6 +197,8 @@ restarted automatically, whatever its priority.")]
     SecurityGroup(security_group::Command),
     #[command(skip)]
     SshKey(ssh_key::Command),
+    #[command(skip)]
+    Model(model::Command),
     #[command(skip)]
     BackupSchedule(backup_schedule::Command),
     #[command(skip)]

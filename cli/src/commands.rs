@@ -19,6 +19,7 @@ pub(crate) mod import;
 pub(crate) mod launch;
 pub(crate) mod mcp;
 pub(crate) mod migration;
+pub(crate) mod model;
 pub(crate) mod net;
 pub(crate) mod nic;
 pub(crate) mod power;

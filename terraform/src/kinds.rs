@@ -25,9 +25,14 @@ pub struct Resource {
     pub outputs: Vec<Attribute>,
 }
 
-/// The resource types of all kinds except migrations, which are single operations and have no state to maintain.
+/// The resource types of all kinds except migrations, which are single operations and have no state to maintain, and
+/// models, whose files the provider cannot upload.
 pub static RESOURCES: LazyLock<Vec<Resource>> = LazyLock::new(|| {
-    Kind::table().iter().filter(|info| info.kind != Kind::Migration).map(Resource::from_info).collect()
+    Kind::table()
+        .iter()
+        .filter(|info| !matches!(info.kind, Kind::Migration | Kind::Model))
+        .map(Resource::from_info)
+        .collect()
 });
 
 /// Operations with a configurable timeout, written as `30s`, `10m` or `1h`.

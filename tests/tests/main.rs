@@ -36,6 +36,7 @@ mod kubernetes;
 mod limits;
 mod lists;
 mod migration;
+mod models;
 mod networks;
 mod oidc;
 mod operate;

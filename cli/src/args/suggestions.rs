@@ -153,6 +153,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Backup => format!("backup create {name} --volume VOLUME"),
         Kind::BackupSchedule => format!("backup-schedule set {name} --instance INSTANCE --at 02:30"),
         Kind::SshKey => format!("ssh-key add {name} FILE"),
+        Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),
         _ => {
@@ -213,6 +214,9 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         }
         Some("create" | "new" | "add" | "start") if kind == Kind::Migration => {
             "rempart migrate NAME --to HOST".to_owned()
+        }
+        Some("create" | "new" | "add" | "download") if kind == Kind::Model => {
+            format!("rempart model pull {name} REPOSITORY --hub URL")
         }
         Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),
         Some("migrate") if kind == Kind::BlockStorage => format!("rempart migrate {name} --volume"),

@@ -364,6 +364,17 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("SENT", sent),
             AGE,
         ],
+        Kind::Model => &[
+            NAME,
+            STATE,
+            ("TASK", |row| format_value(row.status("/file/task")).into()),
+            ("SIZE", |row| {
+                row.status("/file/sizeBytes").as_u64().map(super::quantity::bytes).unwrap_or_default().into()
+            }),
+            ("LICENSE", |row| format_value(row.status("/license")).into()),
+            AGE,
+            REASON,
+        ],
         Kind::SshKey => {
             &[NAME, STATE, AGE, ("FINGERPRINT", |row| format_value(row.status("/fingerprint")).into())]
         }

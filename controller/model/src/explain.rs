@@ -14,6 +14,7 @@ use crate::core::transition::overdue;
 use crate::fleet::placement::VerdictCache;
 use crate::fleet::{hosts, migration, placement};
 use crate::iam::roles::explain_assignment;
+use crate::inference::catalogue::explain_model;
 use crate::network;
 use crate::network::overlap::explain_overlap;
 use crate::storage::images::capture::explain_image;
@@ -44,6 +45,7 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
         }
         Detail::Instance(instance) => explain_instance(state, object, instance, explain_move),
         Detail::Volume(volume) => explain_volume(state, object, volume, explain_move),
+        Detail::Model(detail) if !object.is_deleting() => explain_model(object, detail),
         Detail::Host(host) => hosts::explain::explain(state, object, host),
         Detail::Migration(detail) => migration::explain::explain(state, detail),
         Detail::Snapshot(detail) => snapshots::explain::explain(state, object, detail),

@@ -126,10 +126,13 @@ impl State {
                 "{urn}: {migration:?}"
             );
         }
-        // A target that fails its probe waits for its owner, without a deadline.
-        if matches!(&object.detail, Detail::BackupTarget(target) if target.failure.is_some())
-            && step.is_none()
-        {
+        // A target that fails its probe, or a model whose download has failed, waits for its owner without a deadline.
+        let has_failed = match &object.detail {
+            Detail::BackupTarget(target) => target.failure.is_some(),
+            Detail::Model(model) => matches!(**model, crate::ModelDetail::Failed(_)),
+            _ => false,
+        };
+        if has_failed && step.is_none() {
             return assert_eq!(object.status.state, Phase::Error, "{urn}");
         }
         let open = object.status.state != Phase::Active;

@@ -5,7 +5,7 @@
 //! Postgres, reconcilers, watches and history all consume those changes.
 //!
 //! The folders are layers, and each uses only those before it: `core`, then the features `iam`, `network`, `storage`, `compute`,
-//! `fleet` and `cluster`. The other modules combine the features. ARCHITECTURE.md describes them.
+//! `fleet`, `cluster` and `inference`. The other modules combine the features. ARCHITECTURE.md describes them.
 //!
 //! Deliberately absent: clocks, randomness, I/O, async, floats, hash maps (their order differs between replicas). Time, identifiers
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
@@ -21,6 +21,7 @@ mod explain;
 mod fixture;
 mod fleet;
 mod iam;
+mod inference;
 mod invariants;
 mod network;
 mod preview;
@@ -33,6 +34,7 @@ pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;
 pub use self::core::capacity::requirements::PlacementRule;
 pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
+pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::network::{
     CheckResult, CheckRound, FleetNetworkState, HostUplink, NetworkCommand, ServerAddresses,
 };
@@ -55,11 +57,11 @@ pub use self::core::object::{
     EncryptedUpload, Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic,
     HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImportedIdentity,
     IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, Layout, Mac, MachineType,
-    MigrationDetail, MigrationMember, MigrationTraits, NicDetail, Object, ObservedState, OffCause, Owner,
-    PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, PublicIpDetail,
-    ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
-    SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, TargetDetail, VolumeBackups,
-    VolumeDetail,
+    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail, Object, ObservedState,
+    OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight,
+    PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
+    ScheduleDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
+    TargetDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

@@ -20,6 +20,7 @@ use crate::fleet::failover::failover_status;
 use crate::fleet::migration::{drain_events, drain_status};
 use crate::fleet::orphans::lost_since;
 use crate::fleet::placement::VerdictCache;
+use crate::inference::catalogue::add_model_status;
 use crate::storage::backups::Outlook;
 use crate::storage::backups::explain::add_backup_status;
 use crate::storage::snapshots::explain::add_snapshot_status;
@@ -228,6 +229,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
                 image.content.as_ref().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
             set("sizeMB", json!(bytes.div_ceil(1 << 20).max(1)));
         }
+        (Spec::Model(spec), Detail::Model(detail)) => add_model_status(spec, detail, set),
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
         (_, Detail::Backup(backup)) => add_backup_status(backup, set),
         _ => network::status::add_own(object, set),

@@ -4,13 +4,14 @@
 //! suffice; only the project's own parser has read the data by the time the blob gets its name.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{Seek as _, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::thread;
 
 use aws_lc_rs::digest;
 use bytes::Bytes;
+use rempart_api::inference::ModelFile;
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_image_format::{Format, HEADER_WINDOW_BYTES, ImageError, validate_header, validate_image};
 use rempart_model::EncryptedUpload;
@@ -18,10 +19,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
+use super::gguf::{self, GgufError};
 use super::luks::{LuksContainer, LuksEncryptor};
 use super::store::{BlobStore, UnfinishedFile};
 use super::{BlobError, BlobName};
 
+const SECTOR_BYTES: u64 = 512;
 /// Chunks buffered between the receiver and the writer thread.
 const BUFFERED_CHUNKS: usize = 4;
 /// Sync interval: the log on the same disk must not wait behind one large flush.
@@ -44,6 +47,8 @@ pub struct ExpectedBlob {
     pub virtual_limit_bytes: u64,
     /// The uid of the volume whose key encrypts the bytes before they are stored.
     pub encrypt_for: Option<Uuid>,
+    /// Whether the data is a language model. It is then validated as one, and stored as a raw disk under the digest of that disk.
+    pub is_model: bool,
 }
 
 impl ExpectedBlob {
@@ -56,12 +61,17 @@ impl ExpectedBlob {
             virtual_size_bytes: Some(blob.virtual_size_bytes),
             virtual_limit_bytes: blob.virtual_size_bytes,
             encrypt_for: None,
+            is_model: false,
         }
     }
 }
 
-/// The stored blob, and the file in it if the blob is a LUKS container.
-type StoredBlob = (BlobSpec, Option<Box<EncryptedUpload>>);
+struct StoredBlob {
+    blob: BlobSpec,
+    /// The file in the blob, if the blob is a LUKS container.
+    encrypted: Option<Box<EncryptedUpload>>,
+    model: Option<ModelFile>,
+}
 
 enum Chunk {
     Bytes(Bytes),
@@ -126,7 +136,17 @@ impl IncomingBlob {
     ///
     /// # Errors
     /// The bytes are not as declared, or cannot be stored.
-    pub async fn finish_upload(mut self) -> Result<StoredBlob, BlobError> {
+    pub async fn finish_upload(self) -> Result<(BlobSpec, Option<Box<EncryptedUpload>>), BlobError> {
+        self.end().await.map(|stored| (stored.blob, stored.encrypted))
+    }
+
+    /// Like [`IncomingBlob::finish`], for a transfer that began with [`super::Blobs::begin_model`].
+    pub(crate) async fn finish_model(self) -> Result<(BlobSpec, ModelFile), BlobError> {
+        let stored = self.end().await?;
+        Ok((stored.blob, stored.model.ok_or(GgufError::NotModel)?))
+    }
+
+    async fn end(mut self) -> Result<StoredBlob, BlobError> {
         // If the writer has already stopped, its result gives the reason.
         let _ = self.chunks.send(Chunk::End).await;
         self.writer_result().await
@@ -164,6 +184,9 @@ fn write(
             let more = bytes.len().min(HEADER_WINDOW_BYTES - window.len());
             window.extend_from_slice(&bytes[..more]);
             if window.len() == HEADER_WINDOW_BYTES {
+                if expected.is_model {
+                    gguf::check_signature(window)?;
+                }
                 validate_header(format, window).map_err(image_error)?;
                 beginning = None;
             }
@@ -194,7 +217,7 @@ fn write(
     if expected.size_bytes.is_some_and(|expected| expected != size_bytes) {
         return Err(BlobError::CutShort);
     }
-    let actual = hasher.finish();
+    let actual = hasher.clone().finish();
     if !expected.name.is_digest(actual.as_ref()) {
         let actual: String = actual.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         let why = format!(
@@ -203,17 +226,30 @@ fn write(
         );
         return Err(BlobError::Refused { parameter: "sha256", why });
     }
+    let (mut name, mut model) = (expected.name, None);
+    if expected.is_model {
+        file.rewind().map_err(GgufError::Io)?;
+        model.insert(gguf::read(&file, size_bytes)?).sha256 = name.sha256();
+        // With whole sectors, the blob can be the content of a volume. Engines ignore what follows the last tensor.
+        while !size_bytes.is_multiple_of(SECTOR_BYTES) {
+            hasher.update(&[0]);
+            size_bytes += 1;
+        }
+        file.set_len(size_bytes).map_err(|error| store.write_error(error))?;
+        name = BlobName::raw(&hasher.finish());
+    }
     let encrypted = encryptor.map(|encryptor| encryptor.finish(&file)).transpose();
     let (container, ciphertext) = encrypted.map_err(|error| store.write_error(error))?.unzip();
     let virtual_size_bytes = disk_size(&file, container.as_ref(), size_bytes, expected)?;
     syncing.end().and_then(|()| file.sync_all()).map_err(|error| store.write_error(error))?;
-    unfinished.finish(ciphertext.as_ref().and_then(BlobName::of).unwrap_or(expected.name))?;
-    let (sha256, format) = (expected.name.sha256(), expected.name.format());
+    unfinished.finish(ciphertext.as_ref().and_then(BlobName::of).unwrap_or(name))?;
+    let (sha256, format) = (name.sha256(), name.format());
     let plaintext = BlobSpec { sha256, format, size_bytes, virtual_size_bytes };
-    Ok(match ciphertext.zip(expected.encrypt_for) {
+    let (blob, encrypted) = match ciphertext.zip(expected.encrypt_for) {
         Some((ciphertext, volume)) => (ciphertext, Some(Box::new(EncryptedUpload { volume, plaintext }))),
         None => (plaintext, None),
-    })
+    };
+    Ok(StoredBlob { blob, encrypted, model })
 }
 
 /// Background sync that overlaps with writing. One runs at a time, so at most two stretches are in memory.
@@ -282,5 +318,14 @@ fn image_error(unfit: ImageError) -> BlobError {
             BlobError::Refused { parameter: "format", why: format!("the image was rejected: {why}") }
         }
         ImageError::Io(error) => BlobError::Io { operation: "reading a blob".to_owned(), error },
+    }
+}
+
+impl From<GgufError> for BlobError {
+    fn from(error: GgufError) -> Self {
+        match error {
+            GgufError::Io(error) => Self::Io { operation: "reading a model".to_owned(), error },
+            invalid => Self::Refused { parameter: "format", why: invalid.to_string() },
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Blobs (image data): received on any replica, replicated to a majority, and kept while State references them.
+//! Blobs (images and language models): received on any replica, replicated to a majority, and kept while State references them.
 //!
 //! ```text
 //!   upload ──> Incoming (counted, hashed, judged) ──> blobs/<sha256>.<format> ── spread ──> a majority ──> Fill (log)
@@ -12,6 +12,7 @@
 //! Deliberately absent: blob data in the log or in Postgres; format probing; access by digest alone.
 
 mod copy;
+mod gguf;
 mod incoming;
 mod luks;
 mod name;
@@ -27,7 +28,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rempart_api::storage::BlobSpec;
+use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_model::State;
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
 use tokio::time::Instant;
@@ -184,6 +185,29 @@ impl Blobs {
         self.extend_grace(expected.name);
         let key = expected.encrypt_for.map(|volume| self.inner.service.upload_key(volume));
         IncomingBlob::begin(self.inner.store.clone(), expected, key).await
+    }
+
+    /// Starts receiving a language model whose file has this digest.
+    pub(crate) async fn begin_model(
+        &self,
+        sha256: &str,
+        size_bytes: Option<u64>,
+        limit_bytes: u64,
+    ) -> Result<IncomingBlob, BlobError> {
+        let name = BlobName::new(sha256, BlobFormat::Raw).ok_or_else(|| BlobError::Refused {
+            parameter: "sha256",
+            why: "the checksum is not a SHA-256".to_owned(),
+        })?;
+        self.begin(ExpectedBlob {
+            name,
+            size_bytes,
+            limit_bytes,
+            virtual_size_bytes: None,
+            virtual_limit_bytes: u64::MAX,
+            encrypt_for: None,
+            is_model: true,
+        })
+        .await
     }
 
     /// Protects a blob from removal for another grace period.

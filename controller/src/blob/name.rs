@@ -27,6 +27,11 @@ impl BlobName {
         Some(BlobName { sha256: bytes, qcow2: format == BlobFormat::Qcow2 })
     }
 
+    /// Returns the name of the raw disk with this SHA-256.
+    pub(super) fn raw(sha256: &aws_lc_rs::digest::Digest) -> BlobName {
+        BlobName { sha256: std::array::from_fn(|index| sha256.as_ref()[index]), qcow2: false }
+    }
+
     /// Returns the name of `blob`.
     pub fn of(blob: &BlobSpec) -> Option<BlobName> {
         BlobName::new(&blob.sha256, blob.format)

@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use rempart_api::Timestamp;
 use rempart_api::fleet::{BlobOrphan, BlobOrphanClass, BlobOrphans, NotAsked};
 use rempart_api::storage::BlobSpec;
-use rempart_api::{Kind, Timestamp};
 use rempart_model::State;
 use rempart_proto::blob::v1::blobs_client::BlobsClient;
 use rempart_proto::blob::v1::{CompareRequest, CompareResponse, Lacking, Unneeded};
@@ -98,7 +98,7 @@ impl Blobs {
     pub(super) async fn compare_own(&self, state: Arc<State>) -> Result<CompareResponse, BlobError> {
         let store = self.inner.store.clone();
         let looked = tokio::task::spawn_blocking(move || {
-            Ok((super::reconciler::referenced_blobs(&state), store.list()?))
+            Ok::<_, BlobError>((super::reconciler::referenced_blobs(&state), store.list()?))
         });
         let (referred, local) = looked.await.map_err(|error| BlobError::Io {
             operation: "scanning the blobs".to_owned(),
@@ -159,7 +159,7 @@ struct ReferencedBlobs(BTreeMap<String, (u64, Vec<String>)>);
 impl ReferencedBlobs {
     fn of(state: &State) -> ReferencedBlobs {
         let mut rows = ReferencedBlobs::default();
-        for object in [Kind::Image, Kind::BlockStorage].into_iter().flat_map(|kind| state.of_kind(kind)) {
+        for object in super::reconciler::KINDS_WITH_CONTENT.into_iter().flat_map(|kind| state.of_kind(kind)) {
             let Some(blob) = content(&object.detail) else { continue };
             let Some(name) = BlobName::of(blob) else { continue };
             let row = rows.0.entry(name.to_string()).or_insert_with(|| (blob.size_bytes, Vec::new()));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rempart_api::Kind;
 use rempart_api::storage::BlobSpec;
-use rempart_model::{Detail, State};
+use rempart_model::{Detail, ModelDetail, State};
 use tokio::time::Instant;
 
 use super::{BlobError, BlobName, Blobs};
@@ -30,18 +30,24 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Timeout for catching up with the leader, after which a removal is postponed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
+pub(super) const KINDS_WITH_CONTENT: [Kind; 3] = [Kind::Model, Kind::Image, Kind::BlockStorage];
+
 /// Returns the blob that an object references, if any.
 pub(super) fn content(detail: &Detail) -> Option<&BlobSpec> {
     match detail {
         Detail::Volume(volume) => volume.content.as_deref(),
         Detail::Image(image) => image.content.as_deref(),
+        Detail::Model(model) => match &**model {
+            ModelDetail::Stored(stored) => Some(&stored.content),
+            _ => None,
+        },
         _ => None,
     }
 }
 
 /// Blobs State refers to.
 pub(super) fn referenced_blobs(state: &State) -> BTreeMap<BlobName, BlobSpec> {
-    [Kind::BlockStorage, Kind::Image]
+    KINDS_WITH_CONTENT
         .into_iter()
         .flat_map(|kind| state.of_kind(kind))
         .filter_map(|object| content(&object.detail))

@@ -30,6 +30,7 @@ mod events;
 mod operate;
 mod orphans;
 mod session;
+mod upload;
 mod workflow;
 
 /// The document as it is served.
@@ -377,30 +378,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
         paths.insert(path, json!({ "parameters": parameters, "get": operation }));
     }
     orphans::add(paths, schemas);
-    let mut fill = json!({
-        "operationId": "putBlockStorageContent",
-        "tags": ["seca.storage"],
-        "summary": "Upload the content of a new, blank volume (see /manual/using/images.html), or declare content that the \
-            controllers already hold (operators)",
-    });
-    let query = |name: &str, required: bool, schema: Value| json!({ "name": name, "in": "query", "required": required, "schema": schema });
-    fill["parameters"] = json!([
-        query("sha256", true, json!({ "type": "string", "pattern": "^[0-9a-f]{64}$" })),
-        query("format", true, json!({ "enum": ["raw", "qcow2"] })),
-        query("encrypt", false, json!({ "type": "boolean" })),
-        query(
-            "virtualSizeBytes",
-            false,
-            json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 })
-        ),
-    ]);
-    let octets = json!({ "application/octet-stream": {}, "application/json": { "schema": content } });
-    fill["requestBody"] = json!({ "required": true, "content": octets });
-    fill["responses"] = responses(&[("202", "The data is now the volume's content", None)]);
-    let volume = [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("name", 128)];
-    let path =
-        "/providers/seca.storage/v1/tenants/{tenant}/workspaces/{workspace}/block-storages/{name}/content";
-    paths.insert(path.to_owned(), json!({ "parameters": volume, "put": fill }));
+    upload::add(paths, &json!(content));
     for row in static_routes::TABLE {
         for (_, access) in row.methods {
             if let Access::Public { summary, content_type: content } = access {

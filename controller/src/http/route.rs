@@ -79,12 +79,13 @@ pub(super) enum SubPath {
     Recover,
     Cancel,
     Content,
+    ModelContent,
     Restore,
     Unlock,
 }
 
 impl SubPath {
-    const ALL: [SubPath; 14] = [
+    const ALL: [SubPath; 15] = [
         SubPath::Start,
         SubPath::Stop,
         SubPath::Restart,
@@ -97,6 +98,7 @@ impl SubPath {
         SubPath::Recover,
         SubPath::Cancel,
         SubPath::Content,
+        SubPath::ModelContent,
         SubPath::Restore,
         SubPath::Unlock,
     ];
@@ -114,7 +116,7 @@ impl SubPath {
             SubPath::PowerOff => "power-off",
             SubPath::Recover => "recover",
             SubPath::Cancel => "cancel",
-            SubPath::Content => "content",
+            SubPath::Content | SubPath::ModelContent => "content",
             SubPath::Restore => "restore",
             SubPath::Unlock => "unlock",
         }
@@ -136,6 +138,7 @@ impl SubPath {
             | SubPath::PowerOff
             | SubPath::Recover => Kind::Host,
             SubPath::Cancel => Kind::Migration,
+            SubPath::ModelContent => Kind::Model,
             SubPath::Content | SubPath::Unlock => Kind::BlockStorage,
             SubPath::Restore => Kind::Snapshot,
         }
@@ -324,7 +327,14 @@ impl RouteTarget {
                 return Ok(Call::Adopt { host, uid, reference: None });
             }
         };
-        allow(method, if word == SubPath::Content { &Method::PUT } else { &Method::POST })?;
+        allow(
+            method,
+            if matches!(word, SubPath::Content | SubPath::ModelContent) {
+                &Method::PUT
+            } else {
+                &Method::POST
+            },
+        )?;
         Ok(match word {
             SubPath::Start => power(urn, PowerAction::Start),
             SubPath::Stop => power(urn, PowerAction::Stop),
@@ -339,7 +349,7 @@ impl RouteTarget {
             SubPath::Cancel => Call::CancelMigration { urn },
             SubPath::Restore => Call::Restore { urn, if_unmodified_since: None },
             SubPath::Unlock => Call::Unlock { urn, key: Unlock::default() },
-            SubPath::Content => {
+            SubPath::Content | SubPath::ModelContent => {
                 Call::Fill { urn, content: body::no_content(), uploaded: true, encrypted: None }
             }
         })

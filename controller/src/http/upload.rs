@@ -6,6 +6,7 @@
 //!
 //! Deliberately absent: ranges (restarting is clean), and downloads.
 
+mod model;
 mod slots;
 mod throughput;
 
@@ -16,7 +17,7 @@ use axum::http::{HeaderMap, StatusCode, header, request::Parts};
 use axum::response::{IntoResponse as _, Response};
 use futures::StreamExt as _;
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_api::{ProblemType, Urn};
+use rempart_api::{Kind, ProblemType, Urn};
 use rempart_model::EncryptedUpload;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
@@ -25,7 +26,7 @@ use self::slots::{SlotError, UploadSlot, UploadSlots};
 use self::throughput::Throughput;
 use super::problem::ApiError;
 use super::{HttpSettings, body};
-use crate::blob::{BlobError, BlobName, Blobs, ExpectedBlob};
+use crate::blob::{BlobError, BlobName, Blobs, ExpectedBlob, IncomingBlob};
 use crate::service::{Call, Caller, Reply, Request};
 
 /// Time for which a refused upload is drained, so that the sender can read the error.
@@ -64,7 +65,7 @@ impl Uploads {
     }
 }
 
-/// Answers a PUT of a volume's content.
+/// Answers a PUT of a volume's or a model's content.
 pub(super) async fn answer(
     settings: &HttpSettings,
     id: Uuid,
@@ -76,14 +77,22 @@ pub(super) async fn answer(
     let media = header_text(&head.headers, header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
     // A request that describes its data in the query is an upload regardless of content type: curl sends none, or a form type.
     let declared = head.uri.query().is_some_and(|query| !query.is_empty());
-    let uploaded = declared || !media.eq_ignore_ascii_case("application/json");
+    let uploaded = declared || urn.kind() == Kind::Model || !media.eq_ignore_ascii_case("application/json");
     let trace = head.headers.get("traceparent").and_then(|value| value.to_str().ok()).map(str::to_owned);
-    let (content, encrypted) = if uploaded {
+    let fill = |(content, encrypted)| Call::Fill { urn: urn.clone(), content, uploaded, encrypted };
+    let call = if uploaded {
         let mut bytes = body.into_data_stream();
         let expects = header_text(&head.headers, header::EXPECT).eq_ignore_ascii_case("100-continue");
         let mut started = false;
-        match receive(settings, id, &caller, &urn, head, &mut bytes, &mut started).await {
-            Ok(content) => content,
+        let received = match urn.kind() {
+            Kind::Model => {
+                let request = Request::new(id, caller.clone(), fill((body::no_content(), None)));
+                model::receive(settings, &request, head, &mut bytes, &mut started).await
+            }
+            _ => receive(settings, id, &caller, &urn, head, &mut bytes, &mut started).await.map(fill),
+        };
+        match received {
+            Ok(call) => call,
             Err(failure) => {
                 // A sender that still waits for `100 Continue` needs no draining.
                 if started || !expects {
@@ -93,9 +102,8 @@ pub(super) async fn answer(
             }
         }
     } else {
-        (by_digest(settings, id, &caller, &urn, head, body).await?, None)
+        fill((by_digest(settings, id, &caller, &urn, head, body).await?, None))
     };
-    let call = Call::Fill { urn: urn.clone(), content, uploaded, encrypted };
     let fill = Request { trace: trace.clone(), ..Request::new(id, caller.clone(), call) };
     settings.service.call(fill).await.map_err(ApiError::Service)?;
     // Read the volume's current state with a new request id, since the previous one has been answered.
@@ -146,26 +154,13 @@ async fn receive(
         virtual_size_bytes: declared.virtual_size_bytes,
         virtual_limit_bytes: target.size_bytes,
         encrypt_for: target.encrypt_for,
+        is_model: false,
     };
     let _turn = uploads.acquire_slot(urn.tenant())?;
     let start = Instant::now();
     let mut incoming = uploads.blobs.begin(expected).await.map_err(ApiError::Blob)?;
     *started = true;
-    let mut pace = Throughput::new(uploads.idle_timeout);
-    loop {
-        let wait_start = Instant::now();
-        match timeout(uploads.idle_timeout, bytes.next()).await {
-            Ok(Some(Ok(piece))) => {
-                if !pace.keeps_up(wait_start.elapsed(), piece.len()) {
-                    return Err(too_slow(uploads.idle_timeout, pace.min_bytes()));
-                }
-                incoming.push(piece).await.map_err(ApiError::Blob)?;
-            }
-            Ok(Some(Err(_))) => return Err(ApiError::Blob(BlobError::CutShort)),
-            Ok(None) => break,
-            Err(_) => return Err(too_slow(uploads.idle_timeout, pace.min_bytes())),
-        }
-    }
+    transfer(uploads, bytes, &mut incoming).await?;
     let (content, encrypted) = incoming.finish_upload().await.map_err(ApiError::Blob)?;
     let received = start.elapsed();
     uploads.blobs.replicate(&content).await.map_err(ApiError::Blob)?;
@@ -177,6 +172,29 @@ async fn receive(
         "upload stored"
     );
     Ok((content, encrypted))
+}
+
+/// Passes the body on, for as long as its sender keeps up.
+async fn transfer(
+    uploads: &Uploads,
+    bytes: &mut BodyDataStream,
+    incoming: &mut IncomingBlob,
+) -> Result<(), ApiError> {
+    let mut pace = Throughput::new(uploads.idle_timeout);
+    loop {
+        let wait_start = Instant::now();
+        match timeout(uploads.idle_timeout, bytes.next()).await {
+            Ok(Some(Ok(piece))) => {
+                if !pace.keeps_up(wait_start.elapsed(), piece.len()) {
+                    return Err(too_slow(uploads.idle_timeout, pace.min_bytes()));
+                }
+                incoming.push(piece).await.map_err(ApiError::Blob)?;
+            }
+            Ok(Some(Err(_))) => return Err(ApiError::Blob(BlobError::CutShort)),
+            Ok(None) => return Ok(()),
+            Err(_) => return Err(too_slow(uploads.idle_timeout, pace.min_bytes())),
+        }
+    }
 }
 
 /// Handles an operator's reference to a blob that the controllers already have.

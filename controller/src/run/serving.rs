@@ -20,8 +20,10 @@ use super::exposure::exposure;
 use super::internal::{InternalServices, serve_internal};
 use super::services::{Services, cluster_version_limit};
 use crate::config::RunArgs;
+use crate::download::Downloader;
 use crate::history;
 use crate::http::{self, Interface};
+use crate::model_downloads::ModelDownloads;
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
 use crate::reconcile::{self, FoundingSettings};
@@ -79,6 +81,14 @@ impl RunningController {
             record_membership(replica.clone(), rollback_guard, cluster_dir.clone()),
         );
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
+        let downloads = ModelDownloads {
+            node: node.clone(),
+            replica: replica.clone(),
+            blobs: services.blobs.clone(),
+            downloader: Downloader { allowed: settings.blobs.download_networks.clone() },
+            max_bytes: settings.blobs.upload_max_bytes,
+        };
+        background.spawn("model downloads", downloads.run());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
         background.spawn("server monitor", telemetry::server::watch(machine, services.server_report.clone()));

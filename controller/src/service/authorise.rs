@@ -49,6 +49,7 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
                 || !call.is_write()
                 || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. } | Call::Batch { .. })
         }
+        Kind::Model => operator || !call.is_write(),
         Kind::Tenant => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
         Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
             operator

@@ -166,6 +166,8 @@ pub enum Call {
         /// The host action.
         action: HostAction,
     },
+    /// Records that a majority of the controllers holds a model's uploaded file.
+    FillModel(Box<rempart_model::ModelCommand>),
     /// Sets the content of a blank volume. Without an upload, operators only: knowing a digest must not give access to the data.
     Fill {
         /// The volume.
@@ -326,7 +328,11 @@ impl Call {
         match self {
             Call::List { .. } | Call::Orphans { .. } => VerbSet::LIST,
             Call::Get { .. } | Call::Explain { .. } | Call::Trace { .. } => VerbSet::GET,
-            Call::Put { .. } | Call::Create { .. } | Call::Fill { .. } | Call::Unlock { .. } => VerbSet::PUT,
+            Call::Put { .. }
+            | Call::Create { .. }
+            | Call::Fill { .. }
+            | Call::FillModel(_)
+            | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. } => VerbSet::DELETE,
             // The planner checks the permission for each further change.
             Call::Workflow { .. } | Call::Batch { .. } => VerbSet::PUT,
@@ -375,6 +381,7 @@ impl Call {
             | Call::Batch { region: urn, .. }
             | Call::SignIn { region: urn, .. }
             | Call::CarryOut { region: urn, .. } => urn,
+            Call::FillModel(command) => &command.urn,
         }
     }
 }

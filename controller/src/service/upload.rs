@@ -2,9 +2,11 @@
 //!
 //! Deliberately absent: handling the data. The caller must ensure that a majority of replicas holds it before issuing `Call::Fill`.
 
+use std::sync::Arc;
+
 use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_api::{Kind, Urn};
-use rempart_model::{ClusterVersion, Detail, EncryptedUpload, Refusal, RefusalClass, Spec};
+use rempart_model::{ClusterVersion, Detail, EncryptedUpload, Object, Refusal, RefusalClass, Spec};
 use uuid::Uuid;
 
 use super::{Call, Caller, Request, Service, ServiceError};
@@ -79,6 +81,14 @@ impl Service {
             });
         }
         Err(ServiceError::not_found(urn))
+    }
+
+    /// Authorises an upload to a model, and returns that model.
+    pub(crate) async fn model_to_fill(&self, request: &Request) -> Result<Arc<Object>, ServiceError> {
+        self.catch_up_or_refuse().await?;
+        let (state, urn) = (self.inner.replica.state(), request.call.urn());
+        self.authorise(&state, request)?;
+        state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
     }
 
     /// Returns the key of the LUKS container that holds an upload to this volume.

@@ -304,6 +304,7 @@ impl Model {
         let is_catalogue = urn.kind().info().catalogue || urn.kind() == Kind::Image;
         let allowed = match urn.kind() {
             Kind::Region => reads,
+            Kind::Model => reads || operates,
             Kind::Host | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => operates,
             Kind::Tenant => operates || (verbs == VerbSet::GET && holds),
             _ if urn.tenant() == "public" => operates || (reads && is_catalogue),

@@ -82,7 +82,7 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 29] = [
+    const ORDER: [Kind; 30] = [
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -107,6 +107,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::TokenRevocation,
         Kind::AddressPool,
         Kind::BackupTarget,
+        Kind::Model,
         Kind::Host,
         Kind::InstanceSku,
         Kind::StorageSku,
@@ -154,11 +155,12 @@ fn unusual_operation(rng: &mut SeededRng) -> Operation {
 
 /// Picks a kind, favouring those with many dependencies and those that the caller is responsible for.
 fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
-    const OPERATOR_KINDS: [(usize, Kind); 10] = [
+    const OPERATOR_KINDS: [(usize, Kind); 11] = [
         (3, Kind::Host),
         (3, Kind::Tenant),
         (2, Kind::AddressPool),
         (2, Kind::BackupTarget),
+        (2, Kind::Model),
         (2, Kind::TokenRevocation),
         (1, Kind::Region),
         (2, Kind::InstanceSku),
@@ -227,7 +229,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
-        Kind::BackupTarget => &["b0"],
+        Kind::BackupTarget | Kind::Model => &["b0"],
         Kind::Migration => &["g0"],
     }
 }

@@ -63,6 +63,9 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             json!({ "place": "s3://mine", "endpoint": "https://s3.example", "accessKeyId": "a", "secretAccessKey": "b" })
         }
         Kind::BackupTarget => json!({ "place": rng.pick(&["/mnt/a", "/mnt/a", "/mnt/b", "backups"]) }),
+        Kind::Model => {
+            json!({ "sha256": "a".repeat(64), "license": rng.pick(&["mit", "mit", "apache-2.0", ""]) })
+        }
         Kind::Instance => instance(rng),
         _ => network(rng, urn.kind()),
     }

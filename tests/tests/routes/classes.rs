@@ -103,6 +103,8 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "instances",
             "{instance}/{kind}" | "{instance}/serial/log" | "{instance}/guest/identity",
         ) => AccessClass::Power,
+        ("rempart.catalogue", false, "models", "") if operation.method == "get" => AccessClass::Authenticated,
+        ("rempart.catalogue", false, "models", "" | "/content") => AccessClass::Operators,
         ("seca.region", false, "regions", "") => AccessClass::Authenticated,
         // Without a query it names nothing that could be refused.
         ("rempart.events", false, "events", "") => AccessClass::Authenticated,

@@ -17,8 +17,9 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-ceph", &[]),
     ("rempart-net", &[]),
     ("rempart-wal", &[]),
-    // For its tests only: they simulate the garbage collector against the real state machine.
-    ("rempart-vault", &["rempart-api", "rempart-model"]),
+    // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.
+    ("rempart-vault", &["rempart-api", "rempart-model", "rempart-outbound"]),
+    ("rempart-outbound", &[]),
     ("rempart-test-runner", &[]),
     // It uses no code of these crates, and only enables their features.
     (
@@ -44,6 +45,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-image-format",
             "rempart-mcp",
             "rempart-model",
+            "rempart-outbound",
             "rempart-proto",
             "rempart-vault",
             "rempart-wal",
@@ -148,6 +150,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("replica", &["raft", "store"]),
     ("telemetry", &["raft", "replica", "store", "fleet"]),
     ("volume_backups", &["pki", "raft", "replica"]),
+    ("model_downloads", &["blob", "download", "raft", "replica"]),
+    ("download", &[]),
     ("auth", &[]),
 ];
 

@@ -12,7 +12,7 @@ use crate::tree::{SourceFile, SourceTree};
 const MODEL: &str = "controller/model/src/";
 
 /// Each folder may use those before it. Any other module belongs to the top layer, which may use all of them.
-const LAYERS: &[&str] = &["core", "iam", "network", "storage", "compute", "fleet", "cluster"];
+const LAYERS: &[&str] = &["core", "iam", "network", "storage", "compute", "fleet", "cluster", "inference"];
 
 /// Methods of the model that have a namesake in `api` or in the standard library.
 const NAMESAKES: &[&str] = &["members", "skip"];

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 17] = [
+pub(super) const NOUNS: [&str; 18] = [
     "instance",
     "volume",
     "snapshot",
@@ -19,6 +19,7 @@ pub(super) const NOUNS: [&str; 17] = [
     "public-ip",
     "security-group",
     "ssh-key",
+    "model",
     "workspace",
     "tenant",
     "host",

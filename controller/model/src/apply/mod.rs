@@ -176,6 +176,7 @@ impl Tx {
             Command::Backup(command) => self.backup(command),
             Command::Unlock(command) => self.unlock(command),
             Command::Fill(fill) => self.fill(fill),
+            Command::Model(command) => self.record_model_file(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),

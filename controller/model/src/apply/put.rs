@@ -150,6 +150,7 @@ impl Tx {
             (Spec::BackupSchedule(new), Some(Spec::BackupSchedule(old))) => {
                 self.start_grace_period(&mut object.detail, new, old);
             }
+            (Spec::Model(_), _) => return Ok(self.admit_model(object)),
             (Spec::RouteTable(_), _) => self.check_routes(&object)?,
             (Spec::Nic(new), _) => {
                 let new = new.clone();

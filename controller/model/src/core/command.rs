@@ -4,6 +4,7 @@ mod addresses;
 pub(crate) mod backups;
 mod batch;
 mod failover;
+pub(crate) mod inference;
 mod migration;
 pub(crate) mod network;
 mod orphans;
@@ -103,6 +104,8 @@ pub enum Command {
     Failover(Box<FailoverCommand>),
     /// Change the network policy, or record the network facts of servers.
     Network(Box<network::NetworkCommand>),
+    /// Record the progress or the result of a language model's download or upload.
+    Model(Box<inference::ModelCommand>),
 }
 
 /// See [`Command::Found`].

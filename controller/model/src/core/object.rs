@@ -4,6 +4,7 @@ mod backup;
 mod cpu;
 mod fence;
 mod hardware;
+mod inference;
 pub(crate) mod instance;
 mod layout;
 mod migration;
@@ -31,6 +32,7 @@ pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, Sched
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
+pub use inference::{ModelDetail, StoredModel};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
     PendingChange, PendingDataVolume, PendingSize,
@@ -275,6 +277,8 @@ pub enum Detail {
     Migration(Box<MigrationDetail>),
     /// Detail of a backup schedule whose retention has been shortened.
     BackupSchedule(ScheduleDetail),
+    /// Detail of a language model.
+    Model(Box<ModelDetail>),
 }
 
 impl Detail {

@@ -64,6 +64,8 @@ pub enum Step {
     PreparingMigration,
     Transferring,
     FinishingMigration,
+    DownloadingModel,
+    UploadingModel,
 }
 
 /// The party that must act for a step to end.
@@ -178,7 +180,7 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: [StepInfo; 36] = [
+pub static STEPS: [StepInfo; 38] = [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         "A host that can run the instance.",
         "The instance is placed automatically as soon as a host can run it, even after the deadline.",
@@ -363,6 +365,16 @@ pub static STEPS: [StepInfo; 36] = [
         "Confirmation by the host that has the resource, and deletion of the other host's copy.",
         "The migration is then finished.",
         "Longer than a host takes to reboot",
+    ),
+    row(Step::DownloadingModel, "downloading-model", &[Kind::Model], Controllers, 6 * HOUR, Report).described(
+        "Download of the model from its hub, after any earlier downloads.",
+        "The model becomes active once a majority of controllers have stored it.",
+        "100 GB at 5 MB/s; a download that stops fails by itself",
+    ),
+    row(Step::UploadingModel, "uploading-model", &[Kind::Model], Operator, 6 * HOUR, Report).described(
+        "Upload of the model's file by an operator.",
+        "The model becomes active once a majority of controllers have stored it.",
+        "Same as downloading-model",
     ),
 ];
 

@@ -21,11 +21,11 @@
 //! | 2 | `Command::Digest`: replicas compare their state; `Command::Compare`, `Command::Resume`: a restored cluster is compared with its hosts; `Command::Put` of the region: its zones change; start times of host failures |
 //! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
-//! | 5 | not released yet: every constant below that is 5 |
+//! | 5 | not released yet: `Command::Model`, and the model catalogue; every constant below that is 5 |
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, and 4 in `d22dd728`. Their entries and meanings are frozen.
 
-use rempart_api::ErrorCode;
+use rempart_api::{ErrorCode, Kind};
 use serde::{Deserialize, Serialize};
 
 use super::command::{BatchStep, Command, FailoverStep, HostAction, HostCommand, ObjectReport};
@@ -237,6 +237,7 @@ impl Command {
                 batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }
             Self::Migration(command) => command.since(),
+            Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {

@@ -107,6 +107,14 @@ fn populated() -> (World, Vec<Urn>) {
         Urn::in_tenant(Kind::StorageSku, "t1", "rd100"),
         Urn::in_tenant(Kind::NetworkSku, "t1", "n1k"),
     ]);
+    world.upgrade(5);
+    let model = Urn::global(Kind::Model, "m");
+    world.created(&model, json!({"sha256": "a".repeat(64), "license": "mit"}));
+    let (uid, detail) = (world.get(&model).uid, stored_model("a"));
+    world
+        .apply(crate::Command::Model(Box::new(crate::ModelCommand { urn: model.clone(), uid, detail })))
+        .unwrap();
+    urns.push(model);
     (world, urns)
 }
 
@@ -185,6 +193,7 @@ fn every_status_matches_its_api_type() {
             Kind::Nic => status_round_trip::<NicStatus>(&view),
             Kind::PublicIp => status_round_trip::<PublicIpStatus>(&view),
             Kind::SecurityGroup => status_round_trip::<EffectiveGroupStatus>(&view),
+            Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::BackupSchedule => status_round_trip::<ScheduleStatus>(&view),

@@ -71,6 +71,7 @@ labels!(command_label, COMMANDS, Command {
     Unlock => "unlock",
     Backup => "backup",
     Failover => "failover", Migration => "migration",
+    Model => "model",
 });
 
 labels!(spec_label, SPECS, Spec {
@@ -105,6 +106,7 @@ labels!(spec_label, SPECS, Spec {
     BackupBucket => "backup-bucket",
     SshKey => "ssh-key",
     Migration => "migration",
+    Model => "model",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -390,6 +392,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::migrations::commands())
         .chain(crate::failover::commands())
         .chain(crate::migrations::commands_of_version_5())
+        .chain(crate::inference::commands())
         .chain(crate::fleet_network::commands())
         .chain([crate::workflows::restore_in_place()])
         .map(envelope)
@@ -894,6 +897,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             bucket_ref: None,
         })),
         crate::migrations::spec(),
+        crate::inference::spec(),
     ]
 }
 

@@ -10,6 +10,7 @@ mod entries;
 mod failover;
 mod fleet_network;
 mod history;
+mod inference;
 mod migrations;
 mod rows;
 mod workflows;

@@ -37,6 +37,7 @@ labels!(detail_label, DETAILS, Detail {
     Backup => "backup",
     BackupTarget => "backup-target",
     Migration => "migration",
+    Model => "model",
     BackupSchedule => "backup-schedule",
 });
 
@@ -247,6 +248,7 @@ fn objects() -> Vec<Object> {
                 }
                 Kind::Snapshot => Detail::Snapshot(Box::new(snapshot())),
                 Kind::Backup => Detail::Backup(Box::new(backup())),
+                Kind::Model => Detail::Model(Box::new(rempart_model::ModelDetail::Awaited { percent: 0 })),
                 Kind::Migration => Detail::Migration(Box::default()),
                 _ => Detail::None,
             };
@@ -424,6 +426,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::migrations::rows(&objects));
     objects.extend(crate::failover::rows(&objects));
     objects.extend(crate::migrations::rows_of_version_5(&objects));
+    objects.extend(crate::inference::rows(&objects));
     objects.extend(crate::workflows::rows_with_uids(&objects));
     objects.extend(crate::workflows::rows_of_restores(&objects));
     objects.push(crate::fleet_network::host_row(&objects));

@@ -51,6 +51,7 @@ impl Tx {
             | Command::Unlock(_)
             | Command::Backup(_)
             | Command::Fill(_)
+            | Command::Model(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

@@ -7,8 +7,8 @@ use rempart_api::{Kind, Phase, Timestamp};
 use super::{Overdue, Step};
 use crate::core::object::instance::{is_converged, is_on, is_settled};
 use crate::core::object::{
-    BackupDetail, Detail, HostDetail, ImageDetail, InstanceDetail, Object, ObservedState, SnapshotDetail,
-    VolumeDetail,
+    BackupDetail, Detail, HostDetail, ImageDetail, InstanceDetail, ModelDetail, Object, ObservedState,
+    SnapshotDetail, VolumeDetail,
 };
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -46,6 +46,7 @@ fn own_step(state: &State, object: &Object) -> Option<CurrentStep> {
         Detail::Image(image) if !object.is_deleting() => of_image(state, object, image),
         Detail::Host(host) if !object.is_deleting() => of_host(state, object, host),
         Detail::Snapshot(snapshot) => of_snapshot(object, snapshot),
+        Detail::Model(model) if !object.is_deleting() => of_model(object, model),
         Detail::Backup(backup) => of_backup(object, backup),
         Detail::Migration(migration) => of_migration(&migration.progress),
         _ if object.urn.kind() == Kind::Tenant => of_tenant(state, object),
@@ -64,6 +65,7 @@ pub(crate) fn may_be_in_flight(object: &Object) -> bool {
         }
         (_, Detail::Volume(volume)) => of_volume(object, volume, || false).is_some(),
         (_, Detail::Image(image)) => image.source.is_some(),
+        (_, Detail::Model(model)) => of_model(object, model).is_some(),
         (_, Detail::Snapshot(snapshot)) => of_snapshot(object, snapshot).is_some(),
         (_, Detail::Backup(backup)) => of_backup(object, backup).is_some(),
         (_, Detail::Host(host)) => {
@@ -275,4 +277,10 @@ fn of_tenant(state: &State, object: &Object) -> Option<CurrentStep> {
     }
     let on = state.is_suspended(object.urn.name()) && state.sums(object.urn.name(), "").powered_on > 0;
     on.then_some(CurrentStep { step: Step::SuspendingTenant, since: object.modified_at })
+}
+
+fn of_model(object: &Object, model: &ModelDetail) -> Option<CurrentStep> {
+    let is_in_hub = matches!(&object.spec, Spec::Model(spec) if spec.hub.is_some());
+    let step = if is_in_hub { Step::DownloadingModel } else { Step::UploadingModel };
+    matches!(model, ModelDetail::Awaited { .. }).then(|| CurrentStep { step, since: entered(object) })
 }

@@ -49,6 +49,14 @@ fn world_in_step(step: Step) -> (World, Urn) {
             vm
         }
         Step::PreparingVolumes => vm,
+        Step::DownloadingModel | Step::UploadingModel => {
+            let (model, in_hub) =
+                (Urn::global(Kind::Model, "m"), json!({"hub": "https://hub.example", "repository": "lab/m"}));
+            let uploaded = json!({"sha256": "a".repeat(64), "license": "mit"});
+            world.upgrade(5);
+            world.created(&model, if step == Step::DownloadingModel { in_hub } else { uploaded });
+            model
+        }
         Step::DefiningGuest => {
             let volumes = world.converged_reports("h1").into_iter();
             let volumes = volumes.filter(|entry| matches!(entry, ObjectReport::Volume(_))).collect();

@@ -1,11 +1,4 @@
-//! Protection against server-side request forgery: an HTTP client for tenant-supplied endpoints, used from inside the operator's
-//! network.
-//!
-//! It connects only to public or explicitly allowed addresses. A host name is checked on every resolution, by the addresses that are
-//! then dialled. Redirects and proxies are disabled, and responses are limited to [`MAX_RESPONSE_BYTES`].
-
-use std::net::IpAddr;
-use std::sync::Arc;
+//! An HTTP client for tenants' buckets. It cannot reach the operator's network (`rempart_outbound`), and limits the size of responses.
 
 use http_body_util::{BodyExt as _, Limited};
 use ipnet::IpNet;
@@ -15,7 +8,6 @@ use object_store::client::{
     HttpService,
 };
 use reqwest::Url;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
 use crate::location::Bucket;
 
@@ -23,47 +15,6 @@ use crate::location::Bucket;
 const MAX_RESPONSE_BYTES: usize = 38 << 20;
 /// The error message. It omits the resolved address, which would leak details of the operator's network.
 const REFUSED: &str = "a bucket endpoint must use https:// and resolve to a public address";
-
-/// The globally routable blocks, except for [`SPECIAL`].
-const UNICAST: &str = "0.0.0.0/0 2000::/3";
-/// Private, local, reserved and documentation blocks, and those that embed an IPv4 address.
-const SPECIAL: &str = "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 169.254.0.0/16 172.16.0.0/12 192.0.0.0/24 192.0.2.0/24 \
-                       192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 224.0.0.0/3 2001::/23 \
-                       2001:db8::/32 2002::/16 3fff::/20";
-
-fn is_public(address: IpAddr) -> bool {
-    let is_in =
-        |blocks: &str| blocks.split(' ').flat_map(str::parse::<IpNet>).any(|block| block.contains(&address));
-    is_in(UNICAST) && !is_in(SPECIAL)
-}
-
-/// The policy for the addresses that may be dialled.
-#[derive(Clone)]
-struct AddressPolicy {
-    has_tls: bool,
-    allowed: Arc<[IpNet]>,
-}
-
-impl AddressPolicy {
-    fn allows(&self, address: IpAddr) -> bool {
-        self.has_tls && is_public(address) || self.allowed.iter().any(|network| network.contains(&address))
-    }
-}
-
-impl Resolve for AddressPolicy {
-    fn resolve(&self, name: Name) -> Resolving {
-        let reach = self.clone();
-        Box::pin(async move {
-            let found = tokio::net::lookup_host((name.as_str(), 0)).await.into_iter().flatten();
-            let permitted: Vec<_> = found.filter(|found| reach.allows(found.ip())).collect();
-            if permitted.is_empty() {
-                Err(REFUSED.into())
-            } else {
-                Ok(Box::new(permitted.into_iter()) as Addrs)
-            }
-        })
-    }
-}
 
 /// An HTTP client that enforces this module's restrictions.
 #[derive(Debug, Clone)]
@@ -80,17 +31,10 @@ impl GuardedClient {
             return Err("its endpoint, region or access key contains an invalid character".to_owned());
         }
         let url = Url::parse(endpoint).map_err(|error| error.to_string())?;
-        let reach = AddressPolicy { has_tls: url.scheme() == "https", allowed: allowed.into() };
-        // An IP literal bypasses the resolver, so check it here. URL parsing has normalised its spelling.
-        let address = url.host_str().unwrap_or_default().trim_matches(['[', ']']).parse();
-        if address.is_ok_and(|address| !reach.allows(address)) || endpoint.contains(":///") {
+        if endpoint.contains(":///") {
             return Err(REFUSED.to_owned());
         }
-        let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
-        // Plain HTTP must work on a system without CA certificates.
-        let client = if reach.has_tls { client } else { client.tls_certs_only([]) };
-        client
-            .dns_resolver(reach)
+        rempart_outbound::client_for(&url, allowed, REFUSED)?
             .timeout(super::REQUEST_TIMEOUT)
             .build()
             .map(GuardedClient)
@@ -122,7 +66,6 @@ mod tests {
     /// This test opens no connections.
     #[test]
     fn non_public_addresses_are_refused_in_any_notation() {
-        assert!(SPECIAL.split(' ').all(|block| block.parse::<IpNet>().is_ok()));
         let is_accepted = |endpoint: &str| {
             let credentials = Credentials::new("id", "secret").unwrap();
             let bucket = Bucket {

@@ -1,0 +1,91 @@
+//! Language models: the operator's catalogue, a resource of provider `rempart.catalogue`.
+
+mod selection;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Status;
+pub use selection::{SelectionError, select_file};
+
+/// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ModelSpec {
+    /// URL of a model hub with the Hugging Face API; immutable. Without it, the model waits for an upload.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    pub hub: Option<String>,
+    /// Repository in the hub, as `OWNER/NAME`; immutable.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    pub repository: Option<String>,
+    /// Branch, tag or commit of the repository; immutable, `main` by default.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    pub revision: Option<String>,
+    /// Path of the file in the repository, or its quantisation; immutable. The default is the only GGUF file, or else `Q4_K_M`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
+    pub file: Option<String>,
+    /// SHA-256 of the file; immutable. Required for an upload; a download is otherwise compared with the hub's checksum.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 64, max = 64), extend("x-immutable" = true))]
+    pub sha256: Option<String>,
+    /// Licence, as an SPDX identifier or a name. Required unless the hub states it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 128))]
+    pub license: Option<String>,
+}
+
+/// Status of a model.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ModelStatus {
+    /// State and history.
+    #[serde(flatten)]
+    pub status: Status,
+    /// The licence in the spec, or else the one that the model had when it was stored.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub license: Option<String>,
+    /// The verified file, once the controllers hold it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub file: Option<ModelFile>,
+}
+
+/// The file of a model, and the facts in its header.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ModelFile {
+    /// SHA-256 in hexadecimal digits.
+    pub sha256: String,
+    /// Size in bytes.
+    pub size_bytes: u64,
+    /// Architecture of the neural network, such as `llama`.
+    pub architecture: String,
+    /// The purpose of the model.
+    pub task: ModelTask,
+    /// The context length that the model was trained for.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub context_tokens: Option<u32>,
+    /// Path in the repository, if the file was downloaded.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub path: Option<String>,
+    /// The commit that it was downloaded from.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub commit: Option<String>,
+}
+
+/// The purpose of a model.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ModelTask {
+    /// It generates text.
+    #[default]
+    Chat,
+    /// It computes embeddings.
+    Embeddings,
+}

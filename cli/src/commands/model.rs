@@ -1,0 +1,188 @@
+//! `rempart model pull` and `upload`: add a language model to the catalogue.
+//!
+//! Both can be repeated after an interruption. If the file is refused, they delete the model again, so that its name stays free.
+
+pub(crate) mod suggestions;
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use rempart_api::inference::{ModelSpec, select_file};
+use rempart_api::{Kind, Phase, ResourceView, Urn};
+use serde_json::json;
+
+use crate::args::WaitOptions;
+use crate::commands::image::sha256;
+use crate::plumbing::argument;
+use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::input::check_local_path;
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::wait::{self, Goal};
+
+/// Subcommands of `model`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List European open models that pull knows by name
+    #[command(after_help = "Example: rempart model suggest")]
+    Suggest,
+    /// Add a model from a model hub (operators)
+    Pull(Pull),
+    /// Add a model from a GGUF file or a folder (operators)
+    Upload(Upload),
+}
+
+/// Arguments of `model pull`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples: rempart model pull ministral-3b --hub https://hub.example
+          rempart model pull chat OWNER/NAME-GGUF --file Q8_0 --hub https://hub.example
+
+The controllers download the file, verify its checksum and record its licence.")]
+pub(crate) struct Pull {
+    /// Name of the model in the catalogue
+    #[arg(value_parser = argument::target)]
+    name: String,
+    /// Repository in the hub, as OWNER/NAME (default: that of the suggested model NAME)
+    repository: Option<String>,
+    /// A model hub with the Hugging Face API
+    #[arg(long, value_name = "URL")]
+    hub: String,
+    /// Branch, tag or commit (default: main)
+    #[arg(long)]
+    revision: Option<String>,
+    /// Licence (default: as the hub states it)
+    #[arg(long, alias = "licence")]
+    license: Option<String>,
+    #[command(flatten)]
+    choice: FileChoice,
+    #[command(flatten)]
+    wait: WaitOptions,
+}
+
+/// Arguments of `model upload`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples: rempart model upload chat model.gguf --license apache-2.0
+          rempart model upload chat downloads/ --file Q8_0 --license apache-2.0")]
+pub(crate) struct Upload {
+    /// Name of the model in the catalogue
+    #[arg(value_parser = argument::target)]
+    name: String,
+    /// A GGUF file, or a folder that contains one
+    path: PathBuf,
+    /// Licence, as an SPDX identifier or a name
+    #[arg(long, alias = "licence")]
+    license: String,
+    #[command(flatten)]
+    choice: FileChoice,
+}
+
+#[derive(Debug, clap::Args)]
+struct FileChoice {
+    /// File name or quantisation (default: the only GGUF file, or else Q4_K_M)
+    #[arg(long)]
+    file: Option<String>,
+    /// Accept only a file with this checksum
+    #[arg(long, value_name = "HEX")]
+    sha256: Option<String>,
+}
+
+impl FileChoice {
+    fn checksum(&self) -> Option<String> {
+        self.sha256.as_deref().map(|text| text.trim().to_ascii_lowercase().replace("sha256:", ""))
+    }
+
+    fn find_in(&self, path: &Path) -> Result<PathBuf> {
+        check_local_path(path)?;
+        if !path.is_dir() {
+            return Ok(path.to_owned());
+        }
+        let entries = path.read_dir().map_err(|error| Failure::file("read", path, &error))?;
+        let names: Vec<String> =
+            entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+        let selected = select_file(names.iter().map(String::as_str), self.file.as_deref());
+        selected
+            .map(|name| path.join(name))
+            .map_err(|why| Failure::usage(sanitise(&format!("{} {why}", path.display()))))
+    }
+}
+
+pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> Result<()> {
+    let repository =
+        pull.repository.as_deref().or(suggestions::repository_of(&pull.name)).ok_or_else(|| {
+            Failure::usage(format!("{:?} is not a suggested model (rempart model suggest)", pull.name))
+                .next("Give both a name and a repository: rempart model pull NAME OWNER/REPOSITORY --hub URL")
+        })?;
+    let (urn, mut spec) = (session.urn(Kind::Model, &pull.name)?, ModelSpec::default());
+    (spec.hub, spec.repository, spec.revision) =
+        (Some(pull.hub.clone()), Some(repository.to_owned()), pull.revision.clone());
+    (spec.file, spec.sha256, spec.license) =
+        (pull.choice.file.clone(), pull.choice.checksum(), pull.license.clone());
+    create(session, &urn, &spec).await?;
+    if !pull.wait.no_wait {
+        session.screen.if_interrupted(format!(
+            "Interrupted. The download continues; to cancel it: rempart model delete {}",
+            urn.name()
+        ));
+        if let Err(failure) = wait::until(session, &urn, Goal::Active, pull.wait).await {
+            discard_if(session, &urn, Phase::Error).await;
+            return Err(failure);
+        }
+    }
+    show(session, format, &urn).await
+}
+
+pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Upload) -> Result<()> {
+    let (urn, path) = (session.urn(Kind::Model, &upload.name)?, upload.choice.find_in(&upload.path)?);
+    let unreadable = |error: std::io::Error| Failure::file("read", &path, &error);
+    let size = path.metadata().map_err(unreadable)?.len();
+    let digest = sha256(session.screen, "computing SHA-256", &path, size).await?;
+    if upload.choice.checksum().is_some_and(|expected| expected != digest) {
+        let why = format!("{} has the SHA-256 {digest}, not the expected one", path.display());
+        return Err(Failure::usage(why).next("Get the file again from its publisher"));
+    }
+    let (file, mut spec) = (tokio::fs::File::open(&path).await.map_err(unreadable)?, ModelSpec::default());
+    (spec.sha256, spec.license) = (Some(digest), Some(upload.license.clone()));
+    create(session, &urn, &spec).await?;
+    session.screen.if_interrupted(format!(
+        "Interrupted. Repeat the command, or give up: rempart model delete {}",
+        urn.name()
+    ));
+    let bar = session.screen.bytes("sending", size);
+    let sent =
+        session.client.upload(&urn, "content", &[], (file, size), move |length| bar.inc(length as u64)).await;
+    session.screen.clear();
+    if let Err(error) = sent {
+        discard_if(session, &urn, Phase::Creating).await;
+        return Err(session.failure("upload", &urn, &error));
+    }
+    show(session, format, &urn).await
+}
+
+/// Creates the model, unless an earlier run has. It replaces a model whose download has failed.
+async fn create(session: &Session<'_>, urn: &Urn, spec: &ModelSpec) -> Result<()> {
+    discard_if(session, urn, Phase::Error).await;
+    match session.create_or_find(urn, &json!({ "spec": spec })).await? {
+        Some(existing) if existing.spec != json!(spec) => Err(Failure::new(
+            Exit::Refused,
+            format!("{} already exists with another source or licence", full_name(urn)),
+        )
+        .next(format!("Choose another name, or delete it first: rempart model delete {}", urn.name()))),
+        _ => Ok(()),
+    }
+}
+
+/// Deletes the model if it is in `state`. A failure is ignored, because the caller has a more useful one to report.
+async fn discard_if(session: &Session<'_>, urn: &Urn, state: Phase) {
+    let is_in_state = |view: &ResourceView| output::status(view).is_some_and(|status| status.state == state);
+    if let Some(view) = session.find(urn).await.ok().flatten().filter(is_in_state) {
+        let _ = session.client.delete_if(urn, view.metadata.resource_version).await;
+    }
+}
+
+async fn show(session: &Session<'_>, format: Format, urn: &Urn) -> Result<()> {
+    let view = session.client.get(urn).await.map_err(|error| session.failure("get", urn, &error))?;
+    output::one(session.screen, format, Kind::Model, &view)
+}

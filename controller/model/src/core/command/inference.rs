@@ -1,0 +1,19 @@
+//! Commands about language models.
+
+use rempart_api::Urn;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::core::object::ModelDetail;
+
+/// See [`super::Command::Model`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ModelCommand {
+    /// The model.
+    pub urn: Urn,
+    /// Its uid, because another model may have taken the name during the transfer.
+    pub uid: Uuid,
+    /// The new state of its file.
+    pub detail: ModelDetail,
+}

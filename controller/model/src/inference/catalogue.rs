@@ -1,0 +1,194 @@
+//! The catalogue of language models.
+//!
+//! ```text
+//!   PUT ──> awaited ── the leader downloads the file, or an operator uploads it ──> stored
+//!            ^   └──── the download fails ──> failed ──┐
+//!            └──────────────── PUT ────────────────────┘
+//! ```
+//!
+//! Invariants: an active model has a licence and a verified file, and that file never changes.
+
+use std::sync::Arc;
+
+use rempart_api::inference::ModelSpec;
+use rempart_api::{Kind, Phase};
+use serde_json::{Value, json};
+
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::inference::ModelCommand;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, ModelDetail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Spec, SpecRules, check_digest, check_same, check_text};
+use crate::core::state::State;
+use crate::core::transition::{Step, current_step};
+use crate::core::tx::Tx;
+
+const NOT_STARTED: ModelDetail = ModelDetail::Awaited { percent: 0 };
+
+/// Returns the fields that locate a model in a hub, with their JSON Pointers.
+fn source_fields(spec: &ModelSpec) -> [(&'static str, &Option<String>); 4] {
+    [
+        ("/spec/hub", &spec.hub),
+        ("/spec/repository", &spec.repository),
+        ("/spec/revision", &spec.revision),
+        ("/spec/file", &spec.file),
+    ]
+}
+
+impl SpecRules for ModelSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        for (pointer, text) in source_fields(self) {
+            match text {
+                Some(_) if self.hub.is_none() => {
+                    faults.push(FieldError::new(pointer, "applies only to a download; name the hub too"))
+                }
+                Some(text) => check_text(faults, pointer, text, 256),
+                None => {}
+            }
+        }
+        if let Some(digest) = &self.sha256 {
+            check_digest(faults, "/spec/sha256", digest);
+        }
+        if let Some(license) = &self.license {
+            check_text(faults, "/spec/license", license, 128);
+        }
+        let mut require = |holds: bool, pointer: &str, why: &str| {
+            faults.extend((!holds).then(|| FieldError::new(pointer, why)))
+        };
+        if let Some(hub) = &self.hub {
+            require(
+                is_plain_url(hub),
+                "/spec/hub",
+                "must be a URL without credentials or a query, such as https://hub.example",
+            );
+            require(
+                self.repository.as_deref().is_some_and(is_repository),
+                "/spec/repository",
+                "must have the form OWNER/NAME",
+            );
+        } else {
+            require(self.sha256.is_some(), "/spec/sha256", "is required for an upload");
+            require(self.license.is_some(), "/spec/license", "is required for an upload");
+        }
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        for ((pointer, new), (_, old)) in source_fields(self).into_iter().zip(source_fields(old)) {
+            check_same(faults, pointer, old, new);
+        }
+        check_same(faults, "/spec/sha256", &old.sha256, &self.sha256);
+    }
+
+    fn new_detail(&self) -> Detail {
+        Detail::Model(Box::new(NOT_STARTED))
+    }
+}
+
+fn is_word(text: &str, punctuation: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with(['.', '/'])
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || punctuation.contains(c))
+}
+
+/// Excludes the parts of a URL that can hold a secret, because every tenant reads the catalogue.
+fn is_plain_url(url: &str) -> bool {
+    matches!(url.split_once("://"), Some(("http" | "https", rest)) if is_word(rest, "-._:/[]"))
+}
+
+fn is_repository(repository: &str) -> bool {
+    repository.split_once('/').is_some_and(|(owner, name)| is_word(owner, "-._") && is_word(name, "-._"))
+}
+
+impl State {
+    /// Returns the models that the leader has to download.
+    pub fn models_to_download(&self) -> impl Iterator<Item = &Arc<Object>> {
+        let is_due = |model: &&Arc<Object>| {
+            current_step(self, model).is_some_and(|current| current.step == Step::DownloadingModel)
+        };
+        self.of_kind(Kind::Model).filter(is_due).filter(|_| self.read_only().is_none())
+    }
+}
+
+impl Object {
+    /// Returns the SHA-256 that the file of this model must have, and its licence; `None` while both may still come from a hub.
+    pub fn expected_model(&self) -> Option<(&str, &str)> {
+        let (Spec::Model(spec), Detail::Model(detail)) = (&self.spec, &self.detail) else { return None };
+        match &**detail {
+            ModelDetail::Stored(stored) => Some((&stored.file.sha256, &stored.license)),
+            _ => spec.sha256.as_deref().zip(spec.license.as_deref()).filter(|_| spec.hub.is_none()),
+        }
+    }
+}
+
+impl Tx {
+    /// Completes the PUT of a model, which also repeats a failed download.
+    pub(crate) fn admit_model(&mut self, mut object: Object) -> Arc<Object> {
+        if let Detail::Model(detail) = &mut object.detail {
+            match **detail {
+                ModelDetail::Stored(_) => object.status.enter(Phase::Active, self.now),
+                ModelDetail::Failed(_) => **detail = NOT_STARTED,
+                ModelDetail::Awaited { .. } if object.status.state == Phase::Pending => {
+                    object.status.enter(Phase::Creating, self.now)
+                }
+                ModelDetail::Awaited { .. } => {}
+            }
+        }
+        self.write(object)
+    }
+
+    pub(crate) fn record_model_file(&mut self, command: &ModelCommand) -> Outcome {
+        let model =
+            self.state.get(&command.urn).filter(|model| model.uid == command.uid && !model.is_deleting());
+        let mut object = (**model.ok_or_else(|| Refusal::not_found(&command.urn))?).clone();
+        let Detail::Model(detail) = &mut object.detail else { return Err(Refusal::not_found(&command.urn)) };
+        match (&**detail, &command.detail) {
+            // A repeated upload changes nothing here, but gives the controllers a lost file back.
+            (ModelDetail::Stored(old), ModelDetail::Stored(new)) if old.content == new.content => {
+                return Ok(Answer::Accepted);
+            }
+            (ModelDetail::Stored(_) | ModelDetail::Failed(_), _) => {
+                return Err(Refusal::conflict(format!(
+                    "model {} no longer waits for a file",
+                    command.urn.name()
+                )));
+            }
+            (_, ModelDetail::Stored(_)) => object.status.enter(Phase::Active, self.now),
+            (_, ModelDetail::Failed(_)) => object.status.enter(Phase::Error, self.now),
+            (_, ModelDetail::Awaited { .. }) => {}
+        }
+        **detail = command.detail.clone();
+        self.write(object);
+        Ok(Answer::Accepted)
+    }
+}
+
+pub(crate) fn add_model_status(spec: &ModelSpec, detail: &ModelDetail, mut set: impl FnMut(&str, Value)) {
+    if let ModelDetail::Stored(stored) = detail {
+        set("file", json!(stored.file));
+        set("license", json!(stored.license));
+    }
+    if let Some(license) = &spec.license {
+        set("license", json!(license));
+    }
+}
+
+pub(crate) fn explain_model(object: &Object, detail: &ModelDetail) -> Option<Explanation> {
+    let (reason, message) = match detail {
+        ModelDetail::Stored(_) => return None,
+        // The cause can name addresses in the operator's network.
+        ModelDetail::Failed(why) => {
+            return Some(Explanation::new("DownloadFailed", "The model could not be downloaded.", &**why));
+        }
+        _ if object.expected_model().is_some() => {
+            ("AwaitingUpload", "The model's file has not been uploaded yet.".to_owned())
+        }
+        ModelDetail::Awaited { percent } => {
+            ("Downloading", format!("The model is being downloaded ({percent} %)."))
+        }
+    };
+    Some(Explanation::new(reason, message.clone(), message))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,47 @@
+//! Samples of the model catalogue.
+
+use rempart_api::{Kind, Urn};
+use rempart_model::{Command, Detail, ModelCommand, ModelDetail, Object, Spec};
+use serde_json::json;
+
+pub(crate) fn spec() -> Spec {
+    let spec = json!({
+        "hub": "https://hub.example", "repository": "lab/m", "revision": "v1", "file": "Q8_0", "sha256": "a".repeat(64), "license": "mit",
+    });
+    Spec::parse(Kind::Model, &spec).unwrap()
+}
+
+fn details() -> [ModelDetail; 4] {
+    let stored = |task: &str| {
+        let content =
+            json!({"sha256": "b".repeat(64), "format": "raw", "sizeBytes": 512, "virtualSizeBytes": 512});
+        let file = json!({
+            "sha256": "a".repeat(64), "sizeBytes": 480, "architecture": "llama", "task": task, "contextTokens": 8192,
+            "path": "m-Q8_0.gguf", "commit": "c".repeat(40),
+        });
+        ModelDetail::Stored(
+            serde_json::from_value(json!({"content": content, "file": file, "license": "mit"})).unwrap(),
+        )
+    };
+    [
+        ModelDetail::Awaited { percent: 40 },
+        stored("chat"),
+        stored("embeddings"),
+        ModelDetail::Failed("The hub is down.".into()),
+    ]
+}
+
+pub(crate) fn commands() -> [Command; 4] {
+    details().map(|detail| {
+        Command::Model(Box::new(ModelCommand {
+            urn: Urn::global(Kind::Model, "m"),
+            uid: crate::uuid(2),
+            detail,
+        }))
+    })
+}
+
+pub(crate) fn rows(objects: &[Object]) -> [Object; 4] {
+    let model = objects.iter().find(|object| object.urn.kind() == Kind::Model).unwrap();
+    details().map(|detail| Object { detail: Detail::Model(Box::new(detail)), ..model.clone() })
+}

@@ -1,0 +1,146 @@
+//! Downloads from servers outside the installation.
+//!
+//! Invariant: each hop of a redirect is checked like the first, so a foreign server cannot direct a controller into the operator's network.
+
+use std::error::Error;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ipnet::IpNet;
+use reqwest::header::{LOCATION, RANGE};
+use reqwest::{Response, StatusCode, Url};
+use serde::de::DeserializeOwned;
+
+const MAX_REDIRECTS: usize = 5;
+const MAX_DOCUMENT_BYTES: usize = 8 << 20;
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pauses, in seconds, before each attempt to resume a transfer. They start again whenever new data has arrived.
+const RESUME_PAUSES: [u64; 4] = [1, 2, 4, 8];
+const REFUSED: &str = "it must use https:// and resolve to a public address, or be in the controllers' setting download-networks";
+
+/// A failed download. Messages name only the host, because the rest of a redirected URL can hold a credential.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DownloadError {
+    #[error("The controller cannot download from {host}: {why}.")]
+    Unreachable { host: String, why: String },
+    #[error("{host} answered with status {status}. Try again later.")]
+    Status { host: String, status: StatusCode },
+    #[error("{0} redirects the request too often. Check its URL.")]
+    TooManyRedirects(String),
+    #[error("{0} did not answer with the expected document. Check its URL.")]
+    UnexpectedDocument(String),
+    #[error(
+        "The download was interrupted after {received} of {size} bytes, and could not be resumed. Nothing was stored; try again."
+    )]
+    Interrupted { received: u64, size: u64 },
+}
+
+fn host_of(url: &Url) -> String {
+    url.host_str().unwrap_or("a URL without a host").to_owned()
+}
+
+fn failed(url: &Url, error: reqwest::Error) -> DownloadError {
+    let error = error.without_url();
+    let causes = std::iter::successors(Some(&error as &(dyn Error + 'static)), |error| (*error).source());
+    DownloadError::Unreachable {
+        host: host_of(url),
+        why: causes.last().map(ToString::to_string).unwrap_or_default(),
+    }
+}
+
+pub(crate) struct Downloader {
+    /// The networks that may be reached in addition to public addresses.
+    pub(crate) allowed: Vec<IpNet>,
+}
+
+impl Downloader {
+    async fn get(&self, mut url: Url, offset: u64) -> Result<Response, DownloadError> {
+        for _ in 0..=MAX_REDIRECTS {
+            let client = rempart_outbound::client_for(&url, &self.allowed, REFUSED)
+                .map_err(|why| DownloadError::Unreachable { host: host_of(&url), why: why.to_owned() })?;
+            let client =
+                client.user_agent("rempart").connect_timeout(SILENCE_TIMEOUT).read_timeout(SILENCE_TIMEOUT);
+            let mut request = client.build().map_err(|error| failed(&url, error))?.get(url.clone());
+            if offset > 0 {
+                request = request.header(RANGE, format!("bytes={offset}-"));
+            }
+            let response = request.send().await.map_err(|error| failed(&url, error))?;
+            let location =
+                response.headers().get(LOCATION).and_then(|target| url.join(target.to_str().ok()?).ok());
+            match (response.status(), location) {
+                (status, _) if status.is_success() => return Ok(response),
+                (status, Some(target)) if status.is_redirection() => url = target,
+                (status, _) => return Err(DownloadError::Status { host: host_of(&url), status }),
+            }
+        }
+        Err(DownloadError::TooManyRedirects(host_of(&url)))
+    }
+
+    pub(crate) async fn json<T: DeserializeOwned>(&self, url: Url) -> Result<T, DownloadError> {
+        let (mut response, mut body) = (self.get(url.clone(), 0).await?, Vec::new());
+        while body.len() <= MAX_DOCUMENT_BYTES
+            && let Some(chunk) = response.chunk().await.map_err(|error| failed(&url, error))?
+        {
+            body.extend_from_slice(&chunk);
+        }
+        serde_json::from_slice(&body).map_err(|_| DownloadError::UnexpectedDocument(host_of(&url)))
+    }
+
+    /// Starts to download a file of `size` bytes. The caller must verify the content, which may come from several responses.
+    pub(crate) async fn file(&self, url: Url, size: u64) -> Result<FileDownload<'_>, DownloadError> {
+        let response = Some(self.get(url.clone(), 0).await?);
+        Ok(FileDownload { downloader: self, url, response, size, received: 0, repeated: 0 })
+    }
+}
+
+/// A download that resumes after an interruption.
+pub(crate) struct FileDownload<'a> {
+    downloader: &'a Downloader,
+    url: Url,
+    response: Option<Response>,
+    size: u64,
+    received: u64,
+    /// The bytes to skip, because a server without ranges has started again from the beginning.
+    repeated: u64,
+}
+
+impl FileDownload<'_> {
+    pub(crate) fn percent(&self) -> u8 {
+        u8::try_from(self.received * 100 / self.size.max(1)).unwrap_or(100)
+    }
+
+    /// Returns the next bytes; `None` once the file is complete.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, DownloadError> {
+        let mut pauses = RESUME_PAUSES.into_iter();
+        while self.received < self.size {
+            if let Some(bytes) = self.read().await {
+                self.received += bytes.len() as u64;
+                return Ok(Some(bytes));
+            }
+            let pause = pauses
+                .next()
+                .ok_or(DownloadError::Interrupted { received: self.received, size: self.size })?;
+            tokio::time::sleep(Duration::from_secs(pause)).await;
+            // The original URL is used, because the target of its redirect may have expired.
+            self.response = self.downloader.get(self.url.clone(), self.received).await.ok();
+            let is_range = self
+                .response
+                .as_ref()
+                .is_some_and(|response| response.status() == StatusCode::PARTIAL_CONTENT);
+            self.repeated = if is_range { 0 } else { self.received };
+        }
+        Ok(None)
+    }
+
+    /// Returns new bytes of the current response; `None` if it has ended or failed.
+    async fn read(&mut self) -> Option<Bytes> {
+        loop {
+            let bytes = self.response.as_mut()?.chunk().await.ok()??;
+            let skipped = bytes.len().min(usize::try_from(self.repeated).unwrap_or(usize::MAX));
+            self.repeated -= skipped as u64;
+            if skipped < bytes.len() {
+                return Some(bytes.slice(skipped..));
+            }
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! Downloads the language models of the catalogue, one at a time, for as long as this controller is the leader.
+//!
+//! ```text
+//!   hub: commit, licence, checksum ──> download ──> blob: verify, replicate ──> Model (log)
+//! ```
+//!
+//! A download keeps no state of its own. A failure, a deletion or the loss of leadership drops the partial file, and a new leader starts again.
+
+mod hub;
+
+use std::time::Duration;
+
+use rempart_api::inference::ModelSpec;
+use rempart_model::{Command, ModelCommand, ModelDetail, Object, Spec, State, StoredModel};
+use tokio::time::Instant;
+
+use crate::blob::{BlobError, Blobs};
+use crate::download::{DownloadError, Downloader};
+use crate::raft::Node;
+use crate::replica::{Replica, propose_as_system};
+use hub::HubError;
+
+/// Each report of progress is a log entry, so reports are limited both in time and in number.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+const REPORT_STEP_PERCENT: u8 = 5;
+const PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Debug, thiserror::Error)]
+enum ModelError {
+    #[error(transparent)]
+    Hub(#[from] HubError),
+    #[error(transparent)]
+    Download(#[from] DownloadError),
+    #[error("The download is corrupt: it does not match its checksum. Nothing was stored; try again.")]
+    Corrupt,
+    #[error(
+        "The file has {0} bytes, which exceeds the controllers' setting upload-max-bytes. Choose a smaller one, or raise the limit."
+    )]
+    TooLarge(u64),
+    #[error("The model could not be stored: {0}.")]
+    NotStored(BlobError),
+}
+
+impl From<BlobError> for ModelError {
+    fn from(error: BlobError) -> Self {
+        match error {
+            BlobError::Refused { parameter: "sha256", .. } | BlobError::TooLarge { .. } => Self::Corrupt,
+            other => Self::NotStored(other),
+        }
+    }
+}
+
+pub(crate) struct ModelDownloads {
+    pub(crate) node: Node,
+    pub(crate) replica: Replica,
+    pub(crate) blobs: Blobs,
+    pub(crate) downloader: Downloader,
+    pub(crate) max_bytes: u64,
+}
+
+impl ModelDownloads {
+    /// Runs until this controller stops.
+    pub(crate) async fn run(self) {
+        let mut leadership = self.node.leadership();
+        while leadership.wait_for(|now| now.is_me).await.is_ok() {
+            tokio::select! {
+                _ = leadership.wait_for(|now| !now.is_me) => {}
+                () = self.download_all() => return,
+            }
+        }
+    }
+
+    async fn download_all(&self) {
+        let mut states = self.replica.watch();
+        loop {
+            let oldest = states
+                .borrow_and_update()
+                .models_to_download()
+                .min_by_key(|model| model.modified_at)
+                .cloned();
+            if let Some(model) = oldest {
+                let is_obsolete = |state: &State| state.models_to_download().all(|due| due.uid != model.uid);
+                tokio::select! {
+                    _ = states.wait_for(|state| is_obsolete(state)) => {}
+                    () = self.download_and_record(&model) => {}
+                }
+            } else if states.changed().await.is_err() {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn download_and_record(&self, model: &Object) {
+        let Spec::Model(spec) = &model.spec else { return };
+        let result = match self.download(model, spec).await {
+            Ok(stored) => ModelDetail::Stored(Box::new(stored)),
+            Err(error) => {
+                tracing::warn!(urn = %model.urn, %error, "failed to download a model");
+                ModelDetail::Failed(error.to_string().into())
+            }
+        };
+        while !self.record(model, result.clone()).await {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn download(&self, model: &Object, spec: &ModelSpec) -> Result<StoredModel, ModelError> {
+        let published = hub::look_up(&self.downloader, spec).await?;
+        let size = published.size_bytes;
+        if size > self.max_bytes {
+            return Err(ModelError::TooLarge(size));
+        }
+        let mut incoming = self.blobs.begin_model(&published.sha256, Some(size), size).await?;
+        let mut download = self
+            .downloader
+            .file(published.url, size)
+            .await
+            .map_err(|error| HubError::of_request(&published.path, error))?;
+        let (mut reported, mut reported_at) = (0, Instant::now());
+        while let Some(bytes) = download.next().await? {
+            incoming.push(bytes).await?;
+            let percent = download.percent();
+            if percent.saturating_sub(reported) >= REPORT_STEP_PERCENT
+                && reported_at.elapsed() >= REPORT_INTERVAL
+            {
+                self.record(model, ModelDetail::Awaited { percent }).await;
+                (reported, reported_at) = (percent, Instant::now());
+            }
+        }
+        let (content, mut file) = incoming.finish_model().await?;
+        self.blobs.replicate(&content).await?;
+        (file.path, file.commit) = (Some(published.path), Some(published.commit));
+        Ok(StoredModel { content, file, license: published.license })
+    }
+
+    /// Proposes the new state of a model's file, and returns whether the log has decided on it.
+    async fn record(&self, model: &Object, detail: ModelDetail) -> bool {
+        let command = ModelCommand { urn: model.urn.clone(), uid: model.uid, detail };
+        propose_as_system(&self.node, Command::Model(Box::new(command))).await.is_ok()
+    }
+}
