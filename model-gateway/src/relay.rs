@@ -98,7 +98,8 @@ impl Gateway {
         let outcome = tokio::select! {
             outcome = self.cancelled(key, client) => outcome,
             outcome = self.pass_on(&mut generation, &mut charge, wants_usage, client) => match outcome {
-                Ok(()) => return Ok(()),
+                // A lost engine cannot be asked for its count.
+                Ok(()) | Err(ApiError::EngineLost) => return outcome,
                 failure => failure,
             },
         };
