@@ -14,14 +14,16 @@ use serde::de::DeserializeOwned;
 const MAX_REDIRECTS: usize = 5;
 const MAX_DOCUMENT_BYTES: usize = 8 << 20;
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pauses, in seconds, before each attempt to resume a transfer. They start again whenever new data has arrived.
-const RESUME_PAUSES: [u64; 4] = [1, 2, 4, 8];
+/// The pauses, in seconds, before each further attempt. They start again whenever new data has arrived.
+const RETRY_PAUSES: [u64; 4] = [1, 2, 4, 8];
 const REFUSED: &str = "it must use https:// and resolve to a public address, or be in the controllers' setting download-networks";
 
 /// A failed download. Messages name only the host, because the rest of a redirected URL can hold a credential.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DownloadError {
-    #[error("The controller cannot download from {host}: {why}.")]
+    #[error(
+        "The controller cannot download from {host}: {why}. Check the URL, and the controllers' DNS and internet access."
+    )]
     Unreachable { host: String, why: String },
     #[error("{host} answered with status {status}. Try again later.")]
     Status { host: String, status: StatusCode },
@@ -33,6 +35,18 @@ pub(crate) enum DownloadError {
         "The download was interrupted after {received} of {size} bytes, and could not be resumed. Nothing was stored; try again."
     )]
     Interrupted { received: u64, size: u64 },
+}
+
+impl DownloadError {
+    fn may_pass(&self) -> bool {
+        match self {
+            Self::Unreachable { why, .. } => why != REFUSED,
+            Self::Status { status, .. } => {
+                status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
+            }
+            _ => false,
+        }
+    }
 }
 
 fn host_of(url: &Url) -> String {
@@ -54,6 +68,17 @@ pub(crate) struct Downloader {
 }
 
 impl Downloader {
+    /// Starts a download, and repeats the request after a failure that may pass.
+    async fn get_with_retries(&self, url: &Url) -> Result<Response, DownloadError> {
+        for pause in RETRY_PAUSES {
+            match self.get(url.clone(), 0).await {
+                Err(error) if error.may_pass() => tokio::time::sleep(Duration::from_secs(pause)).await,
+                outcome => return outcome,
+            }
+        }
+        self.get(url.clone(), 0).await
+    }
+
     async fn get(&self, mut url: Url, offset: u64) -> Result<Response, DownloadError> {
         for _ in 0..=MAX_REDIRECTS {
             let client = rempart_outbound::client_for(&url, &self.allowed, REFUSED)
@@ -77,7 +102,7 @@ impl Downloader {
     }
 
     pub(crate) async fn json<T: DeserializeOwned>(&self, url: Url) -> Result<T, DownloadError> {
-        let (mut response, mut body) = (self.get(url.clone(), 0).await?, Vec::new());
+        let (mut response, mut body) = (self.get_with_retries(&url).await?, Vec::new());
         while body.len() <= MAX_DOCUMENT_BYTES
             && let Some(chunk) = response.chunk().await.map_err(|error| failed(&url, error))?
         {
@@ -88,7 +113,7 @@ impl Downloader {
 
     /// Starts to download a file of `size` bytes. The caller must verify the content, which may come from several responses.
     pub(crate) async fn file(&self, url: Url, size: u64) -> Result<FileDownload<'_>, DownloadError> {
-        let response = Some(self.get(url.clone(), 0).await?);
+        let response = Some(self.get_with_retries(&url).await?);
         Ok(FileDownload { downloader: self, url, response, size, received: 0, repeated: 0 })
     }
 }
@@ -111,7 +136,7 @@ impl FileDownload<'_> {
 
     /// Returns the next bytes; `None` once the file is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, DownloadError> {
-        let mut pauses = RESUME_PAUSES.into_iter();
+        let mut pauses = RETRY_PAUSES.into_iter();
         while self.received < self.size {
             if let Some(bytes) = self.read().await {
                 self.received += bytes.len() as u64;

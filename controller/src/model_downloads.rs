@@ -106,6 +106,8 @@ impl ModelDownloads {
     }
 
     async fn download(&self, model: &Object, spec: &ModelSpec) -> Result<StoredModel, ModelError> {
+        // An earlier leader may have reported some progress.
+        self.record(model, ModelDetail::Awaited { percent: 0 }).await;
         let published = hub::look_up(&self.downloader, spec).await?;
         let size = published.size_bytes;
         if size > self.max_bytes {

@@ -19,10 +19,8 @@ pub enum SelectionError {
     )]
     Split,
     /// No file matches, or several do.
-    #[error("does not have exactly one file for {wanted}. Choose a file: {choices}")]
+    #[error("has these models; choose exactly one with --file: {choices}")]
     Ambiguous {
-        /// The requested path or quantisation.
-        wanted: String,
         /// Some of the files.
         choices: String,
     },
@@ -55,7 +53,7 @@ pub fn select_file<'a>(
             if models.len() > MAX_LISTED {
                 models.splice(MAX_LISTED.., ["and others"]);
             }
-            Err(SelectionError::Ambiguous { wanted: label.to_owned(), choices: models.join(", ") })
+            Err(SelectionError::Ambiguous { choices: models.join(", ") })
         }
     }
 }

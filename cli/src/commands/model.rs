@@ -1,17 +1,18 @@
 //! `rempart model pull` and `upload`: add a language model to the catalogue.
 //!
-//! Both can be repeated after an interruption. If the file is refused, they delete the model again, so that its name stays free.
+//! Both can be repeated after an interruption. If the file is refused, they delete a model that they have created, so that its name stays free.
 
 pub(crate) mod suggestions;
 
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use rempart_api::inference::{ModelSpec, select_file};
+use rempart_api::inference::{ModelSpec, ModelStatus, select_file};
 use rempart_api::{Kind, Phase, ResourceView, Urn};
 use serde_json::json;
 
 use crate::args::WaitOptions;
+use crate::commands::change::modify;
 use crate::commands::image::sha256;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
@@ -96,6 +97,11 @@ impl FileChoice {
 
     fn find_in(&self, path: &Path) -> Result<PathBuf> {
         check_local_path(path)?;
+        if self.file.is_some() && path.is_file() {
+            return Err(
+                Failure::usage("--file chooses a file in a folder").next("Give a folder, or omit --file")
+            );
+        }
         if !path.is_dir() {
             return Ok(path.to_owned());
         }
@@ -117,17 +123,19 @@ pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> 
         })?;
     let (urn, mut spec) = (session.urn(Kind::Model, &pull.name)?, ModelSpec::default());
     (spec.hub, spec.repository, spec.revision) =
-        (Some(pull.hub.clone()), Some(repository.to_owned()), pull.revision.clone());
+        (Some(pull.hub.trim_end_matches('/').to_owned()), Some(repository.to_owned()), pull.revision.clone());
     (spec.file, spec.sha256, spec.license) =
         (pull.choice.file.clone(), pull.choice.checksum(), pull.license.clone());
-    create(session, &urn, &spec).await?;
+    let is_new = create(session, &urn, &spec).await?;
     if !pull.wait.no_wait {
         session.screen.if_interrupted(format!(
             "Interrupted. The download continues; to cancel it: rempart model delete {}",
             urn.name()
         ));
         if let Err(failure) = wait::until(session, &urn, Goal::Active, pull.wait).await {
-            discard_if(session, &urn, Phase::Error).await;
+            if is_new {
+                discard_if(session, &urn, Phase::Error).await;
+            }
             return Err(failure);
         }
     }
@@ -145,7 +153,7 @@ pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Uploa
     }
     let (file, mut spec) = (tokio::fs::File::open(&path).await.map_err(unreadable)?, ModelSpec::default());
     (spec.sha256, spec.license) = (Some(digest), Some(upload.license.clone()));
-    create(session, &urn, &spec).await?;
+    let is_new = create(session, &urn, &spec).await?;
     session.screen.if_interrupted(format!(
         "Interrupted. Repeat the command, or give up: rempart model delete {}",
         urn.name()
@@ -155,23 +163,37 @@ pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Uploa
         session.client.upload(&urn, "content", &[], (file, size), move |length| bar.inc(length as u64)).await;
     session.screen.clear();
     if let Err(error) = sent {
-        discard_if(session, &urn, Phase::Creating).await;
+        if is_new {
+            discard_if(session, &urn, Phase::Creating).await;
+        }
         return Err(session.failure("upload", &urn, &error));
     }
     show(session, format, &urn).await
 }
 
-/// Creates the model, unless an earlier run has. It replaces a model whose download has failed.
-async fn create(session: &Session<'_>, urn: &Urn, spec: &ModelSpec) -> Result<()> {
-    discard_if(session, urn, Phase::Error).await;
-    match session.create_or_find(urn, &json!({ "spec": spec })).await? {
-        Some(existing) if existing.spec != json!(spec) => Err(Failure::new(
+/// Creates the model and returns `true`, or continues with the same model from an earlier run.
+async fn create(session: &Session<'_>, urn: &Urn, spec: &ModelSpec) -> Result<bool> {
+    let Some(existing) = session.create_or_find(urn, &json!({ "spec": spec })).await? else {
+        return Ok(true);
+    };
+    let status: ModelStatus =
+        existing.status_as().map_err(|error| wait::unreadable_status(&existing, &error))?;
+    // An upload can also replace the lost file of a model that was downloaded.
+    let is_same_file = spec.hub.is_none()
+        && status.file.map(|file| file.sha256) == spec.sha256
+        && status.license == spec.license;
+    if existing.spec != json!(spec) && !is_same_file {
+        return Err(Failure::new(
             Exit::Refused,
             format!("{} already exists with another source or licence", full_name(urn)),
         )
-        .next(format!("Choose another name, or delete it first: rempart model delete {}", urn.name()))),
-        _ => Ok(()),
+        .next(format!("Choose another name, or delete it first: rempart model delete {}", urn.name())));
     }
+    if status.status.state == Phase::Error {
+        // Any update repeats a failed download.
+        modify(session, urn, |_| Ok(())).await?;
+    }
+    Ok(false)
 }
 
 /// Deletes the model if it is in `state`. A failure is ignored, because the caller has a more useful one to report.

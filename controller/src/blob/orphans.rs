@@ -260,7 +260,7 @@ fn lost_orphan(name: &str, reports: &BTreeMap<u64, &Lacking>, silent: &[u64], no
             "Controllers that were checked and do not have the file: {checked}.{others} Put a file with this digest into the blob \
              directory of any controller (DATA_DIR/blobs/{name}), from a copy or from the images of a host that has a volume \
              based on it; the other controllers then fetch it. Or upload the same data to a new volume (rempart image \
-             upload, under a new name). Or delete the resources that refer to it."
+             upload, under a new name); for a model, upload its file again (rempart model upload). Or delete the resources that refer to it."
         ),
         ..orphan(name, BlobOrphanClass::Lost, known_for_ms, now)
     }

@@ -12,15 +12,17 @@ pub(super) enum HubError {
     #[error("The hub's URL is not valid. Add the model again with a URL such as https://hub.example.")]
     InvalidUrl,
     #[error(
-        "The hub does not offer {0} at this revision without signing in. Check the name and the hub's URL, or download the file \
-        yourself and upload it."
+        "{0} does not exist at this revision, or the hub requires you to sign in. Check the name and the hub's URL, or download the \
+        file yourself and upload it."
     )]
     NotOffered(String),
     #[error("{0} {1}.")]
     NoFile(String, SelectionError),
     #[error("The hub states no licence for {0}. Look it up, and give it with the model (--license).")]
     NoLicense(String),
-    #[error("The hub has no checksum for {0}. Give it with the model (--sha256).")]
+    #[error(
+        "The hub has no checksum for {0}. Give it with the model (--sha256). If the hub requires you to sign in, upload the file instead."
+    )]
     NoChecksum(String),
     #[error("{path} has the SHA-256 {published}, not the expected one. Check the revision and the file.")]
     OtherChecksum { path: String, published: String },
@@ -59,7 +61,6 @@ struct Revision {
 #[derive(Deserialize)]
 struct TreeEntry {
     path: String,
-    #[serde(default)]
     size: u64,
     /// Only files in Git LFS have a SHA-256, which is their `oid`.
     #[serde(default)]
@@ -69,6 +70,10 @@ struct TreeEntry {
 /// Returns whether a hub's text is fit to be stored and shown.
 fn is_label(text: &str) -> bool {
     (1..=256).contains(&text.len()) && !text.contains(char::is_control)
+}
+
+fn is_sha256(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
 pub(super) async fn look_up(downloader: &Downloader, spec: &ModelSpec) -> Result<PublishedFile, HubError> {
@@ -99,7 +104,8 @@ pub(super) async fn look_up(downloader: &Downloader, spec: &ModelSpec) -> Result
         .and_then(|path| tree.iter().find(|entry| entry.path == path).ok_or(SelectionError::NoModel))
         .map_err(|why| HubError::NoFile(repository.to_owned(), why))?;
     let path = entry.path.clone();
-    let sha256 = match (spec.sha256.as_deref(), entry.lfs["oid"].as_str().filter(|digest| is_label(digest))) {
+    let sha256 = match (spec.sha256.as_deref(), entry.lfs["oid"].as_str().filter(|digest| is_sha256(digest)))
+    {
         (Some(expected), Some(published)) if expected != published => {
             return Err(HubError::OtherChecksum { path, published: published.to_owned() });
         }

@@ -72,7 +72,11 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         },
         Command::Revert(revert) => ("restore", revert.urn.to_string()),
         Command::Unlock(unlock) => ("unlock", unlock.urn.to_string()),
-        Command::Model(command) => ("fill", command.urn.to_string()),
+        Command::Model(command) => match command.detail {
+            rempart_model::ModelDetail::Awaited { .. } => return None,
+            rempart_model::ModelDetail::Stored(_) => ("fill", command.urn.to_string()),
+            rempart_model::ModelDetail::Failed(_) => ("download-failed", command.urn.to_string()),
+        },
         Command::Fill(fill) => ("fill", fill.urn.to_string()),
         Command::Enrol(enrol) => ("enrol", enrol.host.clone()),
         Command::Redeem(redeem) => {

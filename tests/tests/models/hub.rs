@@ -30,6 +30,8 @@ pub(super) struct Hub {
     pub(super) redirect: Mutex<String>,
     /// Whether downloads stop halfway until their client leaves.
     pub(super) stalls: AtomicBool,
+    /// Whether the next request fails.
+    pub(super) is_overloaded: AtomicBool,
 }
 
 impl Hub {
@@ -62,6 +64,9 @@ impl Hub {
         let document = |json: serde_json::Value| whole(json.to_string().into());
         let redirect = |target: &str| (format!("302 Found\r\nlocation: {target}"), Vec::new(), 0);
         let (status, body, limit) = match (&path[..], offset) {
+            _ if self.is_overloaded.swap(false, Ordering::SeqCst) => {
+                ("503 Service Unavailable".into(), Vec::new(), 0)
+            }
             (["api", "models", "lab", "unlicensed", "revision", "main"], _) => {
                 document(json!({"sha": COMMIT}))
             }
@@ -71,7 +76,7 @@ impl Hub {
             (["api", "models", "lab", _, "tree", COMMIT], _) => document(json!([
                 {"path": "m #1-Q4_K_M.gguf", "size": file.len(), "lfs": {"oid": sha256_of(&file)}},
                 {"path": "m-F16.gguf", "size": 1_u64 << 50, "lfs": {"oid": "a".repeat(64)}},
-                {"path": "m-Q2_K.gguf", "size": 1},
+                {"path": "m-Q2_K.gguf", "size": 1, "lfs": {"oid": "*".repeat(64)}},
             ])),
             (["lab", name, "resolve", COMMIT, "m%20%231-Q4_K_M.gguf"], _) => {
                 redirect(&format!("/files/{name}"))

@@ -54,7 +54,7 @@ async fn a_download_is_verified_or_leaves_nothing() {
         ("lab/broken", "interrupted after"),
         ("lab/circular", "redirects the request too often"),
         ("lab/unlicensed", "states no licence"),
-        ("other/m", "does not offer other/m"),
+        ("other/m", "other/m does not exist"),
         ("lab/m --file Q8_0", "m-F16.gguf, m-Q2_K.gguf"),
         ("lab/m --file F16", "upload-max-bytes"),
         ("lab/m --file Q2_K", "has no checksum"),
@@ -78,6 +78,21 @@ async fn a_download_is_verified_or_leaves_nothing() {
     }
     fails(&fixture, &format!("pull m lab/other --hub {}", hub.url), "already exists");
     assert_eq!(fixture.files(1), [wait_for_file(&fixture, 1).await]);
+
+    std::fs::remove_file(fixture.blob_dir(1).join(&fixture.files(1)[0])).expect("the only copy is lost");
+    std::fs::write(fixture.dir.path().join("m.gguf"), model_file()).expect("written");
+    succeeds(&fixture, "upload m m.gguf --license mit");
+    wait_for_file(&fixture, 1).await;
+
+    // A command deletes no model that it has not created, and repeats its download.
+    let pull = format!("pull kept lab/elsewhere --hub {}", hub.url);
+    *hub.redirect.lock().expect("no panic") = "corrupt".into();
+    succeeds(&fixture, &format!("{pull} --no-wait"));
+    fails(&fixture, &pull, "does not match its checksum");
+    fails(&fixture, &format!("pull kept lab/m --hub {}", hub.url), "already exists");
+    *hub.redirect.lock().expect("no panic") = "m".into();
+    hub.is_overloaded.store(true, Ordering::SeqCst);
+    succeeds(&fixture, &pull);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

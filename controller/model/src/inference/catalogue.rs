@@ -56,6 +56,11 @@ impl SpecRules for ModelSpec {
         let mut require = |holds: bool, pointer: &str, why: &str| {
             faults.extend((!holds).then(|| FieldError::new(pointer, why)))
         };
+        require(
+            self.license.as_ref().is_none_or(|name| !name.trim().is_empty()),
+            "/spec/license",
+            "must name a licence",
+        );
         if let Some(hub) = &self.hub {
             require(
                 is_plain_url(hub),
@@ -182,6 +187,9 @@ pub(crate) fn explain_model(object: &Object, detail: &ModelDetail) -> Option<Exp
         }
         _ if object.expected_model().is_some() => {
             ("AwaitingUpload", "The model's file has not been uploaded yet.".to_owned())
+        }
+        ModelDetail::Awaited { percent: 0 } => {
+            ("Downloading", "The download is starting, or waits for an earlier one.".to_owned())
         }
         ModelDetail::Awaited { percent } => {
             ("Downloading", format!("The model is being downloaded ({percent} %)."))

@@ -29,6 +29,7 @@ fn an_invalid_source_is_refused_with_its_field() {
     let digest = "a".repeat(64);
     for (field, spec) in [
         ("license", json!({"sha256": digest})),
+        ("license", json!({"sha256": digest, "license": " "})),
         ("sha256", json!({"license": "mit"})),
         ("repository", json!({"sha256": digest, "license": "mit", "repository": "lab/m"})),
         ("repository", json!({"hub": "https://hub.example", "repository": "../m"})),
