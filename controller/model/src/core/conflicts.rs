@@ -38,6 +38,7 @@ use super::object::Object;
 use super::refusal::Refusal;
 use super::state::State;
 pub use activity::Activity;
+use activity::SearchScope;
 pub use table::decide;
 
 listed! {
@@ -107,6 +108,26 @@ impl State {
         subject: &'a Object,
         decision: Decision,
     ) -> impl Iterator<Item = Conflict<'a>> {
+        self.conflicts_in(SearchScope::WithVolumes, operation, subject, decision)
+    }
+
+    /// Like [`State::conflicts`], without the work on an instance's volumes, for callers that examine each volume themselves.
+    pub(crate) fn own_conflicts<'a>(
+        &'a self,
+        operation: Operation,
+        subject: &'a Object,
+        decision: Decision,
+    ) -> impl Iterator<Item = Conflict<'a>> {
+        self.conflicts_in(SearchScope::SubjectOnly, operation, subject, decision)
+    }
+
+    fn conflicts_in<'a>(
+        &'a self,
+        scope: SearchScope,
+        operation: Operation,
+        subject: &'a Object,
+        decision: Decision,
+    ) -> impl Iterator<Item = Conflict<'a>> {
         #[cfg(feature = "planted")]
         coverage::note(self, operation, subject);
         // The table is consulted first, because some activities are found only by scanning a workspace.
@@ -114,7 +135,7 @@ impl State {
             .iter()
             .filter(move |(activity, _)| decide(operation, *activity, self.core.version) == decision);
         relevant.flat_map(move |&(activity, _)| {
-            activity.occurrences(self, subject).into_iter().map(move |(busy, cause)| Conflict {
+            activity.occurrences_in(scope, self, subject).into_iter().map(move |(busy, cause)| Conflict {
                 operation,
                 activity,
                 busy,

@@ -20,7 +20,6 @@ use rempart_api::{Kind, Urn};
 
 use crate::core::capacity::requirements::{Connectivity, InstanceSize, PlacementRule, size};
 use crate::core::capacity::{Allocation, AntiAffinityGroup, HostOffer};
-use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, Object};
 use crate::core::planted::planted;
 use crate::core::spec::Spec;
@@ -70,12 +69,7 @@ fn demand_of_any_architecture(
     for volume in state.strong_targets(instance) {
         let Some(volume) = state.get(&volume) else { continue };
         match (volume.placement(), &volume.spec) {
-            _ if state
-                .conflicts(Operation::AttachVolume, volume, Decision::Refuse)
-                .any(|conflict| conflict.activity.is_migration()) =>
-            {
-                return Err(PlacementRule::VolumeMigrating);
-            }
+            _ if volume.incoming().is_some() => return Err(PlacementRule::VolumeMigrating),
             (Some(_), _) if state.can_change_host(volume) => space.add(volume.pool(), 0),
             (Some(placement), _) => reach.push(placement.host.clone()),
             (None, Spec::BlockStorage(spec)) => space.add(volume.pool(), spec.size_gb),

@@ -58,16 +58,33 @@ listed! {
 /// A busy resource, and the resource for which the work is done.
 type Occurrence<'a> = (&'a Object, &'a Object);
 
+/// The resources on which the activities of an instance are searched.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SearchScope {
+    SubjectOnly,
+    WithVolumes,
+}
+
 impl Activity {
     /// Returns whether this is a stage of an undecided migration, which is then its cause.
     pub(crate) fn is_migration(self) -> bool {
         matches!(self, Self::PreparingMigration | Self::Transferring | Self::StoppedForMigration)
     }
 
+    /// Finds this activity on `subject` and, for an instance, on its volumes.
     pub(super) fn occurrences<'a>(self, state: &'a State, subject: &'a Object) -> Vec<Occurrence<'a>> {
+        self.occurrences_in(SearchScope::WithVolumes, state, subject)
+    }
+
+    pub(super) fn occurrences_in<'a>(
+        self,
+        scope: SearchScope,
+        state: &'a State,
+        subject: &'a Object,
+    ) -> Vec<Occurrence<'a>> {
         let causes = match &subject.detail {
             _ if self.is_migration() => Vec::from_iter(self.migration_of(state, subject)),
-            Detail::Instance(instance) => return self.on_instance(state, subject, instance),
+            Detail::Instance(instance) => return self.on_instance(scope, state, subject, instance),
             Detail::Volume(volume) => self.causes_on_volume(state, subject, volume),
             Detail::Snapshot(_) => Vec::from_iter(self.cause_on_snapshot(state, subject)),
             Detail::Backup(_) if self == Self::RestoringBackup => {
@@ -91,6 +108,7 @@ impl Activity {
 
     fn on_instance<'a>(
         self,
+        scope: SearchScope,
         state: &'a State,
         object: &'a Object,
         instance: &InstanceDetail,
@@ -120,6 +138,9 @@ impl Activity {
             | Self::TakingSnapshot
             | Self::CopyingSnapshot
             | Self::BackingUp => {
+                if scope == SearchScope::SubjectOnly {
+                    return Vec::new();
+                }
                 let volumes = state.strong_targets(object).into_iter().filter_map(|urn| state.get(&urn));
                 return volumes.flat_map(|volume| self.occurrences(state, volume)).collect();
             }

@@ -86,9 +86,7 @@ impl<'a> RecoveryUndo<'a> {
             let is_changing = !subject.is_on_host(source)
                 || subject.is_deleting()
                 || state.is_in_unfinished_migration(subject.uid)
-                || state
-                    .conflicts(Operation::UndoRecovery, subject, Decision::Refuse)
-                    .any(|conflict| conflict.busy.uid == subject.uid);
+                || state.own_conflicts(Operation::UndoRecovery, subject, Decision::Refuse).next().is_some();
             if is_changing {
                 return Err(UndoObstacle::InstanceBusy(subject.urn.name().to_owned()));
             }

@@ -341,11 +341,9 @@ fn obstacle_from(state: &State, Conflict { activity, busy, .. }: Conflict<'_>) -
 
 fn check_member(state: &State, member: &Object, live: bool) -> Result<(), MoveObstacle> {
     let Some(work) = member.work() else { return Ok(()) };
-    let conflicts = state.conflicts(operation_for(member, live), member, Decision::Refuse);
+    let conflicts = state.own_conflicts(operation_for(member, live), member, Decision::Refuse);
     // Of several activities, the recorded refusals of migrations name the last.
-    let conflict = conflicts
-        .filter(|conflict| conflict.busy.uid == member.uid && conflict.activity != Activity::DetachingOverdue)
-        .last();
+    let conflict = conflicts.filter(|conflict| conflict.activity != Activity::DetachingOverdue).last();
     let condition = match (conflict, work.observed().obstacle()) {
         _ if member.is_deleting() => MemberCondition::Deleting,
         (Some(conflict), _) if conflict.activity.is_migration() => {

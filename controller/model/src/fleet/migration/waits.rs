@@ -126,14 +126,13 @@ impl State {
     fn work_on<'a>(&'a self, member: &'a Object, detail: &MigrationDetail) -> Option<&'a Object> {
         if let Detail::Instance(instance) = &member.detail {
             // The instance's volumes are members of their own, and a detachment counts only until the instance is settled.
-            let mut awaited = self.conflicts(
+            let mut awaited = self.own_conflicts(
                 super::plan::operation_for(member, detail.progress.live),
                 member,
                 Decision::Wait,
             );
-            return (!is_settled(instance)
-                || awaited.any(|work| work.busy.uid == member.uid && work.activity != Activity::Detaching))
-            .then_some(member);
+            return (!is_settled(instance) || awaited.any(|work| work.activity != Activity::Detaching))
+                .then_some(member);
         }
         // A backup's snapshot moves with its volume, so the target can store it. That wastes the source's work, so the migration waits,
         // but not for a failing backup, nor while its guest is off. Agents of 0.3.0 would keep storing it beside the target.
