@@ -83,9 +83,9 @@ pub struct ModelFile {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum ModelTask {
-    /// It generates text.
+    /// Text generation.
     #[default]
     Chat,
-    /// It computes embeddings.
+    /// Text embeddings.
     Embeddings,
 }

@@ -38,7 +38,7 @@ pub(crate) enum DownloadError {
 }
 
 impl DownloadError {
-    fn may_pass(&self) -> bool {
+    fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { why, .. } => why != REFUSED,
             Self::Status { status, .. } => {
@@ -68,11 +68,11 @@ pub(crate) struct Downloader {
 }
 
 impl Downloader {
-    /// Starts a download, and repeats the request after a failure that may pass.
+    /// Starts a download, and repeats the request after a transient failure.
     async fn get_with_retries(&self, url: &Url) -> Result<Response, DownloadError> {
         for pause in RETRY_PAUSES {
             match self.get(url.clone(), 0).await {
-                Err(error) if error.may_pass() => tokio::time::sleep(Duration::from_secs(pause)).await,
+                Err(error) if error.is_transient() => tokio::time::sleep(Duration::from_secs(pause)).await,
                 outcome => return outcome,
             }
         }

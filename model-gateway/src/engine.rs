@@ -35,7 +35,7 @@ pub(crate) struct Engine {
 
 /// A report of the engine about a request.
 pub(crate) struct EngineEvent {
-    /// The tokens of the request so far; zero if this event does not say.
+    /// The tokens of the request so far; zero if this event has no count.
     pub(crate) tokens: TokenCount,
     /// The next part of the answer, in OpenAI's format and without counts.
     pub(crate) chunk: Option<Value>,

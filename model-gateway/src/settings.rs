@@ -42,7 +42,7 @@ pub(crate) struct EngineSettings {
     /// Serve embeddings instead of chat and completions.
     #[arg(long)]
     pub(crate) embeddings: bool,
-    /// How to combine the embeddings of tokens, if the model does not say.
+    /// The pooling method for embeddings [default: the model's own].
     #[arg(long, requires = "embeddings", value_parser = ["mean", "cls", "last"])]
     pub(crate) pooling: Option<String>,
     /// The context length of each request: its prompt and its answer together.

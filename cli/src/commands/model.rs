@@ -139,7 +139,7 @@ pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> 
             return Err(failure);
         }
     }
-    show(session, format, &urn).await
+    output::one(session.screen, format, Kind::Model, &session.get(&urn).await?)
 }
 
 pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Upload) -> Result<()> {
@@ -168,7 +168,7 @@ pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Uploa
         }
         return Err(session.failure("upload", &urn, &error));
     }
-    show(session, format, &urn).await
+    output::one(session.screen, format, Kind::Model, &session.get(&urn).await?)
 }
 
 /// Creates the model and returns `true`, or continues with the same model from an earlier run.
@@ -202,9 +202,4 @@ async fn discard_if(session: &Session<'_>, urn: &Urn, state: Phase) {
     if let Some(view) = session.find(urn).await.ok().flatten().filter(is_in_state) {
         let _ = session.client.delete_if(urn, view.metadata.resource_version).await;
     }
-}
-
-async fn show(session: &Session<'_>, format: Format, urn: &Urn) -> Result<()> {
-    let view = session.client.get(urn).await.map_err(|error| session.failure("get", urn, &error))?;
-    output::one(session.screen, format, Kind::Model, &view)
 }

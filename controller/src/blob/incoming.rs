@@ -13,7 +13,9 @@ use aws_lc_rs::digest;
 use bytes::Bytes;
 use rempart_api::inference::ModelFile;
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_image_format::{Format, HEADER_WINDOW_BYTES, ImageError, validate_header, validate_image};
+use rempart_image_format::{
+    Format, HEADER_WINDOW_BYTES, ImageError, SECTOR_BYTES, validate_header, validate_image,
+};
 use rempart_model::EncryptedUpload;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -24,7 +26,6 @@ use super::luks::{LuksContainer, LuksEncryptor};
 use super::store::{BlobStore, UnfinishedFile};
 use super::{BlobError, BlobName};
 
-const SECTOR_BYTES: u64 = 512;
 /// Chunks buffered between the receiver and the writer thread.
 const BUFFERED_CHUNKS: usize = 4;
 /// Sync interval: the log on the same disk must not wait behind one large flush.

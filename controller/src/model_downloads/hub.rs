@@ -1,10 +1,12 @@
 //! Looks a model up in a hub with the Hugging Face API. The revision is resolved first, so that checksum and file belong to one commit.
 
 use rempart_api::inference::{ModelSpec, SelectionError, select_file};
+use rempart_api::storage::BlobFormat;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::blob::BlobName;
 use crate::download::{DownloadError, Downloader};
 
 #[derive(Debug, thiserror::Error)]
@@ -72,10 +74,6 @@ fn is_label(text: &str) -> bool {
     (1..=256).contains(&text.len()) && !text.contains(char::is_control)
 }
 
-fn is_sha256(text: &str) -> bool {
-    text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-}
-
 pub(super) async fn look_up(downloader: &Downloader, spec: &ModelSpec) -> Result<PublishedFile, HubError> {
     let repository = spec.repository.as_deref().unwrap_or_default();
     let url = |prefix: &[&str], suffix: &[&str]| -> Result<Url, HubError> {
@@ -104,8 +102,9 @@ pub(super) async fn look_up(downloader: &Downloader, spec: &ModelSpec) -> Result
         .and_then(|path| tree.iter().find(|entry| entry.path == path).ok_or(SelectionError::NoModel))
         .map_err(|why| HubError::NoFile(repository.to_owned(), why))?;
     let path = entry.path.clone();
-    let sha256 = match (spec.sha256.as_deref(), entry.lfs["oid"].as_str().filter(|digest| is_sha256(digest)))
-    {
+    let published =
+        entry.lfs["oid"].as_str().filter(|digest| BlobName::new(digest, BlobFormat::Raw).is_some());
+    let sha256 = match (spec.sha256.as_deref(), published) {
         (Some(expected), Some(published)) if expected != published => {
             return Err(HubError::OtherChecksum { path, published: published.to_owned() });
         }

@@ -27,7 +27,7 @@ pub enum Format {
 }
 
 /// The size of a raw image must be a multiple of this.
-const SECTOR_BYTES: u64 = 512;
+pub const SECTOR_BYTES: u64 = 512;
 
 /// The reason why an image cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,7 @@ use crate::core::object::ModelDetail;
 pub struct ModelCommand {
     /// The model.
     pub urn: Urn,
-    /// Its uid, because another model may have taken the name during the transfer.
+    /// Uid of the model, whose name may have been reused during the transfer.
     pub uid: Uuid,
     /// The new state of its file.
     pub detail: ModelDetail,
