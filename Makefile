@@ -34,7 +34,7 @@ test: as-root setup $(if $(ONLY),,lint deny-if-present) test-runner ## Run forma
 # The parts are defined in tests/suites.toml. A part named release-COMMIT first builds that release.
 .PHONY: soak
 soak: as-root setup test-runner ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
-	$(if $(filter terraform high-availability,$(PART)),scripts/test-tools)
+	$(if $(filter terraform high-availability model-endpoints stock-endpoint,$(PART)),scripts/test-tools)
 	$(if $(filter stock-servers networks,$(PART)),scripts/released d22dd728)
 	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
 	@$(RUNNER) $(if $(PART),soak.$(PART) $(ONLY))
@@ -63,6 +63,14 @@ packages: ## Build the Debian packages of a release, with checksums and SBOMs (P
 	scripts/manual
 	programs=$(PROGRAMS); \
 	scripts/packages "$${programs:-$$(scripts/release $(CARGO) --locked)}" $(TARGET)/packages
+
+# ENGINE=PATH: your own build of llama-server. The default, conda-forge's, uses few of a modern CPU's instructions.
+ENGINE ?= $(abspath $(TARGET))/test-tools/bin/llama-server
+.PHONY: endpoint-image
+endpoint-image: setup ## Build the image for model endpoints, and print its path (ENGINE=PATH uses your build of llama-server)
+	@[[ -x $(ENGINE) ]] || scripts/test-tools models
+	$(CARGO) build --release --locked -p rempart-model-gateway
+	REMPART_ENGINE=$(ENGINE) REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint
 
 .PHONY: bench
 bench: ## Benchmark release builds: requests, simulated hosts, memory, guest start, failover, packets (docs/reference/performance.md)
@@ -129,10 +137,13 @@ build: setup ## Build everything
 IMAGE ?= tiny
 # STORAGE=ceph: volumes in a single-node Ceph, and a host's power failure instead of a migration.
 STORAGE ?= local
+# AI=1: also a model endpoint. This downloads llama.cpp, which needs micromamba, and a model of 270 MB.
+WITH_MODEL := $(filter-out 0 no false,$(AI))
 
 .PHONY: demo
-demo: known-storage as-root build ## Start a local Rempart cluster and create two instances for a tenant (IMAGE=debian; STORAGE=ceph shows a failover)
-	@$(TARGET)/debug/rempart-demo up --image $(IMAGE) --storage $(STORAGE)
+demo: known-storage as-root build ## Start a local Rempart cluster and create two instances for a tenant (IMAGE=debian; STORAGE=ceph shows a failover; AI=1 serves a language model)
+	$(if $(WITH_MODEL),scripts/test-tools models)
+	@$(TARGET)/debug/rempart-demo up --image $(IMAGE) --storage $(STORAGE) $(if $(WITH_MODEL),--ai)
 
 # Checked before the build, which takes minutes.
 .PHONY: known-storage

@@ -321,6 +321,9 @@ pub struct Instance {
     /// Whether the controllers may restart it on another host.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fails_over: bool,
+    /// The managed service that the guest runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Service>,
 }
 
 impl Instance {
@@ -420,6 +423,21 @@ impl fmt::Debug for Seed {
             .field("ssh_keys", &self.ssh_keys.len())
             .field("user_data_bytes", &self.user_data.len())
             .finish_non_exhaustive()
+    }
+}
+
+/// The configuration of a managed service. It holds secrets, so `Debug` omits it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Service {
+    /// The number by which the controllers recognise this configuration in a report.
+    pub revision: u64,
+    /// A document that only the guest interprets.
+    pub configuration: String,
+}
+
+impl fmt::Debug for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Service").field("revision", &self.revision).finish_non_exhaustive()
     }
 }
 

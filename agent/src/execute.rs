@@ -9,6 +9,7 @@ use crate::keys::VolumeKeys;
 use crate::ledger::{Ledger, LedgerError, LedgerSnapshot};
 use crate::networks::{NetworkError, Networks};
 use crate::plan::Action;
+use crate::services::ServiceStates;
 use crate::vm::{Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,6 +32,7 @@ pub use uefi_sync::UefiSync;
 pub struct SharedLedger {
     ledger: Arc<Mutex<Ledger>>,
     keys: VolumeKeys,
+    services: ServiceStates,
     admission: Admission,
 }
 
@@ -40,6 +42,7 @@ impl SharedLedger {
         Self {
             ledger: Arc::new(Mutex::new(ledger)),
             keys: VolumeKeys::default(),
+            services: ServiceStates::default(),
             admission: Admission::default(),
         }
     }
@@ -58,6 +61,11 @@ impl SharedLedger {
     /// Returns the volume keys, which arrive with the desired state but are never persisted.
     pub fn keys(&self) -> &VolumeKeys {
         &self.keys
+    }
+
+    /// Returns the observed state of the managed services, which is never persisted either.
+    pub fn services(&self) -> &ServiceStates {
+        &self.services
     }
 
     /// Takes the lock, ignoring poisoning: any partial change left by a panic is corrected by the ledger's files.
@@ -140,6 +148,7 @@ impl Executor {
             encrypted.map(|record| record.volume.uid).filter(|uid| self.ledger.keys().of(*uid).is_none());
         world.missing_keys = missing.collect();
         world.silent = self.networks.as_deref().map(Networks::silent).unwrap_or_default();
+        world.services = self.ledger.services().all();
         world.starts_blocked = !self.ledger.admission().state().allows_starts();
         (world, error)
     }

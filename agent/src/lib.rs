@@ -31,6 +31,7 @@ mod periodic;
 pub mod plan;
 pub mod reconcile;
 pub mod report;
+pub mod services;
 pub mod session;
 pub mod stop;
 pub mod telemetry;

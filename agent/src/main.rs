@@ -21,6 +21,7 @@ use rempart_agent::ledger::Ledger;
 use rempart_agent::migration::{LibvirtPaths, MigrationContext, Migrations};
 use rempart_agent::networks::Networks;
 use rempart_agent::reconcile::Reconciler;
+use rempart_agent::services::ServiceMonitor;
 use rempart_agent::session::introduction::{HelloSource, detect_capacity, underlay};
 use rempart_agent::session::{self, SessionContext};
 use rempart_agent::stop::StopSender;
@@ -210,6 +211,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     UefiSync::spawn(executor.clone())?;
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
+    ServiceMonitor::spawn(ledger.clone(), hypervisor.clone(), notify.clone())?;
 
     let address = arguments.migration.address(arguments.network.tunnel_address);
     let migration = MigrationSupport {

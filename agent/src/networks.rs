@@ -40,6 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Timeout for connecting to a guest; shorter than the controller's timeout for the agent's response.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The port on which the gateway of a model endpoint serves plain HTTP.
+pub const HTTP_PORT: u16 = 80;
 
 /// Time allowed for a guest to boot and request an address.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -163,7 +165,9 @@ impl Networks {
         let address =
             network.nics.iter().find(|local| local.uid == nic).and_then(|nic| nic.addresses.first());
         let guest = SocketAddr::new(*address.ok_or(NetworkError::NoNic)?, port);
-        Ok(self.plane.connect(&network, guest, CONNECT_TIMEOUT)?)
+        // The gateway of a model endpoint accepts plain HTTP from its host even if it has a certificate.
+        let connect = if port == HTTP_PORT { DataPlane::connect_as_host } else { DataPlane::connect };
+        Ok(connect(&self.plane, &network, guest, CONNECT_TIMEOUT)?)
     }
 
     /// Reconciles the networks until the agent stops.

@@ -13,6 +13,7 @@ use crate::ledger::power::{PowerRecord, PowerStep, SelfStopCause};
 use crate::ledger::{InstanceRecord, LedgerSnapshot, Removal, VolumeRecord};
 use crate::plan::{Action, ObjectPlan, Obstacle, Progress};
 use crate::reconcile::round_scope::RoundScope;
+use crate::services::GuestRun;
 use crate::vm::OffCause;
 use crate::world::{ObservedHost, VolumeState};
 use imbl::OrdMap;
@@ -327,6 +328,7 @@ fn instance(
     observed.awaits_restart = Some(running && awaits_restart);
     let nic = desired.hardware.as_ref().and_then(|hardware| hardware.nics.first());
     observed.silent = nic.and_then(|nic| sources.world.silent.get(&nic.uid).copied()).filter(|_| running);
+    observed.service = sources.world.services.get(&GuestRun::of(desired)).filter(|_| running).cloned();
     let off_cause = domain.and_then(|domain| domain.off_cause);
     observed.set_off_cause(self::off_cause(record, power, running, off_cause, &sources.world.boot_id));
     Some(Arc::new(observed))

@@ -10,8 +10,9 @@ use crate::disk::volume::VolumeMetadata;
 use crate::disk::{DiskError, Disks};
 use crate::layout::DataDir;
 use crate::ledger::{LedgerSnapshot, VolumeRecord};
+use crate::services::GuestRun;
 use crate::vm::{Domain, Hypervisor, HypervisorError};
-use rempart_proto::agent::v1::{DiskUsage, Pool};
+use rempart_proto::agent::v1::{DiskUsage, Pool, ServiceObserved};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -42,6 +43,8 @@ pub struct ObservedHost {
     pub frozen: BTreeSet<Uuid>,
     /// Per NIC: false if its guest has requested an address since it started, true if that request is long overdue.
     pub silent: BTreeMap<Uuid, bool>,
+    /// The managed services in guests.
+    pub services: BTreeMap<GuestRun, ServiceObserved>,
     /// Set while the host's [admission](crate::admission) forbids starting guests.
     pub starts_blocked: bool,
     /// Usage of the file system that holds the volumes. Measured in full observations, and while a guest is paused by a full disk.

@@ -31,6 +31,10 @@ pub const SUBPROTOCOL_BINARY: &str = "binary";
 /// Prefix of the token in `Sec-WebSocket-Protocol`, where it is listed next to the subprotocol.
 pub const TOKEN_PREFIX: &str = "token.";
 
+/// Last path segment of a further console, which only the instance of a model endpoint has: a connection to its gateway. It carries
+/// plain HTTP/1.1 and bypasses the security group, but requests still need an API key.
+pub const HTTP: &str = "http";
+
 /// Maximum size of the serial log in one response, in bytes.
 pub const MAX_LOG_BYTES: u32 = 1 << 20;
 

@@ -1,11 +1,15 @@
-//! Language models: the operator's catalogue, a resource of provider `rempart.catalogue`.
+//! Language models: the operator's catalogue, a resource of provider `rempart.catalogue`, and the endpoints that serve them.
 
+mod endpoint;
+#[doc(hidden)]
+pub mod gateway;
 mod selection;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Status;
+pub use endpoint::{ApiKey, DEFAULT_IMAGE, ModelEndpointSpec, ModelEndpointStatus, PrivateKey};
 pub use selection::{SelectionError, select_file};
 
 /// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.

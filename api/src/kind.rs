@@ -243,6 +243,14 @@ kinds! {
         provider: Catalogue, scope: Global, metadata: Global, since: 5, export: No,
         spec: inference::ModelSpec, status: Some(inference::ModelStatus),
     }
+    // Not exported, because its model and image belong to this installation, and its private key cannot be read.
+    ModelEndpoint {
+        name: "model-endpoint", collection: "model-endpoints", noun: "model endpoint",
+        words: ["endpoint", "endpoints", "model-endpoint", "model-endpoints"],
+        provider: Inference, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: No,
+        spec: inference::ModelEndpointSpec, status: Some(inference::ModelEndpointStatus),
+        with: [short_name],
+    }
 }
 
 #[cfg(test)]

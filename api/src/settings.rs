@@ -40,9 +40,9 @@ fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
         return key.starts_with("rempart.");
     }
     let required = fields::inlined_schema(kind).and_then(|schema| schema["required"].as_array());
-    // Omitting the keys of a service account revokes them, and a revocation must never be ignored.
+    // Omitting the keys of a service account or an endpoint revokes them, and a revocation must never be ignored.
     kind.info().provider.name().starts_with("rempart.")
-        && (kind, key) != (Kind::ServiceAccount, "keys")
+        && !matches!((kind, key), (Kind::ServiceAccount, "keys") | (Kind::ModelEndpoint, "apiKeys"))
         && !required.is_some_and(|required| required.iter().any(|field| field == key))
 }
 

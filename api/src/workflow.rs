@@ -12,10 +12,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::inference::ApiKey;
 use crate::{Kind, StringMap, Urn};
 
+mod endpoint;
 mod instance;
 
+pub use endpoint::{RevokeKey, Serve};
 pub use instance::{
     DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
 };
@@ -75,11 +78,17 @@ pub enum Workflow {
     DetachNic(DetachNic),
     /// Moves a public IP to another NIC, or detaches it.
     Move(MoveAddress),
+    /// Creates a model endpoint with suitable defaults, or changes the given settings of an existing one.
+    Serve(Box<Serve>),
+    /// Adds an API key to a model endpoint.
+    AddKey(ApiKey),
+    /// Removes an API key from a model endpoint.
+    RevokeKey(RevokeKey),
 }
 
 impl Workflow {
     /// Every workflow's name, with the kinds that have it.
-    pub const ROUTES: [(&str, &[Kind]); 9] = [
+    pub const ROUTES: [(&str, &[Kind]); 12] = [
         ("launch", &[Kind::Instance]),
         ("restore", &[Kind::Instance]),
         ("resize", &[Kind::Instance]),
@@ -89,6 +98,9 @@ impl Workflow {
         ("attach-nic", &[Kind::Instance]),
         ("detach-nic", &[Kind::Instance]),
         ("move", &[Kind::PublicIp]),
+        ("serve", &[Kind::ModelEndpoint]),
+        ("add-key", &[Kind::ModelEndpoint]),
+        ("revoke-key", &[Kind::ModelEndpoint]),
     ];
 
     /// Returns the last segment of the workflow's path.
@@ -103,6 +115,18 @@ impl Workflow {
             Workflow::AttachNic(_) => "attach-nic",
             Workflow::DetachNic(_) => "detach-nic",
             Workflow::Move(_) => "move",
+            Workflow::Serve(_) => "serve",
+            Workflow::AddKey(_) => "add-key",
+            Workflow::RevokeKey(_) => "revoke-key",
+        }
+    }
+
+    /// Returns whether the workflow creates its resource's workspace if that does not exist.
+    pub fn creates_workspace(&self) -> bool {
+        match self {
+            Workflow::Launch(launch) => launch.create_workspace,
+            Workflow::Serve(serve) => serve.create_workspace,
+            _ => false,
         }
     }
 

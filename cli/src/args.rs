@@ -7,8 +7,8 @@ pub(crate) mod suggestions;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, export,
-    failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
+    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
+    export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
     public_ip, rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
@@ -199,6 +199,8 @@ restarted automatically, whatever its priority.")]
     SshKey(ssh_key::Command),
     #[command(skip)]
     Model(model::Command),
+    #[command(skip)]
+    Endpoint(endpoint::Command),
     #[command(skip)]
     BackupSchedule(backup_schedule::Command),
     #[command(skip)]

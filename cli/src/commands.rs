@@ -10,6 +10,7 @@ pub(crate) mod console;
 pub(crate) mod context;
 pub(crate) mod create;
 pub(crate) mod dependence;
+pub(crate) mod endpoint;
 pub(crate) mod export;
 pub(crate) mod failover;
 pub(crate) mod fleet;

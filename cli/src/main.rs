@@ -13,8 +13,8 @@ use rempart_api::action::InstanceAction;
 
 use args::{Args, Command, List, suggestions};
 use commands::{
-    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, export,
-    failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
+    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
+    export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
     public_ip, rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status,
     usage, volume, watch, web,
 };
@@ -170,6 +170,8 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             let file = add.read(screen, env("HOME")).await?;
             ssh_key::add(&open()?, format, add, file).await
         }
+        Command::Model(model::Command::Serve(serve)) => endpoint::serve(&open()?, format, serve).await,
+        Command::Endpoint(command) => endpoint::run(&open()?, format, command).await,
         Command::Model(model::Command::Suggest) => model::suggestions::print(screen, format),
         Command::Model(model::Command::Pull(pull)) => model::pull(&open()?, format, pull).await,
         Command::Model(model::Command::Upload(upload)) => model::upload(&open()?, format, upload).await,

@@ -19,6 +19,7 @@ CMDLINE="console=ttyS0 quiet panic=10 cryptomgr.notests no_timer_check"
 ESP_MIB=28     # kernel and initramfs, for both GRUBs
 COUNTER_MIB=1  # last partition: the boot counter, raw text
 DISK_MIB=$((1 + ESP_MIB + COUNTER_MIB))
+CONVERT_OPTIONS=() # for qemu-img, in recipes that build on this one
 
 # --- inputs -------------------------------------------------------------------------------------------------------
 
@@ -179,5 +180,5 @@ make_image() {
     make_initramfs "$work"
     make_esp "$work"
     make_disk "$work"
-    qemu-img convert -q -f raw -O qcow2 -o compat=1.1,cluster_size=65536 "$work/disk.img" "$work/image.qcow2"
+    qemu-img convert -q "${CONVERT_OPTIONS[@]}" -f raw -O qcow2 -o compat=1.1,cluster_size=65536 "$work/disk.img" "$work/image.qcow2"
 }

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
@@ -21,16 +21,15 @@ pub(crate) struct ApiKey {
     digest: String,
 }
 
-pub(crate) struct KeyFile {
-    path: PathBuf,
-    initial: Vec<u8>,
+/// The keys that are currently valid. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Keys {
     names_by_digest: watch::Sender<HashMap<String, String>>,
 }
 
-impl KeyFile {
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let initial = std::fs::read(path)?;
-        Ok(Self { path: path.to_owned(), names_by_digest: watch::Sender::new(parse(&initial)), initial })
+impl Keys {
+    pub(crate) fn replace(&self, names_by_digest: HashMap<String, String>) {
+        self.names_by_digest.send_replace(names_by_digest);
     }
 
     /// Returns the key in the value of an `Authorization` header, if it is valid.
@@ -43,24 +42,28 @@ impl KeyFile {
         Some(ApiKey { name: self.names_by_digest.borrow().get(&digest)?.clone(), digest })
     }
 
-    /// Waits until `key` is removed from the file.
+    /// Waits until `key` is revoked.
     pub(crate) async fn revoked(&self, key: &ApiKey) {
         let _ = self.names_by_digest.subscribe().wait_for(|keys| !keys.contains_key(&key.digest)).await;
     }
 
-    /// Applies changes to the file.
-    pub(crate) async fn follow(&self) -> Infallible {
-        let (mut applied, mut previous) = (self.initial.clone(), self.initial.clone());
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let current = tokio::fs::read(&self.path).await.unwrap_or_default();
-            // An editor empties the file for a moment, which must not end every stream. So two readings have to agree.
-            if current == previous && current != applied {
-                self.names_by_digest.send_replace(parse(&current));
-                applied = previous;
+    /// Loads the keys of a file, and returns the future that applies its changes.
+    pub(crate) fn follow_file(&self, path: &Path) -> io::Result<impl Future<Output = Infallible>> {
+        let mut applied = std::fs::read(path)?;
+        self.replace(parse(&applied));
+        let mut previous = applied.clone();
+        Ok(async move {
+            loop {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                let current = tokio::fs::read(path).await.unwrap_or_default();
+                // An editor empties the file for a moment, which must not end every stream. So two readings have to agree.
+                if current == previous && current != applied {
+                    self.replace(parse(&current));
+                    applied = previous;
+                }
+                previous = current;
             }
-            previous = current;
-        }
+        })
     }
 }
 

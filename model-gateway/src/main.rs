@@ -15,17 +15,19 @@ mod accounts;
 mod answer;
 mod engine;
 mod error;
+mod gateway;
 mod keys;
+mod managed;
 mod relay;
 mod request;
 mod routes;
 mod settings;
 
 use std::fs::{DirBuilder, File};
+use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use anyhow::Context as _;
 use clap::Parser as _;
@@ -34,10 +36,8 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use accounts::Accounts;
-use engine::Engine;
-use keys::KeyFile;
-use relay::Gateway;
+use gateway::Gateway;
+use keys::Keys;
 use settings::Settings;
 
 // One thread is enough to pass tokens on, and leaves the other cores to the engine.
@@ -59,39 +59,38 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
     rempart_daemon::files::raise_limit();
     // A core dump of this process or of the engine would contain prompts.
     setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?;
-    let (directory, model) = (&settings.state_dir, &settings.engine.model);
-    File::open(model).with_context(|| format!("cannot read --model {}", model.display()))?;
+    let directory = &settings.state_dir;
     let _lock = lock(directory).with_context(|| format!("cannot use --state-dir {}", directory.display()))?;
-    let usage = directory.join("usage.json");
-    let gateway = Arc::new(Gateway {
-        keys: KeyFile::open(&settings.keys)
-            .with_context(|| format!("cannot read --keys {}", settings.keys.display()))?,
-        accounts: Accounts::open(&usage, settings.limits).with_context(|| {
-            format!("cannot read {}; repair it, or remove it to count from zero", usage.display())
-        })?,
-        engine: Engine::new(settings.engine.clone(), directory)
-            .context("cannot create the engine's socket in --state-dir")?,
-        settings,
-    });
-    gateway.accounts.check_writable().await.with_context(|| format!("cannot write {}", usage.display()))?;
-    let address = gateway.settings.listen;
-    let listener = TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
-    tracing::info!(address = %listener.local_addr()?, "listening");
-
     let (stop, stopped) = watch::channel(false);
     tokio::spawn(async move {
         shutdown.to_end().await;
         stop.send_replace(true);
     });
+    let (Some(name), Some(key_file)) = (&settings.name, &settings.keys) else {
+        return managed::run(&settings, stopped).await;
+    };
+    let keys = Keys::default();
+    let following =
+        keys.follow_file(key_file).with_context(|| format!("cannot read --keys {}", key_file.display()))?;
+    let gateway =
+        Gateway::open(name, settings.engine.clone(), settings.limits, directory, keys.clone()).await?;
     let service = TowerToHyperService::new(routes::router(gateway.clone()));
+    let listener = TcpListener::from_std(listen(settings.listen)?)?;
     let serve = async {
         tokio::select! {
             served = rempart_daemon::http::serve(listener, ListenerLimits::new("gateway"), service, stopped) => served,
-            never = gateway.engine.supervise() => match never {},
-            never = gateway.keys.follow() => match never {},
+            never = following => match never {},
         }
     };
-    Ok(gateway.accounts.saving_during(serve).await?)
+    Ok(gateway.run_during(serve).await?)
+}
+
+fn listen(address: SocketAddr) -> anyhow::Result<std::net::TcpListener> {
+    let listener =
+        std::net::TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))?;
+    listener.set_nonblocking(true)?;
+    tracing::info!(address = %listener.local_addr()?, "listening");
+    Ok(listener)
 }
 
 /// Creates the state directory, and reserves it for as long as the returned file is open.

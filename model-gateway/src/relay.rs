@@ -9,19 +9,12 @@ use std::time::Instant;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-use crate::accounts::{Accounts, TokenCount};
-use crate::engine::{Engine, Generation};
+use crate::accounts::TokenCount;
+use crate::engine::Generation;
 use crate::error::ApiError;
-use crate::keys::{ApiKey, KeyFile};
+use crate::gateway::Gateway;
+use crate::keys::ApiKey;
 use crate::request::{InferenceRequest, Task};
-use crate::settings::Settings;
-
-pub(crate) struct Gateway {
-    pub(crate) settings: Settings,
-    pub(crate) keys: KeyFile,
-    pub(crate) accounts: Accounts,
-    pub(crate) engine: Engine,
-}
 
 type ChunkSender = mpsc::UnboundedSender<Result<Value, ApiError>>;
 
@@ -132,7 +125,7 @@ impl Gateway {
     }
 
     fn deliver(&self, mut chunk: Value, client: &ChunkSender) {
-        chunk["model"] = self.settings.name.as_str().into();
+        chunk["model"] = self.name.as_str().into();
         let _ = client.send(Ok(chunk));
     }
 }

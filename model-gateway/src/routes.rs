@@ -19,8 +19,9 @@ use tokio::time::timeout;
 
 use crate::answer;
 use crate::error::ApiError;
+use crate::gateway::Gateway;
 use crate::keys::ApiKey;
-use crate::relay::{Chunks, Gateway, usage_json};
+use crate::relay::{Chunks, usage_json};
 use crate::request::{InferenceRequest, Task};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,7 +30,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(crate) fn router(gateway: Arc<Gateway>) -> Router {
     let tasks: &[Task] =
-        if gateway.settings.engine.embeddings { &[Task::Embedding] } else { &[Task::Chat, Task::Completion] };
+        if gateway.serves_embeddings { &[Task::Embedding] } else { &[Task::Chat, Task::Completion] };
     let mut router = Router::new()
         .route("/health", get(health))
         .route("/v1/models", get(list_models))
@@ -59,7 +60,7 @@ async fn health(State(gateway): State<Arc<Gateway>>) -> StatusCode {
 }
 
 fn model_json(gateway: &Gateway) -> Value {
-    json!({"id": gateway.settings.name, "object": "model", "created": 0, "owned_by": "rempart"})
+    json!({"id": gateway.name, "object": "model", "created": 0, "owned_by": "rempart"})
 }
 
 async fn list_models(State(gateway): State<Arc<Gateway>>, _: ApiKey) -> Json<Value> {
@@ -71,7 +72,7 @@ async fn get_model(
     _: ApiKey,
     Path(name): Path<String>,
 ) -> Result<Json<Value>, ApiError> {
-    let served = gateway.settings.name.clone();
+    let served = gateway.name.clone();
     if name == served { Ok(Json(model_json(&gateway))) } else { Err(ApiError::UnknownModel { served }) }
 }
 
@@ -82,10 +83,9 @@ async fn usage(State(gateway): State<Arc<Gateway>>, key: ApiKey) -> Json<Value> 
 async fn infer(gateway: Arc<Gateway>, key: ApiKey, task: Task, body: Body) -> Result<Response, ApiError> {
     gateway.engine.check_ready()?;
     let permit = gateway.accounts.admit(&key.name, Instant::now())?;
-    let limits = gateway.settings.limits;
+    let limits = gateway.limits;
     let body = read_body(body, limits.max_request_bytes.get() as usize).await?;
-    let request =
-        InferenceRequest::parse(task, &body, &gateway.settings.name, limits.max_output_tokens.get().into())?;
+    let request = InferenceRequest::parse(task, &body, &gateway.name, limits.max_output_tokens.get().into())?;
     let is_streamed = request.is_streamed;
     let mut chunks = gateway.relay(key, permit, request);
     if is_streamed {

@@ -12,17 +12,23 @@ use rempart_daemon::log::LogSettings;
 #[command(version)]
 pub(crate) struct Settings {
     /// The name that clients give as `model`.
-    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    pub(crate) name: String,
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), required_unless_present = "managed")]
+    pub(crate) name: Option<String>,
     /// A file with a line for each API key: its SHA-256, then a name. Changes apply within a second.
-    #[arg(long, value_name = "FILE")]
-    pub(crate) keys: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "managed")]
+    pub(crate) keys: Option<PathBuf>,
+    /// Run in a model endpoint: get the name, keys and certificate from the host, over standard input and output.
+    #[arg(long, conflicts_with_all = ["name", "keys"])]
+    pub(crate) managed: bool,
     /// A directory for the token counts and the engine's socket.
     #[arg(long, value_name = "DIR")]
     pub(crate) state_dir: PathBuf,
     /// The address and port to listen on.
     #[arg(long, default_value = "127.0.0.1:8000", value_name = "ADDRESS")]
     pub(crate) listen: SocketAddr,
+    /// The address and port for HTTPS, which is served once the host has sent a certificate.
+    #[arg(long, default_value = "127.0.0.1:8443", value_name = "ADDRESS", requires = "managed")]
+    pub(crate) listen_tls: SocketAddr,
     #[command(flatten)]
     pub(crate) log: LogSettings,
     #[command(flatten, next_help_heading = "Engine")]

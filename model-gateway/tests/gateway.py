@@ -44,13 +44,14 @@ class Gateway:
             print([line for line in self.log() if line["level"] in ("WARN", "ERROR")], file=sys.stderr)
         self.temporary.cleanup()
 
-    def start(self, ready=True):
+    def start(self, ready=True, **streams):
         with open(self.dir / "log", "w") as log:
             # Neither variable may have an effect: one would log the prompts, and the other would send them elsewhere.
             env = os.environ | {"LLAMA_LOG_FILE": "engine.log", "ALL_PROXY": "http://127.0.0.1:1"}
             env["REMPART_LOG"] = "trace"
             command = ["setpriv", "--pdeathsig", "KILL", *self.command]
-            self.process = subprocess.Popen(command, cwd=self.dir, env=env, stdout=log, stderr=log)
+            streams = {"stdout": log, "stderr": log} | streams
+            self.process = subprocess.Popen(command, cwd=self.dir, env=env, text=True, **streams)
         self.address = until(lambda: self.log("listening"))[0]["address"]
         if ready:
             until(lambda: self.log("the model"))
@@ -102,3 +103,21 @@ class Gateway:
         return until(lambda: [s for s in self.call("GET", "/slots", to_engine=True)[1][:1] if not s["is_processing"]])[
             0
         ]
+
+
+class ManagedGateway(Gateway):
+    """The gateway of an endpoint. The test takes the place of its host."""
+
+    def start(self):
+        name = self.command.index("--name")
+        self.command[name : name + 4] = ["--managed", "--listen-tls", "127.0.0.1:0"]
+        return super().start(ready=False, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def call_channel(self, command, **arguments):
+        print(json.dumps({"execute": command, "arguments": arguments}), file=self.process.stdin, flush=True)
+        return json.loads(self.process.stdout.readline())
+
+    def configure(self, names, **serving):
+        keys = [{"name": name, "sha256": hashlib.sha256(f"secret-{name}".encode()).hexdigest()} for name in names]
+        document = {"serving": {"name": "m", "task": "chat"} | serving, "apiKeys": keys}
+        return self.call_channel("rempart-configure", document=json.dumps(document))["return"]

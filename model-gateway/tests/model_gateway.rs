@@ -40,6 +40,7 @@ scenarios! {
     a_failed_engine_is_explained_and_restarted,
     prompts_and_keys_leave_no_trace,
     a_cached_prompt_serves_only_its_own_key,
+    a_managed_gateway_follows_its_host,
 }
 
 #[test]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import openai
 
-from gateway import MODELS, Gateway, until
+from gateway import MODELS, Gateway, ManagedGateway, until
 
 CHAT = "/v1/chat/completions"
 # SmolLM2 goes on counting, for far longer than any test waits.
@@ -245,6 +245,29 @@ def prompts_and_keys_leave_no_trace():
         files = {file.name: file.read_text() for file in gateway.dir.rglob("*") if file.is_file()}
         assert sorted(files) == ["keys", "log", "usage.json"]
         assert not any(secret in text for text in files.values() for secret in ["CANARY", "secret-a", answer])
+
+
+def a_managed_gateway_follows_its_host():
+    with ManagedGateway("smol").start() as gateway:
+        assert gateway.call_channel("guest-sync", id=7) == {"return": 7} and "error" in gateway.call_channel(
+            "guest-exec"
+        )
+        # A migration can cut a command off.
+        gateway.process.stdin.write('{"execute": "rempart-conf\n')
+        assert gateway.configure(["a"])["state"] == "starting"
+        until(lambda: gateway.configure(["a"])["state"] == "ready")
+        stream, engine = endless_stream(gateway), gateway.engine_pid()
+        assert gateway.configure(["b"])["state"] == "ready"
+        assert failure(list, stream).code == "invalid_api_key"
+        assert gateway.chat(key="b").usage.completion_tokens == 4 and gateway.engine_pid() == engine
+
+        used = gateway.usage("b")
+        until(lambda: gateway.configure(["b"], requestsPerMinute=1)["state"] == "ready")
+        assert gateway.engine_pid() != engine and gateway.usage("b") == used and gateway.chat(key="b")
+        assert failure(gateway.chat, key="b").status_code == 429
+
+        status = gateway.configure(["b"], task="a later task")
+        assert status["state"] == "failed" and "newer image" in status["message"]
 
 
 def a_cached_prompt_serves_only_its_own_key():

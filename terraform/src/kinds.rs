@@ -38,8 +38,11 @@ pub static RESOURCES: LazyLock<Vec<Resource>> = LazyLock::new(|| {
 /// Operations with a configurable timeout, written as `30s`, `10m` or `1h`.
 pub const TIMEOUTS: [&str; 3] = ["create", "update", "delete"];
 
-/// Mutable attributes that may leave a choice to the server, each with the read-only attribute that has the result.
-pub const ASSIGNED: [(&str, &str); 3] = [
+/// Mutable attributes from which the server derives a value, each with the read-only attribute that has the result.
+pub const ASSIGNED: [(&str, &str); 6] = [
+    ("certificate", "url"),
+    ("public_ip", "url"),
+    ("public_ip", "public_address"),
     ("additional_cidrs", "assigned_additional_cidrs"),
     ("addresses", "assigned_addresses"),
     ("address", "ip_address"),
@@ -78,6 +81,11 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
         ],
         Kind::PublicIp => &[("ip_address", "ipAddress", Type::Text, "The allocated address.")],
         Kind::Image => &[("size_mb", "sizeMB", Type::Number, "Size of the image's disk in MB.")],
+        Kind::ModelEndpoint => &[
+            ("url", "url", Type::Text, "Base URL for OpenAI clients."),
+            ("address", "address", Type::Text, "Address in the endpoint's network."),
+            ("public_address", "publicAddress", Type::Text, "Public address, if it has one."),
+        ],
         Kind::SshKey => {
             &[("fingerprint", "fingerprint", Type::Text, "Fingerprint of the key: `SHA256:...`.")]
         }

@@ -40,6 +40,7 @@ fn forged_report(guest: &Value, generation: u64, disk: &Value, sequence: u64) ->
         boot_id: "b".to_owned(),
         awaits_restart: None,
         silent: None,
+        service: None,
     };
     let disk = VolumeObserved {
         uid: text(disk),

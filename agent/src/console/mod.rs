@@ -24,7 +24,7 @@ use crate::disk::uefi_variables;
 use crate::disk::volumes::Volumes;
 use crate::identity::Controllers;
 use crate::layout::DataDir;
-use crate::networks::{NetworkError, Networks};
+use crate::networks::{HTTP_PORT, NetworkError, Networks};
 use crate::stop::StopSignal;
 use crate::vm::Hypervisor;
 use disk::{DiskDownloads, DiskStream};
@@ -71,7 +71,7 @@ pub struct Consoles {
 enum ConsoleOutput {
     Serial(SerialViewer),
     Screen(OwnedReadHalf),
-    Ssh(tcp::OwnedReadHalf, GuestWatch),
+    Tcp(tcp::OwnedReadHalf, GuestWatch),
     /// The bytes that remain to be sent.
     Log(Vec<u8>),
     Disk(DiskStream),
@@ -81,7 +81,7 @@ enum ConsoleOutput {
 enum ConsoleInput {
     Serial(SerialInput),
     Screen(OwnedWriteHalf),
-    Ssh(tcp::OwnedWriteHalf),
+    Tcp(tcp::OwnedWriteHalf),
     None,
 }
 
@@ -156,10 +156,10 @@ impl Consoles {
         }
     }
 
-    async fn connect(&self, guest: Uuid) -> std::io::Result<TcpStream> {
+    async fn connect(&self, guest: Uuid, port: u16) -> std::io::Result<TcpStream> {
         let networks =
             self.networks.clone().ok_or_else(|| std::io::Error::other(NetworkError::NotCarried))?;
-        let connected = tokio::task::spawn_blocking(move || networks.connect(guest, SSH)).await;
+        let connected = tokio::task::spawn_blocking(move || networks.connect(guest, port)).await;
         let connected = connected.map_err(std::io::Error::other)?.map_err(std::io::Error::other)?;
         connected.set_nonblocking(true)?;
         TcpStream::from_std(connected)
@@ -193,16 +193,24 @@ impl Consoles {
                 let (from_guest, to_guest) = screen.map_err(|error| failed(&error))?.into_split();
                 Ok((ConsoleOutput::Screen(from_guest), ConsoleInput::Screen(to_guest)))
             }
-            ConsoleKind::Ssh => {
-                let connected = self.connect(guest).await.map_err(|error| {
-                    tracing::warn!(instance = %guest, %error, "cannot reach the guest's SSH server");
-                    let message = "the instance does not respond on port 22: it may still be booting, or have no SSH server or network";
+            kind @ (ConsoleKind::Ssh | ConsoleKind::Http) => {
+                let (port, message) = match kind {
+                    ConsoleKind::Http => {
+                        (HTTP_PORT, "the endpoint does not respond: it may still be starting")
+                    }
+                    _ => (
+                        SSH,
+                        "the instance does not respond on port 22: it may still be booting, or have no SSH server or network",
+                    ),
+                };
+                let connected = self.connect(guest, port).await.map_err(|error| {
+                    tracing::warn!(instance = %guest, port, %error, "cannot connect to the guest");
                     close(Reason::Failed, message)
                 })?;
                 let (from_guest, to_guest) = connected.into_split();
                 Ok((
-                    ConsoleOutput::Ssh(from_guest, GuestWatch::new(self.hypervisor.clone(), guest)),
-                    ConsoleInput::Ssh(to_guest),
+                    ConsoleOutput::Tcp(from_guest, GuestWatch::new(self.hypervisor.clone(), guest)),
+                    ConsoleInput::Tcp(to_guest),
                 ))
             }
             ConsoleKind::SerialLog => {
@@ -261,8 +269,8 @@ async fn relay(
         }
         match output {
             ConsoleOutput::Log(_) => close(Reason::Done, "end of data"),
-            ConsoleOutput::Ssh(_, guest) if !guest.has_ended() => {
-                close(Reason::Done, "the SSH server closed the connection")
+            ConsoleOutput::Tcp(_, guest) if !guest.has_ended() => {
+                close(Reason::Done, "the guest closed the connection")
             }
             ConsoleOutput::Disk(reading) => reading.end(),
             _ => close(Reason::GuestOff, "the instance was stopped, restarted or moved to another host"),
@@ -302,7 +310,7 @@ impl ConsoleOutput {
         match self {
             Self::Serial(viewer) => viewer.next().await,
             Self::Screen(from_guest) => chunk(from_guest).await,
-            Self::Ssh(from_guest, guest) => tokio::select! {
+            Self::Tcp(from_guest, guest) => tokio::select! {
                 biased;
                 bytes = chunk(from_guest) => bytes,
                 () = guest.ended() => None,
@@ -331,7 +339,7 @@ impl ConsoleInput {
         match self {
             Self::Serial(input) => input.send(bytes.to_vec()).await,
             Self::Screen(to_guest) => to_guest.write_all(bytes).await.is_ok(),
-            Self::Ssh(to_guest) => to_guest.write_all(bytes).await.is_ok(),
+            Self::Tcp(to_guest) => to_guest.write_all(bytes).await.is_ok(),
             Self::None => true,
         }
     }

@@ -32,7 +32,7 @@ pub fn volume(volume: &Volume) -> wire::Volume {
     }
 }
 
-/// Converts an instance, omitting its seed.
+/// Converts an instance, omitting its seed and the configuration of its service.
 pub fn instance(instance: &Instance) -> wire::Instance {
     wire::Instance {
         uid: instance.uid.to_string(),
@@ -41,6 +41,7 @@ pub fn instance(instance: &Instance) -> wire::Instance {
         presence: presence(instance.presence).into(),
         hardware: instance.hardware.as_ref().map(hardware),
         seed: None,
+        service: None,
         power: Some(wire::Power {
             on: instance.power.on,
             generation: instance.power.generation,

@@ -6,7 +6,7 @@ use super::migration::{Migration, migration};
 use super::network::{DesiredNetwork, network};
 use super::{
     Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Object, Origin, Power, Presence,
-    Restore, Seed, SeedNic, Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
+    Restore, Seed, SeedNic, Service, Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
 };
 use crate::keys::VolumeKey;
 use rempart_image_format::MAX_VIRTUAL_SIZE_BYTES;
@@ -306,6 +306,11 @@ fn instance(message: wire::Instance) -> Result<Instance, String> {
         keep_seed: message.keep_seed,
         uefi_variables: message.uefi_variables,
         fails_over: message.fails_over,
+        // The record of a removed instance stays for a while, and must hold no secret.
+        service: message
+            .service
+            .filter(|_| presence == Presence::Present)
+            .map(|wire::Service { revision, configuration }| Service { revision, configuration }),
     })
 }
 

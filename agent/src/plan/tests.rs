@@ -71,6 +71,7 @@ pub(crate) fn instance() -> Instance {
         origin: None,
         keep_seed: false,
         fails_over: false,
+        service: None,
         uefi_variables: String::new(),
     }
 }

@@ -379,6 +379,19 @@ impl Hypervisor for Libvirt {
         })
     }
 
+    fn call_service(&self, uuid: Uuid, command: String) -> Result<Option<String>, HypervisorError> {
+        // Not through `call_domain`, which would log each of these periodic calls.
+        let outcome = self.call(CallTimeout::Query, move |link| {
+            let domain = match virt::domain::Domain::lookup_by_uuid(link.connect(), uuid) {
+                Err(error) if error.code() == ErrorNumber::NoDomain => return Ok(None),
+                found => DomainHandle::new(found?),
+            };
+            let send = || domain.qemu_agent_command(&command, GUEST_SECONDS, 0);
+            Ok(domain.is_active()?.then(send).transpose()?)
+        });
+        outcome.map_err(|failure| failure.for_domain("reach the managed service", uuid))
+    }
+
     fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError> {
         let unknown = Err(CallFailure::refused("the domain is not defined"));
         self.call_domain("delete a snapshot", uuid, unknown, move |domain| {

@@ -95,6 +95,11 @@ pub trait Hypervisor: Send + Sync + 'static {
     fn take_snapshot(&self, uuid: Uuid, snapshot: Uuid, volumes: &[Uuid]) -> Result<(), HypervisorError>;
     /// Sends a request to the guest agent, and waits a few seconds at most. Does nothing for a guest that is off.
     fn call_guest_agent(&self, uuid: Uuid, request: GuestRequest) -> Result<(), HypervisorError>;
+    /// Sends a command to the managed service that takes the guest agent's place in a guest, and waits a few seconds at most. Returns
+    /// its response, which is not trusted; `None` if the guest is off.
+    fn call_service(&self, _uuid: Uuid, _command: String) -> Result<Option<String>, HypervisorError> {
+        Ok(None)
+    }
     /// Deletes a snapshot of a volume of a running guest.
     fn drop_snapshot(&self, uuid: Uuid, snapshot: Uuid, volume: Uuid) -> Result<(), HypervisorError>;
     /// Opens an already authenticated VNC connection to a guest's screen. Returns `None` if the guest is off.
@@ -176,7 +181,7 @@ impl RunningDomain {
     }
 }
 
-/// A request to qemu-guest-agent. No other requests are ever sent, and responses are not parsed.
+/// A request to qemu-guest-agent. A tenant's own guest gets no other requests, and its responses are not parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GuestRequest {
     /// Checks that the guest agent is running.

@@ -259,6 +259,7 @@ impl DesiredGuest {
             origin: None,
             keep_seed: false,
             fails_over: false,
+            service: None,
             uefi_variables: String::new(),
         };
         Self { instance, volumes, replaced: None, image: Uuid::now_v7(), snapshot: Uuid::now_v7() }

@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::handshake::{client::generate_key, derive_acc
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig, frame::coding};
 use tokio_tungstenite::tungstenite::{Bytes, Error, Message};
 
-use super::{ConsoleAccess, ConsoleKind, MAX_LOG_BYTES, SUBPROTOCOL, TOKEN_PREFIX, path};
+use super::{ConsoleAccess, ConsoleKind, HTTP, MAX_LOG_BYTES, PROVIDER, SUBPROTOCOL, TOKEN_PREFIX, path};
 use crate::Urn;
 use crate::client::{Client, ClientError};
 
@@ -50,7 +50,19 @@ impl Client {
     /// # Errors
     /// 409 when the instance is off; 403 when the caller does not own its tenant.
     pub async fn console(&self, instance: &Urn, kind: ConsoleKind) -> Result<ConsoleAccess, ClientError> {
-        let url = format!("{}{}", self.base_url(), path(instance, kind));
+        self.console_at(format!("{}{}", self.base_url(), path(instance, kind))).await
+    }
+
+    /// Like [`Client::console`], for a connection to the gateway in the instance of a model endpoint.
+    ///
+    /// # Errors
+    /// As for [`Client::console`].
+    pub async fn gateway_console(&self, instance: &Urn) -> Result<ConsoleAccess, ClientError> {
+        self.console_at(format!("{}/providers/{PROVIDER}/v1/{}/{HTTP}", self.base_url(), instance.path()))
+            .await
+    }
+
+    async fn console_at(&self, url: String) -> Result<ConsoleAccess, ClientError> {
         let (status, body) = self.send(reqwest::Method::POST, &url, None, None).await?;
         let body = body.unwrap_or_default();
         serde_json::from_value(body).map_err(|error| ClientError::Unexpected {

@@ -20,11 +20,13 @@ pub enum Provider {
     Catalogue,
     /// Rempart's own: storage resources that SECA has no kind for.
     Snapshots,
+    /// Rempart's own: endpoints that serve language models.
+    Inference,
 }
 
 impl Provider {
     /// Every provider, SECA's first.
-    pub const ALL: [Provider; 11] = [
+    pub const ALL: [Provider; 12] = [
         Provider::Region,
         Provider::Authorization,
         Provider::Workspace,
@@ -36,6 +38,7 @@ impl Provider {
         Provider::Identity,
         Provider::Catalogue,
         Provider::Snapshots,
+        Provider::Inference,
     ];
 
     /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
@@ -52,6 +55,7 @@ impl Provider {
             Provider::Identity => "rempart.identity",
             Provider::Catalogue => "rempart.catalogue",
             Provider::Snapshots => "rempart.storage",
+            Provider::Inference => "rempart.inference",
         }
     }
 
@@ -69,6 +73,16 @@ impl Provider {
             Provider::Identity => "rempart.identity/v1",
             Provider::Catalogue => "rempart.catalogue/v1",
             Provider::Snapshots => "rempart.storage/v1",
+            Provider::Inference => "rempart.inference/v1",
+        }
+    }
+
+    /// Returns the SECA provider whose permissions also apply to this one, because SECA's roles know only SECA's providers.
+    pub const fn granted_with(self) -> Option<Provider> {
+        match self {
+            Provider::Snapshots => Some(Provider::Storage),
+            Provider::Inference => Some(Provider::Compute),
+            _ => None,
         }
     }
 

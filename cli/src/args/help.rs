@@ -23,6 +23,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "security-group",
             "ssh-key",
             "model",
+            "endpoint",
             "workspace",
         ],
     ),

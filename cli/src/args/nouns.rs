@@ -12,8 +12,8 @@ use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArg
 use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
-    backup, backup_schedule, cluster, console, create, failover, host, image, launch, migration, model, net,
-    nic, power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
+    backup, backup_schedule, cluster, console, create, endpoint, failover, host, image, launch, migration,
+    model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
 };
 use crate::plumbing::kinds::KindName;
 #[cfg(test)]
@@ -61,9 +61,12 @@ pub(crate) enum Invocation {
     /// Manage SSH keys
     #[command(subcommand)]
     SshKey(WithOwn<ssh_key::Command>),
-    /// Manage the catalogue of language models
+    /// List, add and serve language models
     #[command(subcommand)]
     Model(WithOwn<model::Command>),
+    /// Manage model endpoints and their API keys
+    #[command(subcommand)]
+    Endpoint(WithOwn<endpoint::Command>),
     /// Manage workspaces
     #[command(subcommand, visible_alias = "ws")]
     Workspace(WithCreate<create::NewWorkspace>),
@@ -251,6 +254,7 @@ impl From<Invocation> for Command {
             Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
             Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Model(verb) => verb.resolve(Kind::Model, Command::Model),
+            Invocation::Endpoint(verb) => verb.resolve(Kind::ModelEndpoint, Command::Endpoint),
             Invocation::Workspace(verb) => {
                 verb.resolve(Kind::Workspace, |new| Command::Create(Create::Workspace(new)))
             }

@@ -154,6 +154,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::BackupSchedule => format!("backup-schedule set {name} --instance INSTANCE --at 02:30"),
         Kind::SshKey => format!("ssh-key add {name} FILE"),
         Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
+        Kind::ModelEndpoint => format!("model serve {name} --model MODEL"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),
         _ => {
@@ -217,6 +218,9 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         }
         Some("create" | "new" | "add" | "download") if kind == Kind::Model => {
             format!("rempart model pull {name} REPOSITORY --hub URL")
+        }
+        Some("create" | "new" | "add" | "serve") if kind == Kind::ModelEndpoint => {
+            format!("rempart model serve {name} --model MODEL")
         }
         Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),
         Some("migrate") if kind == Kind::BlockStorage => format!("rempart migrate {name} --volume"),

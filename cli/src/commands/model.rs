@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::args::WaitOptions;
 use crate::commands::change::modify;
+use crate::commands::endpoint;
 use crate::commands::image::sha256;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
@@ -25,6 +26,8 @@ use crate::plumbing::wait::{self, Goal};
 /// Subcommands of `model`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Serve a model through a private, OpenAI-compatible endpoint
+    Serve(Box<endpoint::Serve>),
     /// List European open models that pull knows by name
     #[command(after_help = "Example: rempart model suggest")]
     Suggest,

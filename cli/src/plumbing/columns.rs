@@ -375,6 +375,18 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             REASON,
         ],
+        Kind::ModelEndpoint => &[
+            NAME,
+            STATE,
+            ("MODEL", |row| target(row.spec("/modelRef"))),
+            ("URL", |row| format_value(row.status("/url")).into()),
+            ("KEYS", |row| {
+                let keys = row.spec("/apiKeys").as_array().into_iter().flatten();
+                keys.map(|key| format_value(&key["name"])).collect::<Vec<_>>().join(",").into()
+            }),
+            AGE,
+            REASON,
+        ],
         Kind::SshKey => {
             &[NAME, STATE, AGE, ("FINGERPRINT", |row| format_value(row.status("/fingerprint")).into())]
         }

@@ -61,6 +61,10 @@ pub(crate) async fn run(
         Workflow::Launch(launch) => runner.launch(urn, launch).await,
         Workflow::Restore(restore) => runner.restore(urn, restore).await,
         Workflow::CreateNetwork(create) => runner.create_network(urn, create).await,
+        Workflow::Serve(_) | Workflow::AddKey(_) | Workflow::RevokeKey(_) => {
+            Err(Failure::new(Exit::Refused, "model endpoints need cluster version 5")
+                .next("Ask the operator to upgrade all controllers"))
+        }
         _ => Err(unsupported("this command")),
     };
     let Err(failure) = result else { return Ok(runner.plan) };

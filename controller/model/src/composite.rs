@@ -10,9 +10,11 @@
 //! Invariants: only such a batch changes a managed part; a deleted owner has no desired parts, and is removed after the last of them.
 //! A part's secrets are set when it is created.
 
+mod progress;
+
 use std::collections::BTreeSet;
 
-use rempart_api::{Phase, Urn};
+use rempart_api::Urn;
 use uuid::Uuid;
 
 use crate::core::command::{BatchCommand, BatchOrigin};
@@ -21,7 +23,12 @@ use crate::core::ownership::{Part, desired_parts};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::fleet::orphans::lost_since;
 use crate::workflow::{PlanContext, Planner, Secrets, first_difference};
+pub(crate) use progress::{progress, shown_status};
+
+/// Annotation that records the revision with which a part was created.
+const REVISION_ANNOTATION: &str = "rempart.revision";
 
 /// Maximum number of parts that one batch deletes.
 const MAX_DELETIONS: usize = 256;
@@ -42,26 +49,37 @@ pub fn reconcile(
     owner: &Object,
     context: PlanContext<'_>,
 ) -> Result<Option<BatchCommand>, Refusal> {
-    if state.is_suspended(owner.urn.tenant()) {
+    if state.is_suspended(owner.urn.tenant()) || state.read_only().is_some() {
         return Ok(None);
     }
-    let desired = desired_parts(state, owner).filter(|_| !owner.is_deleting()).unwrap_or_default();
+    let mut desired = desired_parts(state, owner).filter(|_| !owner.is_deleting()).unwrap_or_default();
+    if is_replacing(state, owner, &desired) {
+        // They are deleted as surplus, and desired again once the last of them is gone.
+        desired.retain(|part| part.revision.is_none());
+    }
     let mut planner = Planner::new(state, BatchOrigin::Composite(owner.urn.clone()), context);
     planner.depend_on(owner);
     let wanted: BTreeSet<Urn> = desired.iter().map(|part| part.urn.clone()).collect();
-    for Part { urn, spec } in desired {
+    for Part { urn, spec, revision } in desired {
         match planner.state().get(&urn).cloned() {
             // Its name is free again once it is gone; later parts may need it.
             Some(part) if part.is_deleting() => break,
             Some(part) if part.manager() == Some(&owner.urn) => {
                 let spec = with_secrets_of(spec, &part.spec);
-                if first_difference(planner.state(), &urn, &spec, &part.spec).is_some() {
+                if revision.is_none() && first_difference(planner.state(), &urn, &spec, &part.spec).is_some()
+                {
                     planner.update(&urn, |put| put.spec = spec)?;
                 }
             }
-            _ => planner.create(planner.put_spec(&urn, spec), Some(&owner.urn))?,
+            _ => {
+                let mut put = planner.put_spec(&urn, spec);
+                put.annotations.extend(revision.map(|revision| (REVISION_ANNOTATION.to_owned(), revision)));
+                planner.create(put, Some(&owner.urn))?;
+            }
         }
-        planner.start(&urn)?;
+        if !is_stopped_by_drain(state, &urn) {
+            planner.start(&urn)?;
+        }
     }
     // A part that another one still uses is refused, and deleted by a later batch.
     let surplus =
@@ -81,28 +99,41 @@ fn with_secrets_of(mut spec: Spec, stored: &Spec) -> Spec {
     spec
 }
 
-/// Returns the state that a composite resource shows, and the reason, while it is not simply active or being deleted.
-pub(crate) fn progress(state: &State, owner: &Object) -> Option<(Phase, String)> {
-    if owner.is_deleting() || !state.composites.contains(&owner.urn) {
-        return None;
+/// Returns whether the parts that have a revision must be replaced, or are being replaced.
+fn is_replacing(state: &State, owner: &Object, desired: &[Part]) -> bool {
+    desired.iter().filter(|part| part.revision.is_some()).any(|part| {
+        state.get(&part.urn).filter(|actual| actual.manager() == Some(&owner.urn)).is_some_and(|actual| {
+            let is_outdated = actual.annotations.get(REVISION_ANNOTATION) != part.revision.as_ref();
+            is_outdated || actual.is_deleting() || lost_since(actual).is_some()
+        })
+    })
+}
+
+/// Returns whether a drain has shut this instance down, and starts it again itself.
+fn is_stopped_by_drain(state: &State, urn: &Urn) -> bool {
+    state.get(urn).is_some_and(|instance| {
+        let host = instance.placement().and_then(|placement| state.host_detail(&placement.host));
+        host.and_then(|host| host.drain.as_ref())
+            .is_some_and(|drain| drain.stopped.contains_key(&instance.uid))
+    })
+}
+
+/// Checks that the parts of `owner` could be created, after those that it replaces are gone.
+pub(crate) fn check_feasible(state: &State, owner: &Object) -> Result<(), Refusal> {
+    let desired = desired_parts(state, owner).unwrap_or_default();
+    let mut after = state.clone();
+    if is_replacing(state, owner, &desired) {
+        desired.iter().rev().filter(|part| part.revision.is_some()).for_each(|part| after.remove(&part.urn));
     }
+    rehearse(&after, owner).map(drop)
+}
+
+/// Plans a batch that is never proposed, and returns whether there is one.
+fn rehearse(state: &State, owner: &Object) -> Result<bool, Refusal> {
     let counter = std::cell::Cell::new(u128::MAX);
     let mint = || Uuid::from_u128(counter.replace(counter.get() - 1));
     let context = PlanContext { actor: "system", now: state.core.clock, mint: &mint, secrets: &Unsealed };
-    let is_behind = match reconcile(state, owner, context) {
-        Ok(batch) => batch.is_some(),
-        Err(refusal) => return Some((Phase::Error, refusal.detail)),
-    };
-    let parts = || state.managed_by(&owner.urn);
-    if let Some(failed) = parts().find(|part| part.status.state == Phase::Error) {
-        return Some((
-            Phase::Error,
-            format!("Its part {} has failed; explain that resource for the cause.", failed.urn),
-        ));
-    }
-    let phase = if owner.resource_version == 1 { Phase::Creating } else { Phase::Updating };
-    (is_behind || parts().any(|part| part.status.state != Phase::Active))
-        .then(|| (phase, "Its parts are being provisioned.".to_owned()))
+    Ok(reconcile(state, owner, context)?.is_some())
 }
 
 /// Leaves secrets as they are, for a plan that is never proposed.

@@ -6,6 +6,9 @@ mod conflict;
 mod dangling;
 pub(crate) mod deadline;
 
+use rempart_api::Phase;
+
+use crate::composite;
 use crate::compute::explain::explain_instance;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
@@ -25,6 +28,22 @@ use crate::storage::{backups, snapshots};
 /// Explains the object's condition; `None` if all is well. `verdicts` must belong to this `state`; reuse it when explaining many
 /// objects.
 pub fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
+    explain_with_phase(state, object, verdicts).1
+}
+
+/// Like [`explain`], and also returns the state of a composite resource that is not active.
+pub(crate) fn explain_with_phase(
+    state: &State,
+    object: &Object,
+    verdicts: &VerdictCache,
+) -> (Option<Phase>, Option<Explanation>) {
+    match composite::progress(state, object, verdicts) {
+        Some((phase, why)) => (Some(phase), Some(why)),
+        None => (None, explain_own_condition(state, object, verdicts)),
+    }
+}
+
+fn explain_own_condition(state: &State, object: &Object, verdicts: &VerdictCache) -> Option<Explanation> {
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))

@@ -1,5 +1,6 @@
 //! A small cloud to test with.
 
+mod endpoints;
 mod migrations;
 pub(crate) mod specs;
 mod workflows;
@@ -23,6 +24,7 @@ use crate::core::state::restore::RestoreState;
 use crate::explain::explain;
 use crate::fleet::placement;
 use crate::{ClusterVersion, Envelope, Explanation};
+pub(crate) use endpoints::{api_key, endpoint};
 pub(crate) use migrations::{migrating_host, migration};
 pub(crate) use specs::*;
 pub(crate) use workflows::listed;

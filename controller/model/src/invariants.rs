@@ -190,7 +190,8 @@ impl State {
                 "{urn} references an object that is being deleted: {}",
                 target.urn
             );
-            assert_eq!(urn.tenant(), target.urn.tenant(), "{urn} references an object of another tenant");
+            let is_reachable = urn.tenant() == target.urn.tenant() || target.urn.kind() == Kind::Model;
+            assert!(is_reachable, "{urn} references an object of another tenant");
             let exclusive = matches!(target.urn.kind(), Kind::BlockStorage | Kind::Nic | Kind::PublicIp);
             if exclusive && object.snapshot_volumes().is_empty() {
                 let other = users.insert(target.urn.clone(), urn.clone());

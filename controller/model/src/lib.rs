@@ -60,8 +60,8 @@ pub use self::core::object::{
     MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail, Object, ObservedState,
     OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight,
     PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
-    ScheduleDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
-    TargetDetail, VolumeBackups, VolumeDetail,
+    ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail, SnapshotGuest, SnapshotState,
+    SnapshotVolume, SparseMap, StoredModel, TargetDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -95,6 +95,7 @@ pub use fleet::migration::{
 pub use fleet::orphans::orphans;
 pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
+pub use inference::endpoint::{check_certificate, without_byte_order_mark};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
 };

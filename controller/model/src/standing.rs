@@ -6,13 +6,14 @@ use rempart_api::fleet::HostState;
 use rempart_api::standing::{Standing, StandingStep};
 use rempart_api::{Kind, Phase, Timestamp, Urn};
 
+use crate::composite::shown_status;
 use crate::core::object::{Detail, Object, VolumeDetail};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::core::transition::current_step::{is_unmade, volumes_of};
 use crate::core::transition::{CurrentStep, Overdue, Step, StepOwner, TimeoutPolicy, current_step, overdue};
-use crate::explain::explain;
+use crate::explain::explain_with_phase;
 use crate::fleet::migration::shortened_limit_seconds;
 use crate::fleet::placement::VerdictCache;
 
@@ -39,7 +40,8 @@ pub fn scaled(seconds: u64, percent: u64) -> u64 {
 
 /// Returns the progress of `object`, under the name `asked`.
 pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: Audience) -> Standing {
-    let why = explain(state, object, &VerdictCache::default());
+    let (phase, why) = explain_with_phase(state, object, &VerdictCache::default());
+    let status = shown_status(object, phase);
     let (reason, message) = match why {
         Some(why) => (Some(why.reason), Some(if audience.operator { why.operator } else { why.tenant })),
         None => (None, None),
@@ -51,7 +53,7 @@ pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: A
     let has_status = object.urn.kind().info().has_status;
     Standing {
         reference: requested_urn.to_string(),
-        state: has_status.then_some(object.status.state),
+        state: has_status.then_some(status.state),
         power_state,
         deleted_at: object.deleted_at,
         reason,
@@ -59,7 +61,7 @@ pub fn standing(state: &State, object: &Object, requested_urn: &Urn, audience: A
         step: step(state, object, audience),
         host: object.placement().filter(|_| audience.operator).map(|placement| placement.host.to_string()),
         uid: audience.operator.then(|| object.uid.to_string()),
-        conditions: if has_status { object.status.conditions.to_vec() } else { Vec::new() },
+        conditions: if has_status { status.conditions.to_vec() } else { Vec::new() },
     }
 }
 

@@ -15,12 +15,13 @@ use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
-use crate::explain::explain;
+use crate::explain::explain_with_phase;
 use crate::fleet::failover::failover_status;
 use crate::fleet::migration::{drain_events, drain_status};
 use crate::fleet::orphans::lost_since;
 use crate::fleet::placement::VerdictCache;
 use crate::inference::catalogue::add_model_status;
+use crate::inference::endpoint::status::endpoint_status;
 use crate::storage::backups::Outlook;
 use crate::storage::backups::explain::add_backup_status;
 use crate::storage::snapshots::explain::add_snapshot_status;
@@ -88,11 +89,9 @@ enum RelatedStatus {
 /// Computes the parts of the view of `object` that depend on other objects.
 pub fn view_context(state: &State, object: &Object, show: ViewOptions<'_>) -> ViewContext {
     let fresh = VerdictCache::default();
-    let why = explain(state, object, show.verdicts.unwrap_or(&fresh));
-    let (phase, progress) = composite::progress(state, object).unzip();
-    let explanation = why.map(|why| (why.reason, if show.operator { why.operator } else { why.tenant }));
+    let (phase, why) = explain_with_phase(state, object, show.verdicts.unwrap_or(&fresh));
     ViewContext {
-        explanation: progress.map(|message| ("Parts".to_owned(), message)).or(explanation),
+        explanation: why.map(|why| (why.reason, if show.operator { why.operator } else { why.tenant })),
         phase,
         owner: state.visible_owner(object),
         related: related_status(state, object),
@@ -183,6 +182,11 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
         Spec::BackupBucket(bucket) => {
             Cow::Owned(BackupBucketSpec { secret_access_key: None, ..(**bucket).clone() }.into())
         }
+        Spec::ModelEndpoint(endpoint) if endpoint.private_key.is_some() => {
+            let mut endpoint = (**endpoint).clone();
+            endpoint.private_key = None;
+            Cow::Owned(endpoint.into())
+        }
         Spec::Host(host) if host.bmc_password.is_some() => {
             Cow::Owned(rempart_api::fleet::HostSpec { bmc_password: None, ..(**host).clone() }.into())
         }
@@ -191,10 +195,7 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
 }
 
 fn status(object: &Object, context: ViewContext) -> StatusView {
-    let mut shared = object.status.clone();
-    if let Some(phase) = context.phase {
-        shared.enter(phase, object.modified_at);
-    }
+    let mut shared = composite::shown_status(object, context.phase);
     // The stored state follows the volume's operations only.
     if let Some(since) = lost_since(object).filter(|_| shared.state == Phase::Active) {
         shared.enter(Phase::Error, since);
@@ -256,6 +257,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
                 members.insert("limits".to_owned(), json!(limits));
             }
         }
+        (Spec::ModelEndpoint(spec), _) => members = endpoint_status(state, object, spec),
         (Spec::BackupSchedule(_), _) => {
             let outlook = Outlook::of(state, object);
             members.extend(outlook.next_run.map(|time| ("nextRunAt".to_owned(), json!(time))));

@@ -8,6 +8,7 @@
 //! The log holds only the steps, so the rules here may change in any release. A dry run is the same plan without the proposal.
 
 mod delete;
+mod endpoints;
 mod launch;
 mod lookup;
 mod networks;
@@ -74,6 +75,9 @@ pub fn plan(
         (Workflow::Delete(_), Kind::Workspace) => planner.delete_workspace(urn),
         (Workflow::CreateNetwork(create), Kind::Network) => planner.create_network(urn, create),
         (Workflow::Move(to), Kind::PublicIp) => planner.move_address(urn, to),
+        (Workflow::Serve(serve), Kind::ModelEndpoint) => planner.serve(urn, serve),
+        (Workflow::AddKey(key), Kind::ModelEndpoint) => planner.add_key(urn, key),
+        (Workflow::RevokeKey(key), Kind::ModelEndpoint) => planner.revoke_key(urn, key),
         _ => Err(Refusal::conflict(format!("{urn} does not support the workflow {}", workflow.name()))),
     }?;
     planner.finish()

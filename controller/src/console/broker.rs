@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use futures::Stream;
 use rempart_api::compute::PowerState;
-use rempart_api::console::ConsoleKind;
 use rempart_api::{Kind, Urn};
 use rempart_model::{Command, Detail, Envelope, Object, PowerAction, RedeemCommand, State};
 use rempart_proto::agent::v1::{ConsoleKind as WireKind, OpenConsole};
@@ -30,6 +29,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 use uuid::Uuid;
 
+use super::ConsoleKind;
 use super::callbacks::PendingCallbacks;
 use super::refused::ConsoleError;
 use super::slots::{ConsoleSlot, ConsoleSlots};
@@ -122,6 +122,7 @@ impl ConsoleBroker {
             ConsoleKind::Serial => WireKind::Serial,
             ConsoleKind::Vnc => WireKind::Vnc,
             ConsoleKind::Ssh => WireKind::Ssh,
+            ConsoleKind::Http => WireKind::Http,
         };
         let open = OpenConsole { instance_uid: uid.to_string(), kind: kind.into(), ..Default::default() };
         self.request_from_host(&host, ConsoleSession { caller, urn, uid }, open, slot).await

@@ -15,6 +15,7 @@ mod broker;
 mod callbacks;
 mod disk;
 mod identity;
+mod kind;
 mod refused;
 mod server;
 mod slots;
@@ -28,7 +29,7 @@ use std::time::Duration;
 
 use rempart_api::Urn;
 use rempart_api::compute::PowerState;
-use rempart_api::console::{ConsoleAccess, ConsoleKind, path};
+use rempart_api::console::{ConsoleAccess, PROVIDER};
 use rempart_proto::console::v1::attach::What;
 use rempart_proto::console::v1::frame::Frame as Says;
 use rempart_proto::console::v1::relay_client::RelayClient;
@@ -41,6 +42,7 @@ use uuid::Uuid;
 
 pub use broker::ConsoleStream;
 pub use disk::{DiskFile, DiskPart};
+pub use kind::ConsoleKind;
 pub use refused::ConsoleError;
 pub use server::Server;
 pub use slots::{MAX_PER_CALLER, MAX_PER_INSTANCE};
@@ -117,7 +119,11 @@ impl Consoles {
     ) -> Result<ConsoleAccess, ConsoleError> {
         self.broker.service.check_right(Uuid::now_v7(), caller.clone(), broker::required_call(urn)).await?;
         let state = self.broker.replica.state();
-        let uid = state.get(urn).map(|instance| instance.uid).ok_or_else(|| broker::not_found(urn))?;
+        let instance = state.get(urn).ok_or_else(|| broker::not_found(urn))?;
+        let uid = instance.uid;
+        if kind == ConsoleKind::Http && instance.manager().is_none() {
+            return Err(ConsoleError::Conflict(format!("{urn} is not the instance of a model endpoint")));
+        }
         if broker::host_and_power(&state, urn, uid)?.1 == PowerState::Off {
             return Err(ConsoleError::off(urn));
         }
@@ -126,7 +132,11 @@ impl Consoles {
             .map_err(ConsoleError::Internal)?;
         // http becomes ws, https wss.
         let base = self.settings.public_url.replacen("http", "ws", 1);
-        Ok(ConsoleAccess { url: format!("{base}{}", path(urn, kind)), token, expires_at })
+        Ok(ConsoleAccess {
+            url: format!("{base}/providers/{PROVIDER}/v1/{}/{kind}", urn.path()),
+            token,
+            expires_at,
+        })
     }
 
     /// Opens the console that `token` was issued for, which must match `urn` and `kind`.

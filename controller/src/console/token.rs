@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use rempart_api::console::ConsoleKind;
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_model::TokenUse;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::ConsoleKind;
 use crate::auth::{Proof, TokenAudience, TokenAuthority};
 use crate::replica::now;
 use crate::service::Caller;

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
-use super::{Fleet, fencing, migrations, wire};
+use super::{Fleet, fencing, migrations, services, wire};
 
 /// Returns the host's orders for orphans: those given by operators, and those for objects that moved to another host.
 pub(super) fn orders(state: &State, host: &str) -> OrphanOrders {
@@ -207,6 +207,13 @@ fn compile<'a>(
             fleet.inner.sealer.open(object).map_err(|closed| Status::internal(closed.to_string()))?;
         match state.desired(&object) {
             None => sent.forget(&object.urn),
+            Some(DesiredObject::Instance(instance)) if object.manager().is_some() => {
+                let service = services::desired(fleet, state, &object)?;
+                let instance = Instance { service, ..wire::instance(*instance) };
+                desired
+                    .instances
+                    .extend(Some(instance).filter(|new| sent.changed(&object.urn, &new.encode_to_vec())));
+            }
             wanted => push_object(fleet, &mut desired, wanted, |encoded| sent.changed(&object.urn, encoded)),
         }
     }

@@ -17,6 +17,7 @@ mod last_sent;
 mod migrations;
 mod networks;
 mod proposals;
+mod services;
 mod session;
 #[cfg(test)]
 pub(crate) mod simulated;

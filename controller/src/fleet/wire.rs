@@ -344,6 +344,7 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
         keep_seed: instance.keep_seed,
         fails_over: instance.fails_over,
         uefi_variables: instance.uefi_variables,
+        service: None,
     }
 }
 
@@ -401,6 +402,7 @@ pub(super) fn reports(observed: proto::Observed) -> Result<Vec<ObjectReport>, St
             failure: instance.failure.map(failure),
             awaits_restart: instance.awaits_restart,
             silent: instance.silent,
+            service: instance.service.and_then(super::services::report),
         }));
     }
     Ok(reports)

@@ -21,9 +21,7 @@ use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use futures_util::{SinkExt as _, StreamExt as _};
-use rempart_api::console::{
-    CloseCode, ConsoleKind, MAX_LOG_BYTES, SUBPROTOCOL, SUBPROTOCOL_BINARY, TOKEN_PREFIX,
-};
+use rempart_api::console::{CloseCode, MAX_LOG_BYTES, SUBPROTOCOL, SUBPROTOCOL_BINARY, TOKEN_PREFIX};
 use rempart_api::{Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 use rempart_proto::console::close;
@@ -36,7 +34,7 @@ use super::middleware::with_context;
 use super::problem::{ApiError, StatusTable};
 use super::{HttpSettings, caller};
 use crate::auth::AuthError;
-use crate::console::{ConsoleError, ConsoleStream};
+use crate::console::{ConsoleError, ConsoleKind, ConsoleStream};
 
 /// Path of a console of one kind.
 pub(super) const CONSOLE: &str =

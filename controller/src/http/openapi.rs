@@ -319,7 +319,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
         "101": { "description": "The WebSocket is open" },
         "default": { "$ref": "#/components/responses/Problem" },
     });
-    let kind = json!({ "name": "kind", "in": "path", "required": true, "schema": { "enum": ["serial", "vnc", "ssh"] } });
+    let kind = json!({ "name": "kind", "in": "path", "required": true, "schema": { "enum": ["serial", "vnc", "ssh", "http"] } });
     let parameters = [instance(), vec![kind]].concat();
     paths.insert(
         console::CONSOLE.to_owned(),

@@ -32,6 +32,9 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
         "attach-nic" => read_shape("", body).map(Workflow::AttachNic),
         "detach-nic" => read_shape("", body).map(Workflow::DetachNic),
         "move" => read_shape("", body).map(Workflow::Move),
+        "serve" => read_shape("", body).map(|serve| Workflow::Serve(Box::new(serve))),
+        "add-key" => read_shape("", body).map(Workflow::AddKey),
+        "revoke-key" => read_shape("", body).map(Workflow::RevokeKey),
         _ => return Err(super::route::no_route()),
     };
     match workflow.map_err(body::malformed)? {
@@ -44,7 +47,14 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
 
 /// Returns the workflow `name` with a body that stands in until the real one is read.
 pub(super) fn placeholder(name: &str) -> Result<Workflow, ApiError> {
-    let required = [json!({}), json!({ "backup": "" }), json!({ "sku": "" }), json!({ "nic": "" })];
+    let required = [
+        json!({}),
+        json!({ "backup": "" }),
+        json!({ "sku": "" }),
+        json!({ "nic": "" }),
+        json!({ "name": "" }),
+        json!({ "name": "", "sha256": "" }),
+    ];
     required.iter().find_map(|body| parse(name, body).ok()).ok_or_else(super::route::no_route)
 }
 

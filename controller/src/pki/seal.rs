@@ -187,6 +187,11 @@ impl Sealer {
     /// When one does not open.
     pub fn open<'a>(&self, object: &'a Object) -> Result<Cow<'a, Object>, UnsealError> {
         if !may_have_secrets(&object.spec) {
+            debug_assert!(
+                object.spec.clone().secrets_mut().is_empty(),
+                "may_have_secrets omits {}",
+                object.urn.kind()
+            );
             return Ok(Cow::Borrowed(object));
         }
         let mut clear = object.clone();
@@ -206,6 +211,7 @@ fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {
 /// Avoids a copy for the majority of objects, which have no secrets.
 fn may_have_secrets(spec: &Spec) -> bool {
     match spec {
+        Spec::ModelEndpoint(endpoint) => endpoint.private_key.is_some(),
         Spec::Instance(instance) => instance.user_data.is_some(),
         Spec::BackupBucket(_) => true,
         Spec::Host(host) => host.bmc_password.is_some(),

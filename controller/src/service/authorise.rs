@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Urn, Verbs};
 use rempart_model::{Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared};
 use serde::{Deserialize, Serialize};
@@ -64,8 +63,8 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         Kind::Workspace if matches!(call, Call::List { .. }) => {
             state.visible_workspaces(subject, urn.tenant()) != Visibility::Only(BTreeSet::new())
         }
-        // Its creator becomes the workspace's admin. The planner then checks the permission for the instance.
-        _ if matches!(call, Call::Workflow { workflow: Workflow::Launch(launch), .. } if launch.create_workspace) => {
+        // Its creator becomes the workspace's admin. The planner then checks the permission for the resource itself.
+        _ if matches!(call, Call::Workflow { workflow, .. } if workflow.creates_workspace()) => {
             may() || state.is_allowed(subject, &urn.sibling(Kind::Workspace, urn.workspace()), VerbSet::PUT)
         }
         _ => may(),

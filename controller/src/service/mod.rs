@@ -9,6 +9,7 @@
 mod accounts;
 mod authorise;
 mod call;
+mod certificate;
 mod cluster;
 mod command;
 mod dry_run;

@@ -1,7 +1,7 @@
 //! Workflows and batches: plan on the current state, propose one log entry, and plan again if the state changed in between.
 
 use rempart_api::Urn;
-use rempart_api::workflow::{Mode, Plan};
+use rempart_api::workflow::{Mode, Plan, Workflow};
 use rempart_model::workflow::{PlanContext, Planned, Planner, Secrets};
 use rempart_model::{BatchOrigin, BatchStep, Command, Object, Refusal, Spec, State};
 use xxhash_rust::xxh3::Xxh3;
@@ -73,6 +73,15 @@ impl Service {
         let context = PlanContext { actor: &request.caller.subject, now: now(), mint: &mint, secrets };
         let (planned, mode) = match &request.call {
             Call::Workflow { urn, workflow, mode } => {
+                if let Workflow::Serve(serve) = workflow {
+                    let stored = state.get(urn).map(|endpoint| &**endpoint);
+                    self.check_certificate(
+                        stored,
+                        "",
+                        serve.certificate.as_deref(),
+                        serve.private_key.as_ref(),
+                    )?;
+                }
                 (rempart_model::workflow::plan(state, urn, workflow, context)?, mode)
             }
             Call::Batch { writes, mode, .. } => (self.plan_writes(state, request, writes, context)?, mode),

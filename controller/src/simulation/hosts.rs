@@ -379,6 +379,7 @@ impl Host {
             off_cause: guest.and_then(|guest| guest.off_cause).filter(|_| settled && !running),
             awaits_restart: None,
             silent: None,
+            service: None,
         }
     }
 }
@@ -432,6 +433,7 @@ fn removal_report(uid: Uuid, epoch: u64) -> ObjectReport {
         off_cause: None,
         awaits_restart: None,
         silent: None,
+        service: None,
     })
 }
 

@@ -1,4 +1,4 @@
-//! Builds the guest image `tiny` and publishes it to tenants by upload.
+//! Builds the guest images, and publishes `tiny` to tenants by upload.
 
 use std::fs;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use rempart_api::{Kind, Urn};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
+use crate::binary;
 use crate::files::repository;
 use crate::shared_fixture::shared_fixture;
 
@@ -34,8 +35,26 @@ pub fn sha256_of(bytes: &[u8]) -> String {
 /// # Errors
 /// If the build fails; the error includes the output of `images/build`.
 pub fn built_image(name: &str) -> anyhow::Result<PathBuf> {
-    let output =
-        Command::new(repository().join("images/build")).arg(name).output().context("running images/build")?;
+    build(name, &mut Command::new(repository().join("images/build")))
+}
+
+/// Builds the image `model-endpoint` from this build's gateway and the `llama-server` in `PATH`, unless it is cached.
+///
+/// # Errors
+/// If a program is missing, or the build fails.
+pub fn endpoint_image() -> anyhow::Result<PathBuf> {
+    let mut command = Command::new(repository().join("images/build"));
+    build("model-endpoint", command.env("REMPART_GATEWAY", binary("rempart-model-gateway")?))
+}
+
+/// Returns a model that `scripts/test-tools` writes: `smol`, or `toy`, which answers nonsense but is fast enough for an emulated guest.
+pub fn test_model(name: &str) -> PathBuf {
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    repository().join(target).join(format!("test-tools/openai/{name}.gguf"))
+}
+
+fn build(name: &str, command: &mut Command) -> anyhow::Result<PathBuf> {
+    let output = command.arg(name).output().context("running images/build")?;
     if !output.status.success() {
         bail!("images/build {name} failed:\n{}", String::from_utf8_lossy(&output.stderr));
     }

@@ -17,7 +17,8 @@ pub(crate) const DELETE_WITH_PARTS: &str = "delete-with-parts";
 /// An action's name, its purpose and the schema of its options.
 type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
-const ACTIONS: [WorkflowAction; Workflow::ROUTES.len()] = [
+/// The workflows of model endpoints are left out: their keys must not pass through an assistant.
+const ACTIONS: [WorkflowAction; 9] = [
     (
         "launch",
         "Create and start an instance with its volumes and NIC, from one of image, bootVolume, snapshot and backup",
@@ -75,6 +76,7 @@ fn shorten(schema: &mut Value) {
 
 /// Parses the options of `action` for a resource of `kind`. Returns `None` if no workflow has that action name.
 pub(crate) fn parse(action: &str, kind: Kind, options: Option<&Value>) -> Option<Result<Workflow, String>> {
+    actions().find(|offered| *offered == action)?;
     let (name, kinds) = Workflow::ROUTES.into_iter().find(|(name, _)| action_name(name) == action)?;
     if !kinds.contains(&kind) {
         let words: Vec<&str> = kinds.iter().map(|kind| kind.words().0).collect();

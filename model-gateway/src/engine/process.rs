@@ -1,4 +1,4 @@
-//! Runs the engine, and restarts it when it ends.
+//! Runs the engine, and restarts it when it ends or hangs.
 //!
 //! ```text
 //!   loading ── the probe is answered ──> ready ── the engine ends ──> loading
@@ -14,12 +14,14 @@ use std::time::Duration;
 
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{Engine, llama_cpp};
 use crate::error::ApiError;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const SLOWEST_RETRY: Duration = Duration::from_secs(60);
 /// The first errors name the cause; later ones only repeat that loading failed.
@@ -75,8 +77,21 @@ impl Engine {
         }
         self.readiness.send_modify(|readiness| *readiness = Ok(()));
         tracing::info!(pid = child.id(), "the model is ready");
-        tokio::io::copy(&mut errors, &mut discarded).await?;
+        tokio::select! {
+            copied = tokio::io::copy(&mut errors, &mut discarded) => drop(copied?),
+            () = self.wait_for_hang() => {
+                tracing::warn!("the engine has stopped responding; killing it");
+                child.start_kill()?;
+            }
+        }
         Ok(child.wait().await?)
+    }
+
+    /// Returns once the engine has not answered a health check in time. It answers those even while all of its slots are busy.
+    async fn wait_for_hang(&self) {
+        while timeout(HEALTH_TIMEOUT, self.client.get("http://localhost/health").send()).await.is_ok() {
+            sleep(HEALTH_INTERVAL).await;
+        }
     }
 
     async fn wait_for_answer(&self) -> Result<(), StartError> {

@@ -82,7 +82,8 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 30] = [
+    const ORDER: [Kind; 31] = [
+        Kind::ModelEndpoint,
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -168,7 +169,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 23] = [
+    const TENANT_KINDS: [(usize, Kind); 24] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
@@ -181,6 +182,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::Backup),
         (2, Kind::BackupSchedule),
         (2, Kind::BackupBucket),
+        (2, Kind::ModelEndpoint),
         (2, Kind::Image),
         (2, Kind::Network),
         (4, Kind::Subnet),
@@ -230,6 +232,8 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],
         Kind::BackupTarget | Kind::Model => &["b0"],
+        // No model gets its file.
+        Kind::ModelEndpoint => &["e0"],
         Kind::Migration => &["g0"],
     }
 }

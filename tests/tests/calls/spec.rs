@@ -66,6 +66,10 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
         Kind::Model => {
             json!({ "sha256": "a".repeat(64), "license": rng.pick(&["mit", "mit", "apache-2.0", ""]) })
         }
+        Kind::ModelEndpoint => json!({
+            "modelRef": "b0", "skuRef": "DS", "imageRef": "m0", "storageSkuRef": "LE5K", "zone": "a",
+            "subnetRef": rng.pick(&["networks/n/subnets/s", "s"]), "publicIp": rng.one_in(3),
+        }),
         Kind::Instance => instance(rng),
         _ => network(rng, urn.kind()),
     }

@@ -1,5 +1,6 @@
 //! Fills the model catalogue of real controllers with the CLI.
 
+pub(crate) mod endpoint;
 mod hub;
 
 use std::process::Command;

@@ -122,8 +122,10 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic",
         )
         | ("rempart.workflow", true, "networks", "/create-network")
+        | ("rempart.workflow", true, "model-endpoints", "/serve" | "/add-key" | "/revoke-key")
         | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
         ("rempart.workflow", true, "instances" | "networks", "/delete") => AccessClass::WorkspaceResource,
+        ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         (
             "rempart.fleet",

@@ -5,6 +5,7 @@
 
 mod ceph;
 pub(crate) mod emulator;
+mod endpoint;
 mod guest;
 mod migration;
 mod nfs;
@@ -52,6 +53,15 @@ async fn guest_fails_over_on_ceph() {
 async fn guest_uses_the_only_nic_of_its_server() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     uplink::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-endpoint"]
+async fn endpoint_answers_under_kvm_and_apparmor() {
+    rempart_tests::endpoint_image().expect("the image");
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    endpoint::check(&servers).await;
     assert_no_denials(&servers);
 }
 

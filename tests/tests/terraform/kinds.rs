@@ -256,6 +256,8 @@ async fn every_kind_is_imported_and_its_drift_detected() {
     omitted_defaults_cause_no_difference(&fixture).await;
     let mut missing: BTreeSet<Kind> =
         RESOURCES.iter().filter(|one| one.is_managed()).map(|one| one.kind).collect();
+    // An endpoint needs a real guest; see `models::endpoint`.
+    missing.remove(&Kind::ModelEndpoint);
     // The specs of snapshots and backups are entirely immutable.
     missing.remove(&Kind::Snapshot);
     missing.remove(&Kind::Backup);
@@ -276,7 +278,7 @@ async fn every_kind_is_imported_and_its_drift_detected() {
     }
     assert_eq!(missing, BTreeSet::new(), "each kind has a sample");
     // Every attribute that can be updated in place must be changed by some sample.
-    for resource in RESOURCES.iter().filter(|one| one.is_managed()) {
+    for resource in RESOURCES.iter().filter(|one| one.is_managed() && one.kind != Kind::ModelEndpoint) {
         let changed = |member: &str| {
             let mut own = samples.iter().filter(|one| one.urn.kind() == resource.kind);
             own.any(|one| one.after.get(member) != one.before.get(member))

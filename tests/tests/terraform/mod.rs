@@ -3,7 +3,7 @@
 mod attachments;
 pub(crate) mod client;
 mod crashes;
-mod driver;
+pub(crate) mod driver;
 mod figures;
 mod installed;
 mod instances;

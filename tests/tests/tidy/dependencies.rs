@@ -63,7 +63,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "rempart-vault",
         ],
     ),
-    ("rempart-model-gateway", &["rempart-daemon"]),
+    ("rempart-model-gateway", &["rempart-api", "rempart-daemon"]),
     ("rempart-dependence", &[]),
     ("rempart-mcp", &["rempart-api"]),
     ("rempart-cli", &["rempart-api", "rempart-dependence", "rempart-mcp"]),

@@ -213,7 +213,8 @@ impl Fixture {
         }
     }
 
-    fn domain(&self, name: &str) -> Option<(String, usize)> {
+    /// Returns the uid of an instance, and the index of the host that has its domain.
+    pub(crate) fn domain(&self, name: &str) -> Option<(String, usize)> {
         self.hosts.iter().enumerate().find_map(|(position, host)| {
             let domains = host.hypervisor.domains().expect("virsh answers");
             let of_name = |uid: &String| {

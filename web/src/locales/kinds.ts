@@ -43,6 +43,7 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
   region: { en: ["region", "Region"], fr: ["région", "Région"] },
   "address-pool": { en: ["address pool", "Address pools"], fr: ["pool d’adresses", "Pools d’adresses"] },
   model: { en: ["model", "Models"], fr: ["modèle", "Modèles"] },
+  "model-endpoint": { en: ["model endpoint", "Model endpoints"], fr: ["endpoint d’inférence", "Endpoints d’inférence"] },
   "backup-target": { en: ["backup target", "Backup targets"], fr: ["cible de sauvegarde", "Cibles de sauvegarde"] },
   "token-revocation": { en: ["token revocation", "Token revocations"], fr: ["révocation de jeton", "Révocations de jetons"] },
   "instance-sku": { en: ["instance size", "Instance sizes"], fr: ["taille d’instance", "Tailles d’instance"] },

@@ -66,6 +66,7 @@ fn valid_message() -> wire::Desired {
             origin: None,
             keep_seed: false,
             fails_over: false,
+            service: None,
             uefi_variables: String::new(),
         }],
     }

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 18] = [
+pub(super) const NOUNS: [&str; 19] = [
     "instance",
     "volume",
     "snapshot",
@@ -20,6 +20,7 @@ pub(super) const NOUNS: [&str; 18] = [
     "security-group",
     "ssh-key",
     "model",
+    "endpoint",
     "workspace",
     "tenant",
     "host",

@@ -16,7 +16,7 @@ use crate::plumbing::kinds::plural;
 use crate::plumbing::output::yaml_text;
 use crate::plumbing::session::{Session, full_name};
 
-/// Returns all resources of a workspace, in creation order.
+/// Returns the resources of a workspace in creation order, except for the parts of managed services.
 pub(super) async fn of_workspace(
     session: &Session<'_>,
     workspace: &Urn,
@@ -33,10 +33,17 @@ pub(super) async fn of_workspace(
         }
         for collection in collections {
             let Some(views) = readable(session, &collection, manifest).await? else { break };
-            found.extend(views.into_iter().map(|view| (collection.with_name(&view.metadata.name), view)));
+            let own = views
+                .into_iter()
+                .filter(|view| owner(view).is_none_or(|owner| owner.kind() != Kind::ModelEndpoint));
+            found.extend(own.map(|view| (collection.with_name(&view.metadata.name), view)));
         }
     }
     Ok(found)
+}
+
+fn owner(view: &ResourceView) -> Option<Urn> {
+    view.status.as_ref()?["owner"].as_str()?.parse().ok()
 }
 
 /// Returns a tenant's resources outside its workspaces.
@@ -131,8 +138,7 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
         }
     }
     // The other owners are in an annotation already.
-    let owner = view.status.as_ref().and_then(|status| status["owner"].as_str()?.parse::<Urn>().ok());
-    match owner {
+    match owner(view) {
         Some(network) if network.kind() == Kind::Network => {
             document["annotations"][OWNER_ANNOTATION] = json!(network.resource())
         }
@@ -183,7 +189,7 @@ fn reference(resource: &str, fields: &Map<String, Value>, from: &Urn) -> Value {
     Value::Object(fields.clone())
 }
 
-/// Lists snapshots and backups in the manifest as not exported.
+/// Lists snapshots, backups and model endpoints in the manifest as not exported.
 pub(super) async fn record_unexported(
     session: &Session<'_>,
     workspace: &Urn,
@@ -198,6 +204,7 @@ pub(super) async fn record_unexported(
             Kind::Backup,
             "it remains on its backup target, where rempart-restore can read it without a cluster (docs/using/backups.md)",
         ),
+        (Kind::ModelEndpoint, "it stores none of your data; create it again with rempart model serve"),
     ] {
         let collection = Urn::in_workspace(kind, workspace.tenant(), workspace.name(), "");
         for view in readable(session, &collection, manifest).await?.unwrap_or_default() {

@@ -36,7 +36,7 @@ pub(super) async fn explain(
             Failure { text: with_full_names(&failure.text), ..failure }
                 .next(format!("To list its subnets: rempart list subnets --network {}", subnet.network()))
         }
-        (Some(ErrorCode::NotFound | ErrorCode::ParentNotFound), Some(missing)) => {
+        (Some(ErrorCode::NotFound | ErrorCode::ParentNotFound), Some(missing)) if missing.kind() != Kind::Model => {
             explain_missing(session, workflow, &urn.sibling(missing.kind(), missing.name()), failure).await
         }
         (Some(ErrorCode::AlreadyExists), Some(existing)) if existing == urn && !is_creation => {
@@ -64,6 +64,9 @@ fn verb(workflow: &Workflow) -> &'static str {
         Workflow::Launch(_) | Workflow::CreateNetwork(_) => "create",
         Workflow::AttachNic(_) => "attach a NIC to",
         Workflow::DetachNic(_) => "detach a NIC from",
+        Workflow::Serve(_) => "set up",
+        Workflow::AddKey(_) => "add a key to",
+        Workflow::RevokeKey(_) => "revoke a key of",
         other => other.name(),
     }
 }
@@ -76,7 +79,7 @@ async fn explain_missing(
 ) -> Failure {
     let explained = match (missing.kind(), workflow) {
         (Kind::SshKey, _) => return missing_ssh_key(missing.name()),
-        (Kind::Workspace, Workflow::Launch(_)) => missing_workspace(missing),
+        (Kind::Workspace, Workflow::Launch(_) | Workflow::Serve(_)) => missing_workspace(missing),
         (Kind::Image | Kind::InstanceSku | Kind::StorageSku | Kind::NetworkSku, _) => {
             not_in_catalogue(session, missing).await
         }

@@ -229,7 +229,7 @@ impl Tx {
                 }
             };
             let shared = target.tenant() == SHARED_TENANT;
-            let reachable = target.tenant() == put.urn.tenant() || shared;
+            let reachable = target.tenant() == put.urn.tenant() || shared || target.kind() == Kind::Model;
             let found = self.state.get(&target).filter(|_| reachable);
             match link.strength {
                 LinkStrength::Weak => {}

@@ -3,11 +3,12 @@
 //! Only requests pass these guards. The deletion of a whole tenant does not, so no tenant can prevent it.
 
 use rempart_api::protection::{self, DELETION_PROTECTION, ON};
-use rempart_api::{ErrorCode, Kind, Urn};
+use rempart_api::{Kind, Urn};
 
 use crate::core::answer::Outcome;
 use crate::core::command::{Command, DeleteCommand, PutCommand};
 use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::references::ResolvedReference;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -43,12 +44,24 @@ impl Tx {
     }
 
     pub(super) fn check_not_managed(&self, urn: &Urn) -> Result<(), Refusal> {
-        match self.state.get(urn).and_then(|object| object.manager()) {
-            Some(manager) if self.manager.as_ref() != Some(manager) => {
-                let why = format!("{urn} is managed by {manager}; change or delete that resource instead");
-                Err(Refusal::conflict(why).with_code(ErrorCode::Managed, [manager.clone()]))
-            }
-            _ => Ok(()),
-        }
+        let foreign = self.state.get(urn).filter(|object| object.manager() != self.manager.as_ref());
+        foreign.map_or(Ok(()), |object| object.check_unmanaged())
+    }
+
+    /// Refuses a tenant's resource that would attach, copy or back up a part of a managed service. It would keep that part from being
+    /// replaced or deleted.
+    pub(super) fn check_links_not_managed(
+        &self,
+        put: &PutCommand,
+        references: &[ResolvedReference<'_>],
+    ) -> Result<(), Refusal> {
+        // A rule may name the service's instance or security group as a peer, and an operator may migrate the instance.
+        let is_rule = |resolved: &&ResolvedReference<'_>| resolved.link.pointer.contains("/sourceRef/");
+        let uses = references.iter().filter(|resolved| !resolved.unchanged && !is_rule(resolved));
+        let mut targets = uses.filter_map(|resolved| resolved.target.as_ref().ok());
+        targets.try_for_each(|target| match target.tenant() == put.urn.tenant() {
+            true => self.check_not_managed(target),
+            false => Ok(()),
+        })
     }
 }

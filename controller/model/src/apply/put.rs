@@ -62,6 +62,7 @@ impl Tx {
         }
         let references = self.resolve_references(put, old.as_deref());
         self.check_permissions(put, old.as_deref(), &references)?;
+        self.check_links_not_managed(put, &references)?;
         self.check_body(put, old.as_deref(), references)?;
         let created = old.is_none();
         let mut object = match old {
@@ -151,6 +152,7 @@ impl Tx {
                 self.start_grace_period(&mut object.detail, new, old);
             }
             (Spec::Model(_), _) => return Ok(self.admit_model(object)),
+            (Spec::ModelEndpoint(_), old) => return self.admit_endpoint(object, old),
             (Spec::RouteTable(_), _) => self.check_routes(&object)?,
             (Spec::Nic(new), _) => {
                 let new = new.clone();
@@ -198,6 +200,7 @@ impl Tx {
                     self.state.admit_pool(&mut object);
                     self.admit_clone(&mut object, &new)?;
                     self.admit_restored_volume(&mut object, &new)?;
+                    self.state.fill_model_volume(&mut object);
                 }
                 self.admit_volume(&mut object, &new, old)?;
                 if matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some()) {

@@ -10,7 +10,7 @@ pub(crate) fn parts(owner: &Object) -> Option<Vec<Part>> {
     let label = |name: &str| owner.labels.get(name)?.parse::<u32>().ok();
     let (disks, size) =
         (label("disks").filter(|_| owner.urn.kind() == Kind::InternetGateway)?, label("size")?);
-    let part = |urn: Urn, spec| Part { spec: Spec::parse(urn.kind(), &spec).unwrap(), urn };
+    let part = |urn: Urn, spec| Part { spec: Spec::parse(urn.kind(), &spec).unwrap(), urn, revision: None };
     let volumes = (0..disks).map(|number| part(volume(&format!("disk-{number}")), volume_spec(size)));
     Some(volumes.chain([part(instance("engine"), instance_spec("disk-0"))]).collect())
 }

@@ -5,7 +5,7 @@ use rempart_api::compute::PowerState;
 
 use crate::core::command::InstanceReport;
 use crate::core::object::instance::{is_converged, is_settled};
-use crate::core::object::{Detail, InstanceDetail, Object, OffCause};
+use crate::core::object::{Detail, InstanceDetail, Object, OffCause, ServiceState};
 use crate::core::planted::planted;
 use crate::core::tx::{Tx, resume_phase};
 
@@ -34,6 +34,11 @@ impl Tx {
         instance.work.report(self.observed_state(&instance.work, generation, report.failure.as_ref()));
         self.observe_power(instance, report);
         instance.silent = report.running && report.silent.unwrap_or(instance.silent);
+        if let Some(observed) = report.service.as_ref().filter(|_| report.running) {
+            let service = instance.service.get_or_insert_default();
+            service.was_ready |= observed.state == ServiceState::Ready;
+            service.report = Some(observed.clone());
+        }
         if !deleting {
             observe_disks(instance, report);
         }
@@ -74,6 +79,7 @@ impl Tx {
         if newly_executed || actual != instance.power_state {
             instance.power_state_since = Some(self.now);
             instance.silent = false;
+            instance.service.iter_mut().for_each(|service| service.report = None);
         }
         if newly_executed || actual == PowerState::Off {
             // The domain definition matches the newest generation, or will at the next start.

@@ -99,6 +99,7 @@ impl SpecRules for InstanceSpec {
             reinitialized: None,
             seed_unread: false,
             silent: false,
+            service: None,
             imported: None,
             pending: None,
             replaced: ThinVec::new(),

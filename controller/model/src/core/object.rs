@@ -8,6 +8,7 @@ mod inference;
 pub(crate) mod instance;
 mod layout;
 mod migration;
+mod service;
 mod settings;
 mod snapshot;
 mod volume;
@@ -42,6 +43,7 @@ pub use migration::{
     AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
     MigrationMember, MigrationTraits, Preflight,
 };
+pub use service::{ServiceDetail, ServiceReport, ServiceState};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};

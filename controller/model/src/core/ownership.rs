@@ -65,13 +65,20 @@ impl Object {
     }
 
     /// Returns the composite resource that manages this one.
-    pub(crate) fn manager(&self) -> Option<&Urn> {
+    pub fn manager(&self) -> Option<&Urn> {
         self.owner.as_ref().filter(|owner| owner.manages).map(|owner| &owner.urn)
     }
 
     /// Returns whether deletion protection is on.
     pub(crate) fn is_protected(&self) -> bool {
         protection::KINDS.contains(&self.urn.kind()) && protection::is_protected(&self.extensions)
+    }
+
+    /// Refuses a request that would change or use this resource, if it is a part of a managed service.
+    pub(crate) fn check_unmanaged(&self) -> Result<(), Refusal> {
+        let Some(manager) = self.manager() else { return Ok(()) };
+        let why = format!("{} is managed by {manager}; change or delete that resource instead", self.urn);
+        Err(Refusal::conflict(why).with_code(ErrorCode::Managed, [manager.clone()]))
     }
 
     pub(crate) fn check_not_protected(&self) -> Result<(), Refusal> {
@@ -148,6 +155,9 @@ impl State {
 pub(crate) struct Part {
     pub(crate) urn: Urn,
     pub(crate) spec: Spec,
+    /// Set for the parts that hold nothing of value, and are replaced instead of updated. They are all replaced together, as soon as
+    /// one has another revision or has lost its data.
+    pub(crate) revision: Option<String>,
 }
 
 /// Returns the URN of the assignment that [`Tx::assign_creator`] creates. It is specific to the workspace's uid, not just its name.

@@ -127,7 +127,16 @@ impl Tx {
             self.state.count(old.as_deref(), Some(&object));
         }
         self.record_write(&object.urn, old, Some(object.clone()));
+        // The state of a composite resource follows from its parts, so its watchers must see a change.
+        object.manager().into_iter().for_each(|manager| self.touch(manager));
         object
+    }
+
+    /// Emits a change for an object although none of its fields differs, unless the command has written it anyway.
+    pub(crate) fn touch(&mut self, urn: &Urn) {
+        if let Some(object) = self.state.get(urn).filter(|_| !self.written.contains_key(urn)) {
+            self.write((**object).clone());
+        }
     }
 
     /// Records a write. `before` is kept only from the object's first write in this transaction.

@@ -172,6 +172,9 @@ impl ClusterVersion {
     /// The first version that refuses the overlaps in which an accepted request could be lost.
     pub const WITH_CORRECTED_CONFLICTS: ClusterVersion = ClusterVersion(5);
 
+    /// The first version with model endpoints, their provider in roles, and reports on managed services.
+    pub const WITH_MODEL_ENDPOINTS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -240,6 +243,9 @@ impl Command {
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
+            Self::Report(report) if report.objects.iter().any(ObjectReport::has_service) => {
+                ClusterVersion::WITH_MODEL_ENDPOINTS
+            }
             Self::Report(report) if report.objects.iter().any(ObjectReport::is_locked) => {
                 ClusterVersion::WITH_SAFE_DRAINS
             }

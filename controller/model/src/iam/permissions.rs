@@ -51,8 +51,7 @@ impl State {
         }
         let workspace = (!urn.workspace().is_empty()).then_some(urn.workspace());
         let holds = |provider| self.holds(subject, access_in(workspace), provider, &names, verbs);
-        // Storage permissions also apply to snapshots, because SECA's roles know no snapshot provider.
-        holds(provider) || provider == Provider::Snapshots && holds(Provider::Storage)
+        holds(provider) || provider.granted_with().is_some_and(holds)
     }
 
     /// Returns whether `subject` holds `verbs` in the scope `asked`. The lookups do not depend on whether the resource exists.

@@ -10,16 +10,17 @@ use crate::core::refusal::FieldError;
 use crate::core::spec::{Spec, SpecRules, check_count, check_text, max_subject_length};
 use crate::core::state::State;
 use crate::core::state::permissions::{Permissions, VerbSet, is_pattern, provider_of, tenant_providers};
+use crate::core::version::ClusterVersion;
 
 const MAX_PERMISSIONS: usize = 256;
 const MAX_RESOURCES: usize = 256;
 const MAX_VERBS: usize = 16;
 
 impl SpecRules for RoleSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/permissions", self.permissions.len(), 1, MAX_PERMISSIONS);
         for (position, permission) in self.permissions.iter().enumerate() {
-            check_permission(faults, &format!("/spec/permissions/{position}"), permission);
+            check_permission(state, faults, &format!("/spec/permissions/{position}"), permission);
         }
         let patterns = Permissions::compile(self).patterns();
         if patterns > MAX_PATTERNS {
@@ -30,11 +31,14 @@ impl SpecRules for RoleSpec {
     }
 }
 
-fn check_permission(faults: &mut Vec<FieldError>, pointer: &str, permission: &Permission) {
+fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, permission: &Permission) {
     let at = format!("{pointer}/provider");
     check_text(faults, &*at, &permission.provider, 64);
-    if provider_of(&permission.provider).is_none() {
-        let offered: Vec<_> = tenant_providers().map(Provider::name).collect();
+    let is_offered = |provider: &Provider| {
+        *provider != Provider::Inference || state.core.version >= ClusterVersion::WITH_MODEL_ENDPOINTS
+    };
+    if provider_of(&permission.provider).filter(is_offered).is_none() {
+        let offered: Vec<_> = tenant_providers().filter(is_offered).map(Provider::name).collect();
         let truncated: String = permission.provider.chars().take(64).collect();
         faults.push(FieldError::new(
             at,

@@ -115,6 +115,10 @@ fn populated() -> (World, Vec<Urn>) {
         .apply(crate::Command::Model(Box::new(crate::ModelCommand { urn: model.clone(), uid, detail })))
         .unwrap();
     urns.push(model);
+    let image = urns.iter().find(|urn| urn.kind() == Kind::Image).unwrap().name();
+    world.workflow(&endpoint(), "serve", json!({"model": "m", "image": image})).unwrap();
+    world.run_endpoint();
+    urns.push(endpoint());
     (world, urns)
 }
 
@@ -194,6 +198,7 @@ fn every_status_matches_its_api_type() {
             Kind::PublicIp => status_round_trip::<PublicIpStatus>(&view),
             Kind::SecurityGroup => status_round_trip::<EffectiveGroupStatus>(&view),
             Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
+            Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::BackupSchedule => status_round_trip::<ScheduleStatus>(&view),

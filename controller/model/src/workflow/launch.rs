@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::Planner;
-use super::lookup::{absolute, image_size_gb, invalid, named, relative, workspace_of};
+use super::lookup::{absolute, invalid, named, relative, workspace_of};
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
 use crate::core::refusal::Refusal;
@@ -216,7 +216,7 @@ impl Planner<'_> {
                     self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
                 let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
                 let source = Reference::new(image.urn.path());
-                let spec = json!({ "sizeGB": image_size_gb(&image), "skuRef": relative(&sku), "sourceImageRef": source });
+                let spec = json!({ "sizeGB": image.image_size_gb(), "skuRef": relative(&sku), "sourceImageRef": source });
                 (vec![self.put(&boot, &spec)?], Some(login_name_of(&image)))
             }
             (None, Some(name), None, None) => {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::Planner;
-use crate::core::object::{Detail, HardwareDisk, Object};
+use crate::core::object::{HardwareDisk, Object};
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
 use crate::core::spec::{Spec, zone_of};
 use crate::core::state::permissions::VerbSet;
@@ -42,13 +42,6 @@ pub(super) fn absolute(urn: &Urn) -> Value {
 
 pub(super) fn workspace_of(urn: &Urn) -> Urn {
     Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace())
-}
-
-/// Returns the size of an image's disk in whole GB (GiB).
-pub(super) fn image_size_gb(image: &Object) -> u32 {
-    let Detail::Image(detail) = &image.detail else { return 1 };
-    let of_content = detail.content.as_ref().map(|content| content.virtual_size_bytes.div_ceil(1 << 30));
-    of_content.map_or(detail.size_gb, |size_gb| u32::try_from(size_gb).unwrap_or(u32::MAX)).max(1)
 }
 
 /// Returns whether `volume` has the disk serial of the volume with the uid `original`, as a restored copy does.

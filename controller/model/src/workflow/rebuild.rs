@@ -10,7 +10,7 @@ use rempart_api::{Kind, Reference, Urn, login};
 
 use super::Planner;
 use super::launch::login_name_of;
-use super::lookup::{image_size_gb, invalid};
+use super::lookup::invalid;
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::{Activity, Decision, Operation};
@@ -173,7 +173,7 @@ impl Planner<'_> {
         put.annotations.remove(ORIGINAL_IMAGE_ANNOTATION);
         if let Spec::BlockStorage(spec) = &mut put.spec {
             let spec = Arc::make_mut(spec);
-            spec.size_gb = spec.size_gb.max(image_size_gb(image));
+            spec.size_gb = spec.size_gb.max(image.image_size_gb());
             spec.source_image_ref = Some(Box::new(Reference::new(image.urn.path())));
         }
         self.create(put, Some(&instance.urn))?;

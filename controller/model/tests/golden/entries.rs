@@ -107,6 +107,7 @@ labels!(spec_label, SPECS, Spec {
     SshKey => "ssh-key",
     Migration => "migration",
     Model => "model",
+    ModelEndpoint => "model-endpoint",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -393,6 +394,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::failover::commands())
         .chain(crate::migrations::commands_of_version_5())
         .chain(crate::inference::commands())
+        .chain([crate::inference::report()])
         .chain(crate::fleet_network::commands())
         .chain([crate::workflows::restore_in_place()])
         .map(envelope)
@@ -483,6 +485,7 @@ fn reports() -> Vec<ObjectReport> {
             off_cause,
             awaits_restart: None,
             silent: None,
+            service: None,
         })
     };
     let mut reports = vec![ObjectReport::Volume(VolumeReport {
@@ -898,6 +901,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         })),
         crate::migrations::spec(),
         crate::inference::spec(),
+        crate::inference::endpoint_spec(),
     ]
 }
 

@@ -225,6 +225,7 @@ impl Script {
                         off_cause: None,
                         awaits_restart: None,
                         silent: None,
+                        service: None,
                     };
                     change(&mut report);
                     ObjectReport::Instance(report)

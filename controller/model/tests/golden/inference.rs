@@ -1,4 +1,4 @@
-//! Samples of the model catalogue.
+//! Samples of the model catalogue and of endpoints.
 
 use rempart_api::{Kind, Urn};
 use rempart_model::{Command, Detail, ModelCommand, ModelDetail, Object, Spec};
@@ -44,4 +44,33 @@ pub(crate) fn commands() -> [Command; 4] {
 pub(crate) fn rows(objects: &[Object]) -> [Object; 4] {
     let model = objects.iter().find(|object| object.urn.kind() == Kind::Model).unwrap();
     details().map(|detail| Object { detail: Detail::Model(Box::new(detail)), ..model.clone() })
+}
+
+pub(crate) fn endpoint_spec() -> Spec {
+    let spec = json!({
+        "modelRef": "models/m", "skuRef": "skus/s", "imageRef": "tenants/public/images/i", "storageSkuRef": "skus/v",
+        "subnetRef": "networks/n/subnets/s", "zone": "a", "apiKeys": [{"name": "k", "sha256": "a".repeat(64)}], "publicIp": true,
+        "certificate": "c", "privateKey": "sealed:v1:AAAA", "contextTokens": 512, "parallelRequests": 1, "requestsPerMinute": 2,
+        "tokensPerMinute": 3,
+    });
+    Spec::parse(Kind::ModelEndpoint, &spec).unwrap()
+}
+
+pub(crate) fn report() -> Command {
+    let objects = ["starting", "ready", "failed", "unresponsive"].map(|state| {
+        json!({"instance": {
+            "uid": crate::uuid(2), "generation": 1, "epoch": 1, "present": true, "running": true, "powerGeneration": 1,
+            "service": {"revision": 2, "state": state, "message": "m"},
+        }})
+    });
+    Command::Report(serde_json::from_value(json!({"host": "h1", "objects": objects})).unwrap())
+}
+
+pub(crate) fn serving_instance(objects: &[Object]) -> Object {
+    let mut instance = objects.iter().find(|object| object.urn.kind() == Kind::Instance).unwrap().clone();
+    let service = json!({"report": {"revision": 2, "state": "ready"}, "wasReady": true});
+    if let Detail::Instance(detail) = &mut instance.detail {
+        detail.service = serde_json::from_value(service).unwrap();
+    }
+    instance
 }

@@ -427,6 +427,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::failover::rows(&objects));
     objects.extend(crate::migrations::rows_of_version_5(&objects));
     objects.extend(crate::inference::rows(&objects));
+    objects.push(crate::inference::serving_instance(&objects));
     objects.extend(crate::workflows::rows_with_uids(&objects));
     objects.extend(crate::workflows::rows_of_restores(&objects));
     objects.push(crate::fleet_network::host_row(&objects));
@@ -554,6 +555,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         reinitialized: None,
         seed_unread: false,
         silent: false,
+        service: None,
         imported: None,
         pending: None,
         replaced: Default::default(),

@@ -72,6 +72,7 @@ fn removal_report(uid: Uuid, epoch: u64) -> ObjectReport {
         off_cause: None,
         awaits_restart: None,
         silent: None,
+        service: None,
     })
 }
 
@@ -389,6 +390,7 @@ impl SimulatedHost {
             off_cause: guest.and_then(|guest| guest.ended).filter(|_| settled && !running),
             awaits_restart: None,
             silent: None,
+            service: None,
         }
     }
 

@@ -13,7 +13,7 @@ use crate::world::World;
 /// in the second, together with their parents.
 const ROUNDS: usize = 3;
 
-/// The maximum with snapshots, backups or pending changes. Each of their steps takes a round, and they hold other resources.
+/// The maximum with snapshots, backups, endpoints or pending changes. Each of their steps takes a round, and they hold other resources.
 const ROUNDS_WITH_COPIES: usize = 12;
 
 /// The maximum with migrations, which take about six rounds each and may be queued.
@@ -44,7 +44,8 @@ pub(crate) fn recover(world: &mut World) {
         world.announce_host(host, &zone, 1 << 10, true, None);
     }
     let takes_steps = |object: &Arc<Object>| {
-        matches!(object.urn.kind(), Kind::Snapshot | Kind::Backup) || pending(object).is_some()
+        matches!(object.urn.kind(), Kind::Snapshot | Kind::Backup | Kind::ModelEndpoint)
+            || pending(object).is_some()
     };
     let rounds = if world.log.state.objects().any(takes_steps) { ROUNDS_WITH_COPIES } else { ROUNDS };
     let rounds = if world.has_migrations { ROUNDS_WITH_MIGRATIONS } else { rounds };
@@ -53,6 +54,7 @@ pub(crate) fn recover(world: &mut World) {
         world.lead_failovers();
         world.lead_migrations();
         while world.wind_down() {}
+        (0..2).for_each(|pick| _ = world.reconcile_parts(pick));
         for _ in 0..world.log.state.waiting().count() {
             world.place_waiting();
         }

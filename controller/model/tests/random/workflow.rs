@@ -5,20 +5,21 @@ mod request;
 
 use std::cell::Cell;
 
+use rempart_api::inference::ModelFile;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::workflow::ChangeAction;
 use rempart_api::{ErrorCode, Kind, Urn};
 use rempart_model::workflow::{PlanContext, Planned, Secrets, plan};
 use rempart_model::{
-    BatchCommand, BatchOrigin, BatchStep, ClusterVersion, Command, DeleteCommand, Envelope, Object,
-    PutCommand, Refusal, Spec, State, UpgradeCommand,
+    BatchCommand, BatchOrigin, BatchStep, ClusterVersion, Command, DeleteCommand, Envelope, ModelCommand,
+    ModelDetail, Object, PutCommand, Refusal, Spec, State, UpgradeCommand,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 pub(crate) use operation::{WorkflowOperation, workflow_operation};
 pub(crate) use request::existing;
-use request::{IMAGE, WorkflowRequest, request};
+use request::{IMAGE, MODELS, WorkflowRequest, request};
 
 use crate::changes::{is_meant_to_run, pending};
 use crate::operation::ResourceId;
@@ -26,7 +27,10 @@ use crate::spec::{name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 25] = [
+pub(crate) const EXERCISED: [&str; 28] = [
+    "serve",
+    "add-key",
+    "parts reconciled",
     "launch from an image",
     "launch from a volume",
     "launch from a snapshot",
@@ -103,6 +107,18 @@ impl World {
         world.put(Urn::global(Kind::BackupTarget, "main"), json!({"place": "/backups"}));
         let image = json!({"blockStorageRef": "workspaces/w1/block-storages/v3", "cpuArchitecture": "amd64"});
         world.put(Urn::in_tenant(Kind::Image, "t1", IMAGE), image);
+        for name in MODELS {
+            let (urn, sha256) = (Urn::global(Kind::Model, name), name.repeat(64));
+            world.put(urn.clone(), json!({"sha256": sha256, "license": "mit"}));
+            let content =
+                json!({"sha256": sha256, "format": "raw", "sizeBytes": 512, "virtualSizeBytes": 512});
+            let stored = json!({"content": content, "file": ModelFile::default(), "license": "mit"});
+            let (uid, detail) = (
+                world.log.state.get(&urn).unwrap().uid,
+                ModelDetail::Stored(serde_json::from_value(stored).unwrap()),
+            );
+            world.propose(Command::Model(Box::new(ModelCommand { urn, uid, detail }))).unwrap();
+        }
         for host in ["h0", "h1"] {
             world.announce_host(host, "a", 20, true, None);
         }
@@ -129,6 +145,7 @@ impl World {
                     None => {}
                 }
             }
+            W::ReconcileParts { pick } => _ = self.reconcile_parts(pick),
             W::ProposeDeferred { .. } if self.deferred.is_empty() => {}
             W::ProposeDeferred { pick } => {
                 let planned = self.deferred.remove(usize::from(pick) % self.deferred.len());
@@ -189,6 +206,23 @@ impl World {
             extensions: (*old.extensions).clone(),
             ..self.put_command(urn.clone(), spec)
         })
+    }
+
+    /// Proposes the next batch for one of the endpoints, and returns whether there was one.
+    pub(crate) fn reconcile_parts(&mut self, pick: u8) -> bool {
+        let state = self.log.state.clone();
+        let Some(owner) = existing(&state, Kind::ModelEndpoint, pick).and_then(|urn| state.get(&urn)) else {
+            return false;
+        };
+        let counter = Cell::new(self.id_counter);
+        let mint = || Uuid::from_u128(counter.replace(counter.get() + 1) + 1);
+        let context = PlanContext { actor: "system", now: self.log.now(), mint: &mint, secrets: &Unsealed };
+        let Ok(Some(batch)) = rempart_model::reconcile(&state, owner, context) else { return false };
+        self.id_counter = counter.get();
+        self.propose(Command::Batch(Box::new(batch)))
+            .expect("the leader would propose a refused batch for ever");
+        self.log.note("parts reconciled");
+        true
     }
 
     fn plan(&mut self, request: WorkflowRequest) -> Result<PlannedWorkflow, Refusal> {
@@ -306,6 +340,8 @@ impl PlannedWorkflow {
                                 .any(|data| data.delete_old && data.replaces == Some(volume.uid))
                     }) || target.is_some_and(|target| crate::changes::has_replaced(target, volume))
                 }),
+                // The leader replaces the instance of an endpoint later.
+                ChangeAction::Restart if self.request.urn.kind() == Kind::ModelEndpoint => true,
                 ChangeAction::Start | ChangeAction::Restart => {
                     live.is_some_and(|object| is_meant_to_run(object))
                 }

@@ -627,6 +627,7 @@ impl World {
                 off_cause: off_cause[usize::from(bits >> 9 & 3)],
                 awaits_restart: None,
                 silent: None,
+                service: None,
             })
         };
         self.send_report(ReportCommand { host: name_of_host(host), objects: vec![report] });

@@ -1,9 +1,10 @@
 //! OpenAPI paths of workflows and batches.
 
 use rempart_api::Scope;
+use rempart_api::inference::ApiKey;
 use rempart_api::workflow::{
     AttachNic, BATCHES, Batch, CreateNetwork, Delete, DetachNic, Launch, MoveAddress, PROVIDER, Plan,
-    Rebuild, Resize, Restore, Workflow,
+    Rebuild, Resize, Restore, RevokeKey, Serve, Workflow,
 };
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
@@ -55,6 +56,11 @@ fn describe(name: &str, schemas: &mut SchemaGenerator) -> (&'static str, Schema)
         "attach-nic" => ("Attach a new or existing NIC to an instance", schemas.subschema_for::<AttachNic>()),
         "detach-nic" => ("Detach a NIC from a stopped instance", schemas.subschema_for::<DetachNic>()),
         "move" => ("Move a public IP to another NIC, or detach it", schemas.subschema_for::<MoveAddress>()),
+        "serve" => {
+            ("Create a model endpoint, or change some of its settings", schemas.subschema_for::<Serve>())
+        }
+        "add-key" => ("Add an API key to a model endpoint", schemas.subschema_for::<ApiKey>()),
+        "revoke-key" => ("Revoke an API key of a model endpoint", schemas.subschema_for::<RevokeKey>()),
         other => unreachable!("the workflow {other} has no description"),
     }
 }

@@ -130,6 +130,7 @@ impl Fixture {
             off_cause: None,
             awaits_restart: None,
             silent: None,
+            service: None,
         });
         self.apply(Command::Report(ReportCommand { host: "h".into(), objects: vec![gone] }));
     }

@@ -120,6 +120,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::Backup
         | Kind::BackupSchedule
         | Kind::BackupBucket
+        | Kind::ModelEndpoint
         | Kind::Network
         | Kind::Subnet
         | Kind::RouteTable

@@ -145,6 +145,7 @@ fn report(state: &State, number: usize, host: usize) -> Command {
             off_cause: None,
             awaits_restart: None,
             silent: None,
+            service: None,
         }),
     ];
     Command::Report(ReportCommand { host: format!("h{host}"), objects })

@@ -146,6 +146,7 @@ impl Cloud {
                 off_cause: None,
                 awaits_restart: None,
                 silent: None,
+                service: None,
             };
             let objects = vec![ObjectReport::Instance(report)];
             self.apply(Command::Report(ReportCommand { host: format!("h{host}"), objects })).unwrap();

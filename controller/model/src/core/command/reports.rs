@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::backups::{FoundBackup, ProbedTarget, StoredGeneration};
-use crate::core::object::{Failure, OffCause};
+use crate::core::object::{Failure, OffCause, ServiceReport};
 
 /// See [`super::Command::Report`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +47,11 @@ impl ObjectReport {
     /// Returns whether this reports a locked volume.
     pub(crate) fn is_locked(&self) -> bool {
         matches!(self, Self::Volume(report) if report.locked)
+    }
+
+    /// Returns whether this reports on a managed service.
+    pub(crate) fn has_service(&self) -> bool {
+        matches!(self, Self::Instance(report) if report.service.is_some())
     }
 
     /// Clears the disk fields, for a cluster version that does not support them.
@@ -138,6 +143,9 @@ pub struct InstanceReport {
     /// Whether the guest has had time to boot but has not requested an address on its first NIC. `None` if unknown.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub silent: Option<bool>,
+    /// The managed service in the guest. `None` if there is none, or its state is unknown.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub service: Option<ServiceReport>,
 }
 
 /// See [`super::Command::Backup`].

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::{
     AwaitedChanges, Detail, Hardware, HardwareDisk, HostAssignment, IncomingPlacement, Object, ObservedState,
-    Placement, SnapshotGuest,
+    Placement, ServiceDetail, SnapshotGuest,
 };
 
 /// Internal state of an instance.
@@ -53,6 +53,8 @@ pub struct InstanceDetail {
     pub replaced: ThinVec<Uuid>,
     /// Changes that wait for a migration; never empty.
     pub awaited: Option<Box<AwaitedChanges>>,
+    /// The managed service that the guest runs, once its host has reported on it.
+    pub service: Option<Box<ServiceDetail>>,
 }
 
 impl InstanceDetail {
@@ -276,6 +278,8 @@ struct StoredInstance {
     incoming: Option<Box<IncomingPlacement>>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     awaited: Option<Box<AwaitedChanges>>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    service: Option<Box<ServiceDetail>>,
 }
 
 impl From<StoredInstance> for InstanceDetail {
@@ -301,6 +305,7 @@ impl From<StoredInstance> for InstanceDetail {
             pending: stored.pending,
             replaced: stored.replaced,
             awaited: stored.awaited,
+            service: stored.service,
         }
     }
 }
@@ -331,6 +336,7 @@ impl From<InstanceDetail> for StoredInstance {
             replaced: detail.replaced,
             incoming,
             awaited: detail.awaited,
+            service: detail.service,
         }
     }
 }

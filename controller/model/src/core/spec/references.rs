@@ -13,7 +13,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::{SHARED_TENANT, State, canonical_tenant, is_shared, resolve_in_any_network};
 
 /// Refuses references that exceed SECA's bounds, contradict themselves, or name an impossible target: another region, another tenant
-/// (except the shared tenant's SKUs and images), or an invalid name.
+/// (except shared SKUs, images and models), or an invalid name.
 ///
 /// # Errors
 /// Names every field at fault.
@@ -78,7 +78,7 @@ fn check_link(link: &Link<'_>, from: &Urn, region: &str) -> Result<(), String> {
         ));
     }
     let tenant = canonical_tenant(target.tenant());
-    let shared = tenant == SHARED_TENANT && is_shared(link.kind);
+    let shared = tenant == SHARED_TENANT && is_shared(link.kind) || link.kind == Kind::Model;
     if tenant != from.tenant() && !shared {
         return Err(format!(
             "refers to a resource of tenant {:?}; references to other tenants are not allowed",

@@ -17,7 +17,7 @@ impl State {
         let workspace_scope = Some(workspace).filter(|name| !name.is_empty());
         let access = AccessScope { tenant, workspace: workspace_scope, global: is_global(collection.kind()) };
         let own = collection.kind().info().provider;
-        let providers = [Some(own), (own == Provider::Snapshots).then_some(Provider::Storage)];
+        let providers = [Some(own), own.granted_with()];
         let prefixes = names_of(&any);
         self.assignments_of(tenant, subject, Some(workspace))
             .filter(|assignment| {

@@ -13,6 +13,8 @@ use crate::operation::{Operation, ResourceId, ResourceKind, id_of, put, resource
 pub(crate) enum WorkflowOperation {
     /// The leader plans the workflow `name`, and proposes it unless `is_deferred`. `choice` selects the request.
     Request { name: &'static str, pick: u8, choice: u16, is_deferred: bool },
+    /// The leader brings the parts of an endpoint closer to the desired ones.
+    ReconcileParts { pick: u8 },
     /// A deferred plan reaches the log, after other entries.
     ProposeDeferred { pick: u8 },
     /// A client's batch: a PUT with the choice of a spec, or else a DELETE, for each resource.
@@ -45,6 +47,8 @@ fn request() -> impl Strategy<Value = WorkflowOperation> {
         2 => Just("attach-nic"),
         2 => Just("detach-nic"),
         2 => Just("move"),
+        4 => Just("serve"),
+        1 => Just("add-key"),
     ];
     (name, any::<u8>(), any::<u16>(), prop::bool::weighted(0.3)).prop_map(
         |(name, pick, choice, is_deferred)| WorkflowOperation::Request { name, pick, choice, is_deferred },
@@ -65,6 +69,8 @@ fn workflow_event() -> impl Strategy<Value = WorkflowOperation> {
         110 => request(),
         35 => pick().prop_map(|pick| W::ProposeDeferred { pick }),
         16 => batch(),
+        20 => pick().prop_map(|pick| W::ReconcileParts { pick }),
+        2 => pick().prop_map(|pick| W::DeleteExisting { kind: Kind::ModelEndpoint, pick }),
         14 => (select(vec![Instance, BlockStorage, BlockStorage, PublicIp]), pick(), any::<bool>())
             .prop_map(|(kind, pick, on)| W::Protect { kind, pick, on }),
         6 => pick().prop_map(|pick| W::Grow { pick }),

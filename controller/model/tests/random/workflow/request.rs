@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 /// The image that every scenario with workflows starts with.
 pub(super) const IMAGE: &str = "base";
 
+/// The models in the catalogue.
+pub(super) const MODELS: [&str; 2] = ["a", "b"];
+
 /// Instance SKUs. No host has the memory for `s2` until the faults end.
 const SKUS: [&str; 4] = ["s0", "s1", "s0", "s2"];
 
@@ -102,6 +105,20 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
                 _ => json!({"instance": other(Kind::Instance)?.name()}),
             };
             (existing(state, Kind::PublicIp, pick)?, to)
+        }
+        "serve" => {
+            let urn = Urn::in_workspace(Kind::ModelEndpoint, "t1", choice.workspace(), "e");
+            let (model, sku, is_public) =
+                (MODELS[choice.bits(3, 1)], SKUS[choice.bits(4, 2)], choice.bits(6, 2) == 3);
+            let tls = is_public.then_some("pem");
+            (
+                urn,
+                json!({"model": model, "image": IMAGE, "sku": sku, "publicIp": is_public, "certificate": tls, "privateKey": tls}),
+            )
+        }
+        "add-key" => {
+            let key = json!({"name": pick.to_string(), "sha256": format!("{pick:064x}")});
+            (existing(state, Kind::ModelEndpoint, pick)?, key)
         }
         unknown => panic!("no requests are generated for the workflow {unknown}"),
     };

@@ -35,7 +35,8 @@ pub(super) fn instances<'a>(
     )
 }
 
-/// Returns all resources of a kind in the schedule's workspace, or those that it refers to. Omits those that are being deleted.
+/// Returns all resources of a kind in the schedule's workspace, or those that it refers to. Omits those that are being deleted,
+/// and the parts of managed services.
 fn selected<'a>(state: &'a State, schedule: &Object, kind: Kind, all: bool) -> Vec<&'a Object> {
     let mut objects: Vec<&Object> = if all {
         state.collection(&schedule.urn.sibling(kind, "")).map(|object| &**object).collect()
@@ -43,7 +44,7 @@ fn selected<'a>(state: &'a State, schedule: &Object, kind: Kind, all: bool) -> V
         let listed: BTreeSet<Urn> = state.targets(schedule, kind).collect();
         listed.iter().filter_map(|urn| state.get(urn)).map(|object| &**object).collect()
     };
-    objects.retain(|object| !object.is_deleting());
+    objects.retain(|object| !object.is_deleting() && object.manager().is_none());
     objects
 }
 

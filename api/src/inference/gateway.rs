@@ -1,0 +1,46 @@
+//! The configuration that the control plane sends to the gateway in an endpoint's guest.
+//!
+//! Images outlive releases, so fields may only be added, and must be optional.
+
+use std::num::{NonZeroU16, NonZeroU32};
+
+use serde::{Deserialize, Serialize};
+
+use super::{ApiKey, ModelTask, PrivateKey};
+
+/// The port on which the gateway serves plain HTTP.
+pub const HTTP_PORT: u16 = 80;
+
+/// The port on which the gateway serves HTTPS.
+pub const HTTPS_PORT: u16 = 443;
+
+/// The complete configuration of a gateway.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewayConfiguration {
+    /// The settings whose change reloads the model.
+    pub serving: ServingSettings,
+    /// The keys that it accepts.
+    pub api_keys: Vec<ApiKey>,
+    /// The certificate chain in PEM format, and its key.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub tls: Option<(String, PrivateKey)>,
+}
+
+/// The settings of a gateway's engine and limits. An absent one has the gateway's default.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServingSettings {
+    /// The name that clients give as `model`.
+    pub name: String,
+    /// The purpose of the model.
+    pub task: ModelTask,
+    /// The context length of each request.
+    pub context_tokens: Option<NonZeroU32>,
+    /// The number of requests that the engine works on at once.
+    pub parallel_requests: Option<NonZeroU16>,
+    /// Requests a minute, for each key.
+    pub requests_per_minute: Option<NonZeroU32>,
+    /// Tokens a minute, for each key.
+    pub tokens_per_minute: Option<NonZeroU32>,
+}

@@ -1,0 +1,68 @@
+//! Request bodies of the workflows of model endpoints. Resources are given by name.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::inference::{ApiKey, PrivateKey};
+
+/// Request body of `serve`. An omitted field has its default in a new endpoint, and keeps its value in an existing one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct Serve {
+    /// Name of the model in the catalogue; required for a new endpoint.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub model: Option<String>,
+    /// Name of the instance SKU; defaults to the smallest one that has memory for the model and its context.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sku: Option<String>,
+    /// Name of the image; defaults to the newest shared image whose name begins with `model-endpoint`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// Name of the storage SKU; defaults to the default one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_sku: Option<String>,
+    /// Zone; defaults to the region's first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Name of the network; defaults to `default`, which is created if necessary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
+    /// The first API key of a new endpoint. The request is refused if the endpoint exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_key: Option<ApiKey>,
+    /// Whether the endpoint has a public address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_ip: Option<bool>,
+    /// TLS certificate chain in PEM format. An empty text removes the certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
+    /// The certificate's private key in PEM format.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub private_key: Option<PrivateKey>,
+    /// Context length of a request, in tokens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub context_tokens: Option<u32>,
+    /// Number of requests that the model works on at once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parallel_requests: Option<u32>,
+    /// Requests a minute for each key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests_per_minute: Option<u32>,
+    /// Tokens a minute for each key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tokens_per_minute: Option<u32>,
+    /// Creates the workspace if it does not exist.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub create_workspace: bool,
+}
+
+/// Request body of `revoke-key`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RevokeKey {
+    /// Name of the API key.
+    pub name: String,
+}

@@ -1,0 +1,252 @@
+//! `rempart model serve` and `rempart endpoint`: model endpoints and their API keys.
+//!
+//! A key is generated here, and only its SHA-256 is sent. It is printed before any wait, so an interruption cannot lose it.
+
+mod connect;
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use rempart_api::inference::{ApiKey, ModelEndpointSpec, ModelEndpointStatus, PrivateKey};
+use rempart_api::workflow::{self as api, Workflow};
+use rempart_api::{Kind, ResourceView, Urn};
+use serde_json::json;
+
+use crate::args::{Consent, WaitOptions};
+use crate::commands::resize::restarts;
+use crate::plumbing::failure::Result;
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::screen::sanitise;
+use crate::plumbing::session::{Session, full_name};
+use crate::plumbing::terminal::confirm;
+use crate::plumbing::wait::{self, Goal};
+use crate::plumbing::workflow::{self, DryRunOption, PendingWorkflow, name_beside};
+use crate::plumbing::{argument, input};
+
+/// The name of an endpoint's first key.
+const FIRST_KEY: &str = "default";
+const MAX_PEM_BYTES: u64 = 32 << 10;
+
+/// Subcommands of `endpoint`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Create an API key, and print it once
+    #[command(after_help = "Example: rempart endpoint add-key chat my-app")]
+    AddKey(KeyArgs),
+    /// Revoke an API key, and end its running requests
+    #[command(after_help = "Example: rempart endpoint revoke-key chat my-app")]
+    RevokeKey(KeyArgs),
+    /// Reach an endpoint from this computer, without a public address
+    Connect(connect::Connect),
+}
+
+/// Arguments of `endpoint add-key` and `revoke-key`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct KeyArgs {
+    /// Name of the endpoint
+    #[arg(value_parser = argument::target)]
+    name: String,
+    /// Name of the key
+    key: String,
+    #[command(flatten)]
+    wait: WaitOptions,
+}
+
+/// Arguments of `model serve`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples: rempart model serve chat --model ministral-3b
+          rempart model serve chat --public --certificate fullchain.pem --private-key privkey.pem
+
+A new endpoint gets an API key, which is printed once on standard output. For an existing endpoint, only the given
+settings change. Another model, SKU or image replaces its instance; the URL and the keys stay.")]
+pub(crate) struct Serve {
+    /// Name of the endpoint, which clients also give as the model's name
+    #[arg(value_parser = argument::target)]
+    name: String,
+    /// Model to serve; see rempart model list
+    #[arg(long)]
+    model: Option<String>,
+    /// Instance SKU (default: the smallest one that holds the model)
+    #[arg(long, value_parser = argument::target)]
+    sku: Option<String>,
+    /// Image with the engine (default: the newest shared model-endpoint image)
+    #[arg(long)]
+    image: Option<String>,
+    /// Storage SKU for the image and the model
+    #[arg(long, value_name = "SKU")]
+    volume_sku: Option<String>,
+    /// Zone (default: the region's first)
+    #[arg(long)]
+    zone: Option<String>,
+    /// Network whose instances can reach the endpoint (default: the network named default)
+    #[arg(long)]
+    network: Option<String>,
+    #[command(flatten, next_help_heading = "Public access")]
+    access: Access,
+    #[command(flatten, next_help_heading = "Limits")]
+    limits: Limits,
+    /// Create the workspace if it does not exist
+    #[arg(long, help_heading = None)]
+    create_workspace: bool,
+    #[command(flatten, next_help_heading = None)]
+    consent: Consent,
+    #[command(flatten)]
+    dry_run: DryRunOption,
+    #[command(flatten)]
+    wait: WaitOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct Access {
+    /// Give the endpoint a public address; needs a certificate
+    #[arg(long, alias = "public-ip")]
+    public: bool,
+    /// Release the public address
+    #[arg(long, conflicts_with = "public")]
+    internal: bool,
+    /// TLS certificate chain in PEM format; the endpoint then serves only HTTPS
+    #[arg(long, value_name = "FILE")]
+    certificate: Option<PathBuf>,
+    /// The certificate's private key in PEM format
+    #[arg(long, value_name = "FILE")]
+    private_key: Option<PathBuf>,
+    /// Remove the certificate, and serve plain HTTP in the network
+    #[arg(long, conflicts_with_all = ["certificate", "private_key", "public"])]
+    no_certificate: bool,
+}
+
+#[derive(Debug, clap::Args)]
+struct Limits {
+    /// Context length of a request (default: 4096)
+    #[arg(long, value_name = "N")]
+    context_tokens: Option<u32>,
+    /// Requests that the model works on at once (default: 2)
+    #[arg(long, value_name = "N")]
+    parallel_requests: Option<u32>,
+    /// Requests a minute for each key (default: 600)
+    #[arg(long, value_name = "N")]
+    requests_per_minute: Option<u32>,
+    /// Tokens a minute for each key (default: 200000)
+    #[arg(long, value_name = "N")]
+    tokens_per_minute: Option<u32>,
+}
+
+impl Serve {
+    async fn request(&self, session: &Session<'_>, urn: &Urn) -> Result<api::Serve> {
+        let (mut request, access, limits) = (api::Serve::default(), &self.access, &self.limits);
+        request.sku =
+            self.sku.as_ref().map(|sku| name_beside(session, urn, Kind::InstanceSku, sku)).transpose()?;
+        (request.model, request.image) = (self.model.clone(), self.image.clone());
+        (request.volume_sku, request.zone) = (self.volume_sku.clone(), self.zone.clone());
+        (request.network, request.create_workspace) = (self.network.clone(), self.create_workspace);
+        (request.context_tokens, request.parallel_requests) =
+            (limits.context_tokens, limits.parallel_requests);
+        request.requests_per_minute = limits.requests_per_minute;
+        request.tokens_per_minute = limits.tokens_per_minute;
+        request.public_ip = (access.public || access.internal).then_some(access.public);
+        request.certificate = match &access.certificate {
+            Some(file) => Some(input::text(file, MAX_PEM_BYTES).await?),
+            None => access.no_certificate.then(String::new),
+        };
+        if let Some(file) = &access.private_key {
+            request.private_key = Some(PrivateKey(input::text(file, MAX_PEM_BYTES).await?.into()));
+        }
+        Ok(request)
+    }
+}
+
+pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) -> Result<()> {
+    let urn = session.urn(Kind::ModelEndpoint, &serve.name)?;
+    let mut request = serve.request(session, &urn).await?;
+    let existing = session.find(&urn).await.ok().flatten();
+    let (key, secret) = existing.is_none().then(|| ApiKey::generate(FIRST_KEY)).unzip();
+    request.api_key = key;
+    let pending = PendingWorkflow::plan(session, &urn, Workflow::Serve(Box::new(request))).await?;
+    if serve.dry_run.dry_run {
+        return workflow::print_plan(session, format, &pending.plan);
+    }
+    pending.note_caveats(session);
+    if restarts(&pending.plan) {
+        confirm(session.screen, serve.consent.yes, &format!("Replace the instance of {}?", full_name(&urn)))
+            .await?;
+    }
+    pending.execute(session, serve.consent, None).await?;
+    if let Some(secret) = secret.as_ref().filter(|_| format == Format::Table) {
+        session.screen.print(&format!("API key, shown only once: {secret}\n"))?;
+    }
+    let waited = wait_until_applied(session, &urn, serve.wait).await;
+    // Even after a failure, this is the only chance to learn the key.
+    let view = session.get(&urn).await;
+    match (format, secret) {
+        (Format::Table, _) => waited.and_then(|()| print_usage(session, &urn, &view?)),
+        (_, secret) => {
+            output::value(
+                session.screen,
+                format,
+                &json!({ "apiKey": secret, "endpoint": view.as_ref().ok() }),
+            )?;
+            waited.and(view.map(drop))
+        }
+    }
+}
+
+/// Prints the endpoint, and the settings for a client.
+fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<()> {
+    output::one(session.screen, Format::Table, Kind::ModelEndpoint, view)?;
+    let status: ModelEndpointStatus =
+        view.status_as().map_err(|error| wait::unreadable_status(view, &error))?;
+    let Some(url) = status.url.as_deref().map(sanitise) else { return Ok(()) };
+    session
+        .screen
+        .note(&format!("In an OpenAI client, set the base URL to {url} and the model to {}.", urn.name()));
+    if let Some(address) = status.public_address.or(status.address).filter(|address| !url.contains(address)) {
+        session.screen.note(&format!("Point the host name of that URL to {} in DNS.", sanitise(&address)));
+    }
+    if serde_json::from_value(view.spec.clone())
+        .is_ok_and(|spec: ModelEndpointSpec| spec.public_ip != Some(true))
+    {
+        session.screen.note(&format!(
+            "Only instances in its network can reach it. To try it from here: rempart endpoint connect {}",
+            urn.name()
+        ));
+    }
+    Ok(())
+}
+
+pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+    match command {
+        Command::Connect(arguments) => connect::run(session, arguments).await,
+        Command::AddKey(KeyArgs { name, key, wait }) => {
+            let (urn, (record, secret)) = (session.urn(Kind::ModelEndpoint, name)?, ApiKey::generate(key));
+            workflow::execute(session, &urn, &Workflow::AddKey(record)).await?;
+            match format {
+                Format::Table => session.screen.print(&format!("{secret}\n"))?,
+                _ => output::value(session.screen, format, &json!({ "name": key, "apiKey": secret }))?,
+            }
+            session.screen.note("Store this key now: it cannot be shown again.");
+            wait_until_applied(session, &urn, *wait).await
+        }
+        Command::RevokeKey(KeyArgs { name, key, wait }) => {
+            let (urn, mut request) = (session.urn(Kind::ModelEndpoint, name)?, api::RevokeKey::default());
+            request.name.clone_from(key);
+            workflow::execute(session, &urn, &Workflow::RevokeKey(request)).await?;
+            wait_until_applied(session, &urn, *wait).await?;
+            let outcome = if wait.no_wait { "is being revoked" } else { "is revoked" };
+            session.screen.note(&format!("The key {} {outcome}.", sanitise(key)));
+            Ok(())
+        }
+    }
+}
+
+/// Waits until the model answers with the current settings and keys.
+async fn wait_until_applied(session: &Session<'_>, urn: &Urn, options: WaitOptions) -> Result<()> {
+    if options.no_wait {
+        return Ok(());
+    }
+    workflow::note_if_interrupted(session, "change", urn);
+    let waited = wait::until(session, urn, Goal::Active, options).await;
+    waited
+        .map(drop)
+        .map_err(|failure| failure.next("Your change is stored, and takes effect once the endpoint runs"))
+}

@@ -1,0 +1,125 @@
+//! Derives the state of a composite resource from its parts, and from the service in its guest.
+//!
+//! Invariant: a resource with a service is active only if that service answers with the configuration of the current resource version.
+
+use rempart_api::compute::PowerState;
+use rempart_api::{Phase, Status};
+
+use super::{is_stopped_by_drain, rehearse};
+use crate::core::explanation::{Explanation, explain_host_problem};
+use crate::core::object::{Detail, InstanceDetail, Object, ServiceState};
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::explain::explain;
+use crate::fleet::placement::VerdictCache;
+use crate::inference::endpoint::status::explain_expiry;
+
+/// Returns the state that a composite resource shows, and the reason, unless it is active.
+pub(crate) fn progress(
+    state: &State,
+    owner: &Object,
+    verdicts: &VerdictCache,
+) -> Option<(Phase, Explanation)> {
+    if !state.composites.contains(&owner.urn) {
+        return None;
+    }
+    let parts = || state.managed_by(&owner.urn);
+    let explain_part = |part: &Object| explain(state, part, verdicts);
+    let guest = parts().find_map(|part| match &part.detail {
+        Detail::Instance(detail) => Some((&**part, &**detail)),
+        _ => None,
+    });
+    if owner.is_deleting() {
+        let why = guest.and_then(|(instance, _)| explain_part(instance));
+        return Some((
+            Phase::Deleting,
+            why.unwrap_or_else(|| said("Removing", "Its parts are being deleted.")),
+        ));
+    }
+    let was_ready =
+        guest.is_some_and(|(_, detail)| detail.service.as_ref().is_some_and(|service| service.was_ready));
+    let working = if owner.resource_version == 1 && !was_ready { Phase::Creating } else { Phase::Updating };
+    if state.is_suspended(owner.urn.tenant()) {
+        return Some((
+            Phase::Error,
+            said("Suspended", "The tenant is suspended, so the instance is stopped. Contact your operator."),
+        ));
+    }
+    // The last report of an unreachable host proves nothing, and it does not learn of revoked keys.
+    let host = guest.and_then(|(instance, _)| instance.placement());
+    if let Some(problem) = host.and_then(|placement| explain_host_problem(state, &placement.host)) {
+        return Some((Phase::Error, problem));
+    }
+    let is_behind = match rehearse(state, owner) {
+        Ok(is_behind) => is_behind,
+        Err(refusal) => return Some((Phase::Error, said("PartsRefused", &refusal.detail))),
+    };
+    if let Some(failed) = parts().find(|part| part.status.state == Phase::Error) {
+        let message = format!("Its {} {} has failed.", failed.urn.kind().noun(), failed.urn.name());
+        return Some((Phase::Error, explain_part(failed).unwrap_or_else(|| said("PartFailed", &message))));
+    }
+    // A live migration does not interrupt the service.
+    let is_unfinished = |part: &Object| {
+        let is_running = matches!(&part.detail, Detail::Instance(detail) if detail.power.on && detail.power_state == PowerState::On);
+        part.status.state != Phase::Active && !is_running
+    };
+    let unfinished = parts().find(|part| is_unfinished(part));
+    if is_behind || unfinished.is_some() {
+        let why = unfinished.and_then(|part| explain_part(part));
+        return Some((working, why.unwrap_or_else(|| said("Preparing", "Its parts are being provisioned."))));
+    }
+    let (instance, detail) = guest.filter(|_| matches!(owner.spec, Spec::ModelEndpoint(_)))?;
+    if is_stopped_by_drain(state, &instance.urn) {
+        let message = "The operator has shut the instance down for maintenance of its host. It will be started again afterwards.";
+        return Some((Phase::Updating, said("StoppedForMaintenance", message)));
+    }
+    let of_service = service_progress(owner, detail, working);
+    of_service.or_else(|| Some((Phase::Error, explain_expiry(state, owner)?)))
+}
+
+fn service_progress(
+    owner: &Object,
+    instance: &InstanceDetail,
+    working: Phase,
+) -> Option<(Phase, Explanation)> {
+    let Some(report) = instance.service.as_ref().and_then(|service| service.report.as_ref()) else {
+        let message = "The guest is booting.";
+        let for_operator =
+            format!("{message} If this lasts, check that its host runs an agent of release 0.4.0 or later.");
+        return Some((working, Explanation::new("Booting", message, for_operator)));
+    };
+    Some(match report.state {
+        ServiceState::Unresponsive => (
+            Phase::Error,
+            said(
+                "ServiceUnresponsive",
+                "The guest does not answer its host, so changes to settings and keys cannot reach it. Read the serial log of \
+                 the instance, and check that its image is meant for this service.",
+            ),
+        ),
+        _ if report.revision != owner.resource_version => {
+            (working, said("Configuring", "The settings and keys are being applied."))
+        }
+        ServiceState::Starting => (working, said("ServiceStarting", &report.message)),
+        ServiceState::Failed => (Phase::Error, said("ServiceFailed", &report.message)),
+        ServiceState::Ready => return None,
+    })
+}
+
+/// Returns an explanation that is the same for tenants and operators.
+fn said(reason: &str, message: &str) -> Explanation {
+    Explanation::new(reason, message, message)
+}
+
+/// Returns the status of `owner` while it shows `phase`. The stored history ends in `active`, which it has not reached then.
+pub(crate) fn shown_status(owner: &Object, phase: Option<Phase>) -> Status {
+    let mut status = owner.status.clone();
+    if let Some(phase) = phase.filter(|phase| *phase != status.state) {
+        status.conditions.remove(0);
+        status.state = phase;
+        if status.conditions.first().is_none_or(|newest| newest.state != phase) {
+            status.enter(phase, owner.modified_at);
+        }
+    }
+    status
+}

@@ -1,0 +1,175 @@
+//! Model endpoints, a composite kind: an instance with the engine and the gateway, and a volume with the model.
+//!
+//! ```text
+//!   spec ── parts.rs ──────────> security group, public IP, NIC, two volumes, instance
+//!     └──── gateway_configuration ──> the instance's host ──> the gateway in the guest ──> a report, which makes it active
+//! ```
+//!
+//! Invariants: an endpoint with a public address has a certificate; a certificate has its key; the key is never shown.
+
+mod certificate;
+mod parts;
+mod rules;
+pub(crate) mod status;
+
+use std::num::{NonZeroU16, NonZeroU32};
+use std::sync::Arc;
+
+use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings};
+use rempart_api::inference::{ModelEndpointSpec, PrivateKey};
+use rempart_api::{Kind, Phase};
+
+use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::Spec;
+use crate::core::state::{SHARED_TENANT, State};
+use crate::core::tx::Tx;
+pub use certificate::{check_certificate, without_byte_order_mark};
+pub(crate) use parts::{PartNames, revision};
+
+/// The context length of an endpoint that sets none, unless its model has a shorter one.
+const DEFAULT_CONTEXT_TOKENS: u32 = 4096;
+
+/// The memory that the guest's kernel, the gateway and the engine need besides the model and its context.
+const SYSTEM_BYTES: u64 = 512 << 20;
+
+impl StoredModel {
+    /// Returns the memory in GB (GiB) below which the model cannot be served.
+    fn minimum_memory_gb(&self) -> u64 {
+        (self.file.size_bytes + SYSTEM_BYTES).div_ceil(1 << 30)
+    }
+
+    /// Returns the memory in GB (GiB) that also holds the default context. A third of the model's size covers common architectures.
+    pub(crate) fn recommended_memory_gb(&self) -> u64 {
+        (self.file.size_bytes + self.file.size_bytes / 3 + SYSTEM_BYTES).div_ceil(1 << 30)
+    }
+}
+
+impl Object {
+    /// Returns the file of a model, once it is stored.
+    pub(crate) fn stored_model(&self) -> Option<&StoredModel> {
+        let Detail::Model(detail) = &self.detail else { return None };
+        if let ModelDetail::Stored(stored) = &**detail { Some(stored) } else { None }
+    }
+}
+
+impl State {
+    /// Returns the file that an endpoint serves.
+    fn model_of<'a>(&'a self, endpoint: &'a Object) -> Option<&'a StoredModel> {
+        self.linked(endpoint, Kind::Model).next()?.stored_model()
+    }
+
+    /// Returns the configuration for the gateway of an endpoint, whose private key must be unsealed.
+    pub fn gateway_configuration(&self, endpoint: &Object) -> Option<GatewayConfiguration> {
+        let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
+        let file = &self.model_of(endpoint)?.file;
+        let default_context = file.context_tokens.filter(|tokens| *tokens < DEFAULT_CONTEXT_TOKENS);
+        let serving = ServingSettings {
+            name: endpoint.urn.name().to_owned(),
+            task: file.task,
+            context_tokens: spec.context_tokens.or(default_context).and_then(NonZeroU32::new),
+            parallel_requests: spec
+                .parallel_requests
+                .and_then(|count| NonZeroU16::new(count.try_into().ok()?)),
+            requests_per_minute: spec.requests_per_minute.and_then(NonZeroU32::new),
+            tokens_per_minute: spec.tokens_per_minute.and_then(NonZeroU32::new),
+        };
+        let tls = spec.certificate.as_deref().zip(spec.private_key.as_ref()).map(|(chain, key)| {
+            (without_byte_order_mark(chain).to_owned(), PrivateKey(without_byte_order_mark(&key.0).into()))
+        });
+        Some(GatewayConfiguration { serving, api_keys: spec.api_keys.clone().unwrap_or_default(), tls })
+    }
+
+    /// Gives a new volume its content, if it is the model volume of an endpoint.
+    pub(crate) fn fill_model_volume(&self, volume: &mut Object) {
+        let endpoint = volume.manager().and_then(|manager| self.get(manager));
+        let endpoint = endpoint.filter(|endpoint| PartNames::of(&endpoint.urn).model_volume == volume.urn);
+        if let (Some(model), Detail::Volume(detail)) =
+            (endpoint.and_then(|endpoint| self.model_of(endpoint)), &mut volume.detail)
+        {
+            detail.content = Some(Arc::new(model.content.clone()));
+        }
+    }
+
+    /// Checks that the instance of an endpoint can be created. An update that fails this would delete a working instance for nothing.
+    fn check_servable(&self, endpoint: &Object) -> Result<(), Refusal> {
+        let sources = [
+            ("/spec/modelRef", Kind::Model),
+            ("/spec/imageRef", Kind::Image),
+            ("/spec/skuRef", Kind::InstanceSku),
+            ("/spec/storageSkuRef", Kind::StorageSku),
+        ];
+        for (pointer, kind) in sources {
+            let is_ready = |source: &Object| source.status.state == Phase::Active || !kind.info().has_status;
+            if !self.linked(endpoint, kind).any(is_ready) {
+                let why =
+                    format!("this {} is not ready or no longer exists; choose an available one", kind.noun());
+                return Err(Refusal::conflict_at(pointer, why));
+            }
+        }
+        let sku = self.linked(endpoint, Kind::InstanceSku).next();
+        if let (Some(model), Some(Spec::InstanceSku(sku))) =
+            (self.model_of(endpoint), sku.map(|sku| &sku.spec))
+            && u64::from(sku.ram) < model.minimum_memory_gb()
+        {
+            let why = format!(
+                "the SKU has {} GB of memory, which cannot hold the model; choose one with {} GB or more",
+                sku.ram,
+                model.recommended_memory_gb()
+            );
+            return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
+        }
+        Ok(())
+    }
+
+    /// Completes the private key of an update that omits it. Views never show the key, so clients cannot send it back.
+    fn keep_private_key(
+        &self,
+        endpoint: &mut Object,
+        old: Option<&ModelEndpointSpec>,
+    ) -> Result<(), Refusal> {
+        let is_shared_image =
+            self.targets(endpoint, Kind::Image).all(|image| image.tenant() == SHARED_TENANT);
+        let Spec::ModelEndpoint(new) = &mut endpoint.spec else { return Ok(()) };
+        if new.certificate.is_none() || new.private_key.is_some() {
+            return Ok(());
+        }
+        // The guest receives the key, so anyone who could switch to an image of their own could read it.
+        let kept = old.filter(|old| is_shared_image || old.image_ref == new.image_ref);
+        let why = "is required with the first certificate, and with a new image of your own";
+        let key = kept.and_then(|old| old.private_key.clone());
+        Arc::make_mut(new).private_key =
+            Some(key.ok_or_else(|| Refusal::invalid(vec![FieldError::new("/spec/privateKey", why)]))?);
+        Ok(())
+    }
+}
+
+impl Tx {
+    /// Completes the PUT of an endpoint. It is stored as active; views derive its state from its parts.
+    pub(crate) fn admit_endpoint(
+        &mut self,
+        mut object: Object,
+        old: Option<&Spec>,
+    ) -> Result<Arc<Object>, Refusal> {
+        let old_spec = if let Some(Spec::ModelEndpoint(old)) = old { Some(&**old) } else { None };
+        self.state.keep_private_key(&mut object, old_spec)?;
+        let old_revision = self.state.get(&object.urn).map(|old| revision(&self.state, old));
+        if old_revision != Some(revision(&self.state, &object)) {
+            self.state.check_servable(&object)?;
+        }
+        if old.is_none() {
+            object.status.enter(Phase::Creating, self.now);
+        }
+        object.status.enter(Phase::Active, self.now);
+        let endpoint = self.write(object);
+        // Desired state is sent only for changed objects, and the gateway's configuration is a part of the instance's.
+        let instance = PartNames::of(&endpoint.urn).instance;
+        if self.state.get(&instance).is_some_and(|instance| instance.manager() == Some(&endpoint.urn)) {
+            self.touch(&instance);
+        }
+        Ok(endpoint)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,101 @@
+//! Validates the spec of a model endpoint.
+
+use std::collections::BTreeSet;
+
+use rempart_api::Kind;
+use rempart_api::inference::{ApiKey, ModelEndpointSpec};
+
+use crate::core::object::{Detail, Object};
+use crate::core::ownership::Part;
+use crate::core::refusal::FieldError;
+use crate::core::spec::secret::check_stored;
+use crate::core::spec::{
+    Link, LinkStrength, SpecRules, check_count, check_digest, check_range, check_same, check_text, check_zone,
+};
+use crate::core::state::State;
+
+const MAX_KEYS: usize = 100;
+
+impl SpecRules for ModelEndpointSpec {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
+        check_zone(state, faults, "/spec/zone", &self.zone);
+        // A bare name would become ambiguous when another network gets a subnet of that name.
+        if !self.subnet_ref.resource.contains("networks/") {
+            faults
+                .push(FieldError::new("/spec/subnetRef", "must have the form networks/NETWORK/subnets/NAME"));
+        }
+        for (pointer, value, low, high) in [
+            ("/spec/contextTokens", self.context_tokens, 256, 1 << 20),
+            ("/spec/parallelRequests", self.parallel_requests, 1, 64),
+            ("/spec/requestsPerMinute", self.requests_per_minute, 1, 1_000_000),
+            ("/spec/tokensPerMinute", self.tokens_per_minute, 1, 1_000_000_000),
+        ] {
+            value.into_iter().for_each(|value| check_range(faults, pointer, value.into(), low, high));
+        }
+        check_keys(faults, self.api_keys.as_deref().unwrap_or_default());
+        check_tls(faults, self);
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        check_same(faults, "/spec/zone", &old.zone, &self.zone);
+    }
+
+    fn links(&self) -> Vec<Link<'_>> {
+        vec![
+            Link::new("/spec/modelRef", &self.model_ref, Kind::Model, LinkStrength::Strong),
+            Link::new("/spec/skuRef", &self.sku_ref, Kind::InstanceSku, LinkStrength::AtPut),
+            Link::new("/spec/imageRef", &self.image_ref, Kind::Image, LinkStrength::Copied),
+            Link::new("/spec/storageSkuRef", &self.storage_sku_ref, Kind::StorageSku, LinkStrength::AtPut),
+            Link::new("/spec/subnetRef", &self.subnet_ref, Kind::Subnet, LinkStrength::Strong).fixed(),
+        ]
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
+    }
+
+    fn parts(&self, state: &State, owner: &Object) -> Option<Vec<Part>> {
+        Some(super::parts::parts(state, owner, self))
+    }
+}
+
+fn check_keys(faults: &mut Vec<FieldError>, keys: &[ApiKey]) {
+    check_count(faults, "/spec/apiKeys", keys.len(), 0, MAX_KEYS);
+    let (mut names, mut digests) = (BTreeSet::new(), BTreeSet::new());
+    for (position, key) in keys.iter().take(MAX_KEYS).enumerate() {
+        let (name, digest) =
+            (format!("/spec/apiKeys/{position}/name"), format!("/spec/apiKeys/{position}/sha256"));
+        check_text(faults, &*name, &key.name, 64);
+        if key.name.chars().any(char::is_control) {
+            faults.push(FieldError::new(name, "must not contain control characters"));
+        } else if !names.insert(&key.name) {
+            faults.push(FieldError::new(
+                name,
+                "is the name of another key; choose a new name, or revoke that key",
+            ));
+        }
+        check_digest(faults, &digest, &key.sha256);
+        // Otherwise a key would still work after the revocation of one of its names.
+        if !digests.insert(&key.sha256) {
+            faults.push(FieldError::new(digest, "is listed under another name; generate a new key"));
+        }
+    }
+}
+
+fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
+    if let Some(key) = &spec.private_key {
+        check_stored(faults, "/spec/privateKey", &key.0);
+    }
+    let why = match &spec.certificate {
+        Some(chain) if chain.contains("PRIVATE KEY") => {
+            "must not contain the private key, because every reader of the workspace sees it; give the key separately"
+        }
+        Some(chain) => return check_text(faults, "/spec/certificate", chain, 32_768),
+        None if spec.public_ip == Some(true) => {
+            "is required with a public address, on which the endpoint serves only HTTPS"
+        }
+        None if spec.private_key.is_some() => "is required with a private key",
+        None => return,
+    };
+    faults.push(FieldError::new("/spec/certificate", why));
+}

@@ -1,0 +1,184 @@
+//! The workflows of model endpoints: `serve`, `add-key` and `revoke-key`.
+
+use std::sync::Arc;
+
+use rempart_api::inference::{ApiKey, DEFAULT_IMAGE, ModelEndpointSpec};
+use rempart_api::workflow::{ChangeAction, RevokeKey, Serve};
+use rempart_api::{ErrorCode, Kind, Phase, Reference, Urn};
+use serde_json::{Value, json};
+
+use super::Planner;
+use super::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::composite::check_feasible;
+use crate::core::object::Object;
+use crate::core::refusal::{Refusal, RefusalClass, list_names};
+use crate::core::spec::Spec;
+use crate::core::state::SHARED_TENANT;
+use crate::core::state::permissions::VerbSet;
+use crate::inference::endpoint::{PartNames, revision};
+
+impl Planner<'_> {
+    pub(super) fn serve(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
+        let workspace = workspace_of(urn);
+        if request.create_workspace && self.live(&workspace).is_none() {
+            self.create(self.put(&workspace, &json!({}))?, None)?;
+        }
+        self.authorise(urn, VerbSet::PUT, "create")?;
+        self.existing(&workspace)?;
+        match self.live(urn).filter(|_| request.api_key.is_none()) {
+            Some(old) => self.change_endpoint(&old, request)?,
+            None => self.create_endpoint(urn, request)?,
+        }
+        // The leader creates the parts later, so a quota or a name that is taken would otherwise show only in the status.
+        check_feasible(self.state(), &*self.existing(urn)?)
+    }
+
+    fn create_endpoint(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
+        self.check_free(urn)?;
+        let model =
+            request.model.as_deref().ok_or_else(|| invalid("/model", "is required for a new endpoint"))?;
+        let model = self.model(urn, model)?;
+        let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&[]));
+        let mut spec = self.stated_settings(urn, request, &zone)?;
+        if request.sku.is_none() {
+            spec["skuRef"] = relative(&self.smallest_sku_for(urn, &model)?);
+        }
+        if request.image.is_none() {
+            spec["imageRef"] = json!(Reference::new(self.default_endpoint_image()?.path()));
+        }
+        if request.volume_sku.is_none() {
+            spec["storageSkuRef"] = relative(&self.sku(urn, Kind::StorageSku, "/volumeSku", None)?);
+        }
+        spec["subnetRef"] = absolute(&self.subnet_for(urn, request.network.as_deref(), &zone)?);
+        (spec["zone"], spec["apiKeys"]) = (json!(zone), json!(request.api_key.as_ref().map(|key| [key])));
+        self.create(self.put(urn, &spec)?, None)
+    }
+
+    fn change_endpoint(&mut self, old: &Object, request: &Serve) -> Result<(), Refusal> {
+        let urn = &old.urn;
+        let mut merged = old.spec.to_json();
+        let zone = merged["zone"].as_str().unwrap_or_default().to_owned();
+        // `apply` keeps the stored key if that is allowed.
+        merged["privateKey"].take();
+        if let Value::Object(stated) = self.stated_settings(urn, request, &zone)? {
+            stated.into_iter().for_each(|(field, value)| merged[field] = value);
+        }
+        let mut spec = self.put(urn, &merged)?.spec;
+        self.seal(urn, &mut spec)?;
+        self.update(urn, |put| put.spec = spec)?;
+        if revision(self.state(), old) != revision(self.state(), &*self.existing(urn)?) {
+            self.note(ChangeAction::Restart, &PartNames::of(urn).instance);
+            self.warn(format!(
+                "endpoint {} gets a new instance: it does not answer until that has started, and its token counts start from zero",
+                urn.name()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the fields of the spec that the request gives a value.
+    fn stated_settings(&mut self, urn: &Urn, request: &Serve, zone: &str) -> Result<Value, Refusal> {
+        let mut spec = json!({
+            "zone": request.zone,
+            "publicIp": request.public_ip,
+            "privateKey": request.private_key,
+            "contextTokens": request.context_tokens,
+            "parallelRequests": request.parallel_requests,
+            "requestsPerMinute": request.requests_per_minute,
+            "tokensPerMinute": request.tokens_per_minute,
+        });
+        spec.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        if let Some(chain) = &request.certificate {
+            spec["certificate"] = json!(Some(chain).filter(|chain| !chain.is_empty()));
+        }
+        if let Some(name) = &request.model {
+            spec["modelRef"] = relative(&self.model(urn, name)?.urn);
+        }
+        if let Some(name) = &request.sku {
+            spec["skuRef"] = relative(&self.sku(urn, Kind::InstanceSku, "/sku", Some(name))?);
+        }
+        if let Some(name) = &request.image {
+            spec["imageRef"] = json!(Reference::new(self.image(urn, name)?.urn.path()));
+        }
+        if let Some(name) = &request.volume_sku {
+            spec["storageSkuRef"] = relative(&self.sku(urn, Kind::StorageSku, "/volumeSku", Some(name))?);
+        }
+        if let Some(name) = &request.network {
+            spec["subnetRef"] = absolute(&self.subnet_for(urn, Some(name), zone)?);
+        }
+        Ok(spec)
+    }
+
+    /// Finds a model in the catalogue, or names those that can be served.
+    fn model(&self, from: &Urn, name: &str) -> Result<Arc<Object>, Refusal> {
+        let urn = Urn::global(Kind::Model, named(from, Kind::Instance, "/model", name)?.name());
+        self.live(&urn).ok_or_else(|| {
+            let offered = self.state().of_kind(Kind::Model).filter(|model| model.stored_model().is_some());
+            let why = match list_names(offered.map(|model| model.urn.name().to_owned())) {
+                names if names.is_empty() => {
+                    "the catalogue has no models; ask the operator to add one".to_owned()
+                }
+                names => format!("model {name} is not in the catalogue; available: {names}"),
+            };
+            Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [urn.clone()])
+        })
+    }
+
+    fn smallest_sku_for(&self, endpoint: &Urn, model: &Object) -> Result<Urn, Refusal> {
+        let needed_gb = model.stored_model().map_or(1, |stored| stored.recommended_memory_gb());
+        let offered = [endpoint.tenant(), SHARED_TENANT].into_iter();
+        let offered = offered.flat_map(|tenant| self.state().of_tenant(Kind::InstanceSku, tenant));
+        let fitting = offered.filter_map(|sku| match &sku.spec {
+            Spec::InstanceSku(size) if u64::from(size.ram) >= needed_gb => {
+                Some((size.ram, size.vcpu, &sku.urn))
+            }
+            _ => None,
+        });
+        fitting.min().map(|(.., sku)| sku.clone()).ok_or_else(|| {
+            Refusal::conflict(format!(
+                "model {} needs about {needed_gb} GB of memory, which no SKU has; choose a smaller model, or ask the operator for a larger SKU",
+                model.urn.name()
+            ))
+        })
+    }
+
+    fn default_endpoint_image(&self) -> Result<Urn, Refusal> {
+        let shared = self.state().of_tenant(Kind::Image, SHARED_TENANT);
+        let usable = shared.filter(|image| {
+            image.urn.name().starts_with(DEFAULT_IMAGE) && image.status.state == Phase::Active
+        });
+        usable.max_by_key(|image| image.created_at).map(|image| image.urn.clone()).ok_or_else(|| {
+            Refusal::conflict(format!(
+                "this installation has no image for model endpoints; ask the operator to share one named {DEFAULT_IMAGE}"
+            ))
+        })
+    }
+
+    pub(super) fn add_key(&mut self, urn: &Urn, key: &ApiKey) -> Result<(), Refusal> {
+        self.update_keys(urn, |keys| keys.push(key.clone()))
+    }
+
+    pub(super) fn revoke_key(&mut self, urn: &Urn, request: &RevokeKey) -> Result<(), Refusal> {
+        let mut names = Vec::new();
+        self.update_keys(urn, |keys| {
+            names.extend(keys.iter().map(|key| key.name.clone()));
+            keys.retain(|key| key.name != request.name);
+        })?;
+        if names.contains(&request.name) {
+            return Ok(());
+        }
+        let names = if names.is_empty() { "none".to_owned() } else { list_names(names.into_iter()) };
+        let why = format!("endpoint {} has no key of that name; its keys: {names}", urn.name());
+        Err(Refusal::new(RefusalClass::NotFound, why))
+    }
+
+    fn update_keys(&mut self, urn: &Urn, edit: impl FnOnce(&mut Vec<ApiKey>)) -> Result<(), Refusal> {
+        self.update(urn, |put| {
+            let Spec::ModelEndpoint(spec) = &mut put.spec else { return };
+            let spec: &mut ModelEndpointSpec = Arc::make_mut(spec);
+            let mut keys = spec.api_keys.take().unwrap_or_default();
+            edit(&mut keys);
+            spec.api_keys = (!keys.is_empty()).then_some(keys);
+        })
+    }
+}

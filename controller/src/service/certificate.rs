@@ -1,0 +1,68 @@
+//! Checks the TLS certificate that a tenant uploads for a model endpoint. This needs its clear key and the clock, so `apply` cannot.
+
+use rempart_api::inference::PrivateKey;
+use rempart_model::{FieldError, Object, Refusal, Spec, check_certificate, without_byte_order_mark};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+
+use super::Service;
+use crate::replica::now;
+
+impl Service {
+    /// Refuses a request that would leave an endpoint with a certificate and key that its gateway could not serve.
+    ///
+    /// The request may give either of them alone. `prefix` is the JSON Pointer of the object that holds them.
+    pub(super) fn check_certificate(
+        &self,
+        endpoint: Option<&Object>,
+        prefix: &str,
+        chain: Option<&str>,
+        key: Option<&PrivateKey>,
+    ) -> Result<(), Refusal> {
+        let opened = endpoint.and_then(|endpoint| self.inner.sealer.open(endpoint).ok());
+        let stored = match opened.as_ref().map(|endpoint| &endpoint.spec) {
+            Some(Spec::ModelEndpoint(spec)) => (spec.certificate.as_deref(), spec.private_key.as_ref()),
+            _ => (None, None),
+        };
+        match (chain.or(stored.0), key.or(stored.1)) {
+            // An expired certificate must not prevent other changes, such as the revocation of an API key.
+            wanted if wanted == stored => Ok(()),
+            (Some(chain), Some(key)) if !chain.is_empty() => check_pair(prefix, chain, key),
+            // The model's rules decide whether the missing part is allowed.
+            _ => Ok(()),
+        }
+    }
+}
+
+fn check_pair(prefix: &str, chain: &str, key: &PrivateKey) -> Result<(), Refusal> {
+    let refuse =
+        |field: &str, why: &str| Refusal::invalid(vec![FieldError::new(format!("{prefix}/{field}"), why)]);
+    check_certificate(chain, now()).map_err(|why| refuse("certificate", &why))?;
+    let chain =
+        CertificateDer::pem_slice_iter(without_byte_order_mark(chain).as_bytes()).collect::<Result<_, _>>();
+    let chain =
+        chain.map_err(|_| refuse("certificate", "has a damaged certificate; export the chain again"))?;
+    if key.0.contains("ENCRYPTED") {
+        return Err(refuse(
+            "privateKey",
+            "is protected by a passphrase; remove that first: openssl pkey -in FILE",
+        ));
+    }
+    let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&key.0).as_bytes())
+        .map_err(|_| refuse("privateKey", "is not a private key in PEM format"))?;
+    match CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider()) {
+        Ok(_) => Ok(()),
+        Err(rustls::Error::InconsistentKeys(_)) => Err(refuse(
+            "privateKey",
+            "does not belong to the certificate; the endpoint's own certificate must come first in the chain",
+        )),
+        Err(rustls::Error::InvalidCertificate(_)) => Err(refuse(
+            "certificate",
+            "is not a valid X.509 version 3 certificate with a subject alternative name",
+        )),
+        Err(_) => {
+            Err(refuse("privateKey", "is not supported; use ECDSA, Ed25519, or RSA with 2048 bits or more"))
+        }
+    }
+}

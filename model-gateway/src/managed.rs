@@ -1,0 +1,144 @@
+//! The gateway of a model endpoint, which its host configures.
+//!
+//! Invariants: nothing is served before the first configuration, and neither keys nor the certificate are stored, so a reboot cannot
+//! bring a revoked key back; the host gets its answer only after the keys are in force; new keys or a renewed certificate interrupt nothing.
+
+mod channel;
+mod tls;
+
+use std::io;
+use std::net::TcpListener;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use rempart_api::inference::ModelTask;
+use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings};
+use rempart_daemon::http::{ListenerLimits, TowerToHyperService, serve_over};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::error::ApiError;
+use crate::gateway::Gateway;
+use crate::keys::Keys;
+use crate::settings::Settings;
+use channel::Status;
+use tls::Tls;
+
+/// A gateway that runs with one set of serving settings.
+struct Running {
+    /// The settings, and whether it has a certificate. The first certificate must end the connections without TLS.
+    started_with: (ServingSettings, bool),
+    gateway: Arc<Gateway>,
+    stop: watch::Sender<bool>,
+    task: JoinHandle<()>,
+}
+
+struct Managed<'a> {
+    settings: &'a Settings,
+    /// The sockets for HTTP and HTTPS. They outlast a reload, during which connections wait.
+    listeners: [TcpListener; 2],
+    keys: Keys,
+    tls: Tls,
+    running: Option<Running>,
+}
+
+/// Serves with the configurations that the host sends, until `stopped`.
+pub(crate) async fn run(settings: &Settings, mut stopped: watch::Receiver<bool>) -> anyhow::Result<()> {
+    let listeners = [crate::listen(settings.listen)?, crate::listen(settings.listen_tls)?];
+    let mut managed =
+        Managed { settings, listeners, keys: Keys::default(), tls: Tls::default(), running: None };
+    let mut requests = channel::open()?;
+    loop {
+        let (document, reply) = tokio::select! {
+            Some(request) = requests.recv() => request,
+            _ = stopped.changed() => break,
+        };
+        let status = match managed.configure(&document).await {
+            Ok(status) => status,
+            Err(error) => {
+                // Fail closed: the configuration that could not be applied may have revoked a key.
+                managed.stop().await;
+                Status::failed(format!("The gateway cannot start: {error:#}."))
+            }
+        };
+        // The channel's thread waits for this.
+        let _ = reply.send(status);
+    }
+    managed.stop().await;
+    Ok(())
+}
+
+impl Managed<'_> {
+    async fn configure(&mut self, document: &str) -> anyhow::Result<Status> {
+        // The parser's message is dropped, because it could quote the private key.
+        let configuration: GatewayConfiguration = serde_json::from_str(document)
+            .ok()
+            .context("it does not understand these settings; choose a newer image")?;
+        self.keys.replace(configuration.api_keys.into_iter().map(|key| (key.sha256, key.name)).collect());
+        let wanted = (configuration.serving, configuration.tls.is_some());
+        self.tls.replace(configuration.tls).context("the certificate or its key is unusable")?;
+        let running = match self.running.as_ref().filter(|running| running.started_with == wanted) {
+            Some(running) => running,
+            None => {
+                self.stop().await;
+                let started = self.start(wanted).await?;
+                self.running.insert(started)
+            }
+        };
+        Ok(match running.gateway.engine.check_ready() {
+            Ok(()) => Status::ready(),
+            Err(ApiError::Loading) => Status::starting("The model is loading."),
+            Err(failure) => Status::failed(failure.to_string()),
+        })
+    }
+
+    async fn start(&self, started_with: (ServingSettings, bool)) -> anyhow::Result<Running> {
+        let (serving, has_certificate) = (&started_with.0, started_with.1);
+        let (mut engine, mut limits) = (self.settings.engine.clone(), self.settings.limits);
+        engine.embeddings = serving.task == ModelTask::Embeddings;
+        engine.context_tokens = serving.context_tokens.unwrap_or(engine.context_tokens);
+        engine.parallel = serving.parallel_requests.unwrap_or(engine.parallel);
+        limits.requests_per_minute = serving.requests_per_minute.unwrap_or(limits.requests_per_minute);
+        limits.tokens_per_minute = serving.tokens_per_minute.unwrap_or(limits.tokens_per_minute);
+        // One key must be able to use the whole engine: all of its slots, and a context of about eight bytes a token.
+        limits.max_output_tokens = engine.context_tokens;
+        limits.concurrent_requests = limits.concurrent_requests.max(NonZeroU32::from(engine.parallel));
+        let prompt_bytes =
+            engine.context_tokens.saturating_mul(const { NonZeroU32::new(8).expect("8 is not 0") });
+        limits.max_request_bytes = limits.max_request_bytes.max(prompt_bytes);
+        let gateway =
+            Gateway::open(&serving.name, engine, limits, &self.settings.state_dir, self.keys.clone()).await?;
+
+        let share = |listener: &TcpListener| tokio::net::TcpListener::from_std(listener.try_clone()?);
+        let service = TowerToHyperService::new(crate::routes::router(gateway.clone()));
+        let (stop, stopped) = watch::channel(false);
+        let admit = move |stream| async move { tls::admit_plain(stream, has_certificate) };
+        let http = serve_over(
+            share(&self.listeners[0])?,
+            ListenerLimits::new("http"),
+            service.clone(),
+            stopped.clone(),
+            admit,
+        );
+        let tls = self.tls.clone();
+        let handshake = move |stream| tls.clone().accept(stream);
+        let https =
+            serve_over(share(&self.listeners[1])?, ListenerLimits::new("https"), service, stopped, handshake);
+        let serving = gateway.clone();
+        let task = tokio::spawn(async move {
+            let served: io::Result<((), ())> =
+                serving.run_during(async { tokio::try_join!(http, https) }).await;
+            served.err().into_iter().for_each(|error| tracing::error!(%error, "a listener has failed"));
+        });
+        Ok(Running { started_with, gateway, stop, task })
+    }
+
+    async fn stop(&mut self) {
+        if let Some(running) = self.running.take() {
+            running.stop.send_replace(true);
+            // The panic hook has reported any panic.
+            let _ = running.task.await;
+        }
+    }
+}
