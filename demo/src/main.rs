@@ -8,6 +8,7 @@
 mod command;
 mod directory;
 mod failover;
+mod inference;
 mod infrastructure;
 mod migration;
 mod power;
@@ -52,6 +53,9 @@ enum DemoCommand {
         /// Storage of the volumes.
         #[arg(long, value_enum, default_value = "local")]
         storage: Storage,
+        /// Also serve a language model. Requires the image tiny, whose wget asks it a question.
+        #[arg(long)]
+        ai: bool,
         /// REST port of the first controller. The others use the next ports, and internal ports are 1000 lower. Free ports are chosen
         /// if this is 0 or a port is in use.
         #[arg(long, env = "REMPART_DEMO_PORT", default_value_t = 8081)]
@@ -126,7 +130,7 @@ fn dispatch(cli: &Cli) -> anyhow::Result<()> {
         );
     }
     match &cli.command {
-        DemoCommand::Up { image, storage, port } => up(&cli.dir, *image, *storage, *port),
+        DemoCommand::Up { image, storage, ai, port } => up(&cli.dir, *image, *storage, *ai, *port),
         DemoCommand::Start { name } => {
             let directory = enter(&cli.dir)?;
             if power::is_off(directory.path(), name) {
@@ -185,7 +189,10 @@ fn no_demo(dir: &Path) -> String {
     format!("no demo found in {}; start one: {}", dir.display(), command::up())
 }
 
-fn up(dir: &Path, image: Image, storage: Storage, port: u16) -> anyhow::Result<()> {
+fn up(dir: &Path, image: Image, storage: Storage, with_model: bool, port: u16) -> anyhow::Result<()> {
+    if with_model && image != Image::Tiny {
+        bail!("the language model is shown only with the image tiny; omit the image");
+    }
     let directory = DemoDirectory::claim(dir)?;
     if !processes::is_marked(directory.path()) {
         if directory.is_in_use() {
@@ -203,12 +210,15 @@ fn up(dir: &Path, image: Image, storage: Storage, port: u16) -> anyhow::Result<(
         directory.write_marker().with_context(|| format!("writing to {}", directory.path().display()))?;
         // Not yet marked: a build of an image that this command's end does not stop may go on, for the next to use.
         scenario::prepare(image, storage)?;
+        if with_model {
+            inference::prepare()?;
+        }
         return Err(processes::reexec_marked(directory.path())).context(REEXEC_CONTEXT);
     }
     if !directory.is_in_use() {
         bail!("the demo was removed while it was starting; try again");
     }
-    let outcome = runtime()?.block_on(scenario::play(directory.path(), image, storage, port));
+    let outcome = runtime()?.block_on(scenario::play(directory.path(), image, storage, with_model, port));
     outcome.with_context(|| {
         format!(
             "the demo failed to start. Its processes are left running for inspection; see {}/*.log. `{}` starts over, `{}` \

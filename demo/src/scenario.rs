@@ -15,6 +15,7 @@ use serde_json::Value;
 use crate::Image;
 use crate::command;
 use crate::failover;
+use crate::inference;
 use crate::infrastructure::{self, Infrastructure};
 use crate::migration;
 use crate::screen::{Screen, print_line};
@@ -44,7 +45,13 @@ pub(crate) fn prepare(image: Image, storage: Storage) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// When a step fails.
-pub(crate) async fn play(dir: &Path, image: Image, storage: Storage, first_port: u16) -> anyhow::Result<()> {
+pub(crate) async fn play(
+    dir: &Path,
+    image: Image,
+    storage: Storage,
+    with_model: bool,
+    first_port: u16,
+) -> anyhow::Result<()> {
     let file = built_image(image.name())?;
     let screen = Screen::new(&dir.join("cli.toml"))?;
     let infrastructure = infrastructure::bring_up(dir, storage, first_port, &screen).await?;
@@ -109,6 +116,9 @@ pub(crate) async fn play(dir: &Path, image: Image, storage: Storage, first_port:
     }
     show_console(&screen, image)?;
     let public = show_network(dir, &screen, image)?;
+    if with_model {
+        inference::show(dir, &screen, GUESTS[1])?;
+    }
     let host = match storage {
         Storage::Local => {
             let login = if image == Image::Debian { "debian" } else { "root" };
