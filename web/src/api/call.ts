@@ -4,7 +4,7 @@
 import type { Body, Page, Problem as ProblemBody, Resource } from "./resource";
 import { t } from "../locales";
 import { localiseProblem, type FieldError } from "../messages";
-import { apiPath } from "./path";
+import { apiPath, siblings } from "./path";
 
 /** An API error, with its message in the console's language. */
 export class Problem extends Error {
@@ -30,10 +30,16 @@ export async function problemOf({ status, statusText }: Pick<Response, "status" 
   if (!body.detail) return new Problem(status, `${status} ${statusText}`);
   if (body.code === "cluster-version") return new Problem(status, t.errors.upgradeInProgress, [], body.code);
   const { message, fieldErrors } = await localiseProblem(
-    body.detail,
+    withoutOwnRef(body.detail, body.instance),
     (body.sources ?? []).map((source) => source.pointer),
   );
   return new Problem(status, message, fieldErrors, body.code);
+}
+
+/** Removes the `ref` that a workflow puts before field errors, if it is that of the workflow's own resource. */
+function withoutOwnRef(detail: string, requestPath = ""): string {
+  const [, path = "", fieldErrors] = /^[a-z.]+\/v\d+(\/.+?): (\/[^]*)$/.exec(detail) ?? [];
+  return fieldErrors && siblings(requestPath).endsWith(encodeURI(path)) ? fieldErrors : detail;
 }
 
 type SignIn = () => Promise<void>;

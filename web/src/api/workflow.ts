@@ -14,6 +14,9 @@ interface Bodies {
   "attach-nic": api.AttachNic;
   "detach-nic": api.DetachNic;
   move: api.MoveAddress;
+  serve: api.Serve;
+  "add-key": api.ApiKey;
+  "revoke-key": api.RevokeKey;
 }
 
 /** The name of the network and security group that a launch uses, and creates if necessary, unless the request names others. */

@@ -30,6 +30,7 @@ export function tenantEntries(tenant: string, workspace: string): Entry[] {
     [`${inside}/networks`, t.nav.networks],
     [`${inside}/groups`, t.nav.securityGroups],
     [`${inside}/addresses`, t.nav.publicIps],
+    [`${inside}/endpoints`, t.nav.modelEndpoints],
     [`${at}/images`, t.nav.images],
     [`${at}/ssh-keys`, t.sshKeys],
     [`${at}/members`, t.nav.members],

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren, ComponentProps } from "preact";
 import { remove } from "../api/call";
+import { managedReason } from "../api/managed";
 import { apiPath } from "../api/path";
 import { isProtected } from "../api/protection";
 import type { Resource, Status } from "../api/resource";
@@ -32,23 +33,25 @@ export function NameWithExplanation({ view }: { view: Resource<unknown, Status> 
 
 /** Returns the reason why a resource of any kind cannot be deleted. */
 export const deletionBlocker = (view: Resource<unknown, unknown>) =>
-  view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : undefined;
+  view.metadata.deletedAt ? t.errors.deleting : isProtected(view) ? t.errors.isProtected : managedReason(view);
 
 interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>, "blocked" | "title" | "typed" | "onDone">> {
   view: Resource<unknown, unknown>;
   /** The kind as the CLI names it. */
   kind: string;
+  /** Whether the button is a main action of its page, instead of one in a list. */
+  isProminent?: boolean;
   /** A description of the consequences. */
   children: ComponentChildren;
 }
 
-export function DeleteButton({ view, kind, blocked, children, ...props }: DeleteButton) {
+export function DeleteButton({ view, kind, blocked, isProminent, children, ...props }: DeleteButton) {
   const { name, ref, tenant, workspace } = view.metadata;
   const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace]].flatMap((item) => item || []);
   return (
     <DialogButton
       label={t.delete}
-      kind="quiet"
+      kind={isProminent ? "danger" : "quiet"}
       danger
       blocked={deletionBlocker(view) ?? blocked}
       title={t.deleteTitle(name)}

@@ -88,6 +88,8 @@ export const Warnings = ({ warnings }: { warnings: readonly string[] | undefined
 type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "requires" | "onClosed"> & {
   /** The workflow's request, or `undefined` while the form is incomplete. */
   request: Request | undefined;
+  /** The request for the snippets, if `request` has values that must not be shown. */
+  shownRequest?: Request;
   /** The permission for the main change. The dry run checks all the others. */
   requires: RequiredPermission;
   /** Returns the equivalent CLI command and Terraform code. */
@@ -96,7 +98,7 @@ type Props = Omit<ComponentProps<typeof DialogButton>, "task" | "snippets" | "re
   renderPlan?: (preview: Preview) => ComponentChildren;
 };
 
-export function WorkflowButton({ request, equivalents, renderPlan = ChangeList, children, ...props }: Props) {
+export function WorkflowButton({ request, shownRequest, equivalents, renderPlan = ChangeList, children, ...props }: Props) {
   const [isOpen, setOpen] = useState(false);
   const { reload, ...preview } = usePreview(isOpen ? request : undefined);
   const { plan, problem, isLoading } = preview;
@@ -110,7 +112,7 @@ export function WorkflowButton({ request, equivalents, renderPlan = ChangeList, 
     <DialogButton
       {...props}
       disabledReason={props.disabledReason ?? (isLoading ? t.loading : problem)}
-      snippets={request && { ...equivalents(plan), requests: [request] }}
+      snippets={request && { ...equivalents(plan), requests: [shownRequest ?? request] }}
       task={task}
       onOpen={() => (props.onOpen?.(), setOpen(true))}
       onClosed={() => setOpen(false)}

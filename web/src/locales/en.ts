@@ -109,6 +109,7 @@ export const en = {
     networks: "Networks",
     securityGroups: "Security groups",
     publicIps: "Public IPs",
+    modelEndpoints: "Model endpoints",
     images: "Images",
     members: "Members",
     activity: "Activity",
@@ -184,6 +185,7 @@ export const en = {
   errors: {
     deleting: "Deletion is in progress.",
     nameTaken: (name: string) => `${name} already exists. Choose a different name.`,
+    managed: (endpoint: string) => `The model endpoint ${endpoint} manages this resource. Change or delete the endpoint instead.`,
     isProtected: "Deletion protection is enabled. Disable it first.",
     upgradeInProgress: "The platform is being upgraded. This operation will be available once the upgrade has finished.",
     planChanged: "Nothing was done, because the affected resources have changed. Review the updated list and confirm again.",

@@ -114,6 +114,7 @@ export const fr: typeof en = {
     networks: "Réseaux",
     securityGroups: "Groupes de sécurité",
     publicIps: "IP publiques",
+    modelEndpoints: "Endpoints d’inférence",
     images: "Images",
     members: "Membres",
     activity: "Activité",
@@ -189,6 +190,8 @@ export const fr: typeof en = {
   errors: {
     deleting: "Suppression en cours.",
     nameTaken: (name) => `${name} existe déjà. Choisissez un autre nom.`,
+    managed: (endpoint) =>
+      `Cette ressource est gérée par l’endpoint d’inférence ${endpoint}. Modifiez ou supprimez plutôt celui-ci.`,
     isProtected: "La protection contre la suppression est activée. Désactivez-la d’abord.",
     upgradeInProgress:
       "La plateforme est en cours de mise à niveau. Cette opération sera disponible une fois la mise à niveau terminée.",

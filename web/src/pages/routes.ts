@@ -5,6 +5,7 @@ import { Instances } from "./instances/list";
 import { Overview } from "./overview";
 
 const tenant = () => import("./tenant");
+const endpoints = () => import("./endpoints/pages");
 const region = () => import("./region/pages");
 
 export const routes: readonly Route[] = [
@@ -26,6 +27,8 @@ export const routes: readonly Route[] = [
   ["/t/:tenant/w/:workspace/networks", () => tenant().then((file) => file.Networks)],
   ["/t/:tenant/w/:workspace/groups", () => tenant().then((file) => file.Groups)],
   ["/t/:tenant/w/:workspace/addresses", () => tenant().then((file) => file.Addresses)],
+  ["/t/:tenant/w/:workspace/endpoints", () => endpoints().then((file) => file.Endpoints)],
+  ["/t/:tenant/w/:workspace/endpoints/:name", () => endpoints().then((file) => file.EndpointDetail)],
   ["/t/:tenant/w/:workspace/resources", () => tenant().then((file) => file.Resources)],
   ["/t/:tenant/images", () => tenant().then((file) => file.Images)],
   ["/t/:tenant/ssh-keys", () => import("./ssh-keys").then((file) => file.SshKeys)],

@@ -10,6 +10,7 @@ import { asTarget, asText } from "../components/draft";
 import { NameField, TextField } from "../components/field";
 import { gigabytes } from "../components/format";
 import { Listing, type Column } from "../components/listing";
+import { RowActions } from "../components/managed";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
@@ -43,13 +44,13 @@ export function Volumes({ params }: { params: Params }) {
     {
       title: "",
       cell: (view) => (
-        <div class="row end">
+        <RowActions view={view}>
           <Extend view={view} />
           <TakeSnapshot of={view} />
           <TakeBackup scope={{ tenant, workspace }} of={view} />
           <ProtectionButton view={view} />
           <Delete view={view} />
-        </div>
+        </RowActions>
       ),
     },
   ];

@@ -3,6 +3,9 @@
 export const tenant = {
   // Instances
   automatic: "Automatic",
+  managedInstance: "A model endpoint manages this instance. Change or delete it there.",
+  openEndpoint: (endpoint: string) => `Open endpoint ${endpoint}`,
+  managedBy: (endpoint: string) => `Managed by endpoint ${endpoint}`,
   bootFrom: "Boot from",
   bootSources: { image: "Image", bootVolume: "Existing volume", snapshot: "Snapshot", backup: "Backup" },
   bootSourceHints: {

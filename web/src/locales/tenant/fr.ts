@@ -5,6 +5,10 @@ import type { tenant as en } from "./en";
 export const tenant: typeof en = {
   // Instances
   automatic: "Automatique",
+  managedInstance:
+    "Cette instance est gérée par un endpoint d’inférence. Elle ne se modifie et ne se supprime que depuis celui-ci.",
+  openEndpoint: (endpoint) => `Ouvrir l’endpoint ${endpoint}`,
+  managedBy: (endpoint) => `Ressource gérée par l’endpoint ${endpoint}`,
   bootFrom: "Source de démarrage",
   bootSources: { image: "Image", bootVolume: "Volume existant", snapshot: "Instantané", backup: "Sauvegarde" },
   bootSourceHints: {

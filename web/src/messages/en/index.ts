@@ -1,6 +1,7 @@
 // English API messages by id, exactly as the Rust sources have them, with `{}` for each argument. A tidy test compares the two.
 
 import consoles from "./consoles.json";
+import endpoints from "./endpoints.json";
 import errors from "./errors.json";
 import failover from "./failover.json";
 import migrations from "./migrations.json";
@@ -24,4 +25,5 @@ export const messages = {
   ...storage,
   ...migrations,
   ...failover,
+  ...endpoints,
 };

@@ -2,6 +2,7 @@
 
 import { post, find } from "../../api/call";
 import { createPermission, type RequiredPermission } from "../../api/dry-run";
+import { managedReason } from "../../api/managed";
 import { collection, actionPath, resolve, type Scope } from "../../api/path";
 import type { Instance, Plan, Volume } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
@@ -10,22 +11,24 @@ import { t } from "../../locales";
 
 export type PowerAction = "start" | "stop" | "restart";
 
+type HasRef = { metadata: Pick<Instance["metadata"], "ref"> };
+
 export function powerDisabledReason(action: PowerAction, view: Instance): string | undefined {
   if (view.metadata.deletedAt) return t.errors.deleting;
   const on = view.status?.powerState === "on";
   if (action === "start" && on) return t.errors.alreadyRunning;
   if (action !== "start" && !on) return t.errors.notRunning;
-  return undefined;
+  return managedReason(view);
 }
 
 export const runPowerAction = (action: PowerAction, view: Instance) => post(actionPath(view.metadata.ref, action));
 
-export const powerPermission = (action: PowerAction, view: Instance): RequiredPermission => ({
+export const powerPermission = (action: PowerAction, view: HasRef): RequiredPermission => ({
   method: "POST",
   path: actionPath(view.metadata.ref, action),
 });
 /** Returns the permission needed for the serial and graphical consoles, which is the permission to restart. */
-export const consolePermission = (view: Instance) => powerPermission("restart", view);
+export const consolePermission = (view: HasRef) => powerPermission("restart", view);
 export const createInstancePermission = (scope: Scope) => createPermission(collection("instances", scope));
 
 export function powerSnippets(action: PowerAction, view: Instance): Snippets {

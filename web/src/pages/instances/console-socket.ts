@@ -1,4 +1,4 @@
-// Connects to an instance's serial or graphical console: requests a one-time token, then opens a WebSocket.
+// Connects to one of an instance's consoles: requests a one-time token, then opens a WebSocket.
 
 import { call } from "../../api/call";
 import { collection, type Scope } from "../../api/path";
@@ -18,7 +18,7 @@ export async function readSerialLog(scope: Scope, name: string): Promise<string>
   return response.ok ? response.text() : "";
 }
 
-export async function openConsole(kind: "serial" | "vnc", scope: Scope, name: string): Promise<WebSocket> {
+export async function openConsole(kind: "serial" | "vnc" | "http", scope: Scope, name: string): Promise<WebSocket> {
   const path = `${consolePath(scope, name)}/${kind}`;
   const { token } = await call<{ token: string }>({ method: "POST", path });
   const address = new URL(path, location.href);

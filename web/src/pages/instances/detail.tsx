@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { find } from "../../api/call";
+import { endpointUrl, managerOf } from "../../api/managed";
 import { collection, nameOf, resolve } from "../../api/path";
 import { isProtected } from "../../api/protection";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
@@ -67,6 +68,7 @@ export function InstanceDetail({ params }: { params: Params }) {
     );
   }
   const on = view.status?.powerState === "on";
+  const manager = managerOf(view);
   return (
     <>
       <div class="row title">
@@ -83,16 +85,26 @@ export function InstanceDetail({ params }: { params: Params }) {
               {t.graphicalConsole}
             </Link>
           )}
-          {!on && <Start view={view} />}
-          {on && <PowerButton action="restart" view={view} />}
-          {on && <PowerButton action="stop" view={view} />}
-          <Rebuild view={view} />
-          <Delete view={view} onDone={() => navigate(inside)} />
+          {!manager && (
+            <>
+              {!on && <Start view={view} />}
+              {on && <PowerButton action="restart" view={view} />}
+              {on && <PowerButton action="stop" view={view} />}
+              <Rebuild view={view} />
+              <Delete view={view} onDone={() => navigate(inside)} />
+            </>
+          )}
         </span>
       </div>
+      {manager && (
+        <div class="notice">
+          <p>{t.managedInstance}</p>
+          <a href={endpointUrl(manager)}>{t.openEndpoint(nameOf(manager))}</a>
+        </div>
+      )}
       <Explanation view={view} />
       <Warnings warnings={launchWarnings.get(ref)} />
-      {!on && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
+      {!on && !manager && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
       <Facts
         view={view}
         nics={nics}
@@ -102,11 +114,13 @@ export function InstanceDetail({ params }: { params: Params }) {
       <section>
         <div class="row">
           <h2>{t.nav.volumes}</h2>
-          <span class="end row">
-            <TakeSnapshot of={view} />
-            <TakeBackup scope={scope} of={view} />
-            <Attach view={view} />
-          </span>
+          {!manager && (
+            <span class="end row">
+              <TakeSnapshot of={view} />
+              <TakeBackup scope={scope} of={view} />
+              <Attach view={view} />
+            </span>
+          )}
         </div>
         <Table
           caption={t.nav.volumes}
@@ -119,7 +133,10 @@ export function InstanceDetail({ params }: { params: Params }) {
             },
             { title: t.size, cell: (item) => gigabytes((items.get(item) as unknown as Volume | undefined)?.status?.sizeGB ?? 0) },
             { title: t.devicePath, cell: (item) => <DiskPath view={items.get(item) as unknown as Volume | undefined} /> },
-            { title: "", cell: (item) => (item === volumeRefs[0] ? t.bootVolume : <Detach view={view} volume={item} />) },
+            {
+              title: "",
+              cell: (item) => (item === volumeRefs[0] ? t.bootVolume : !manager && <Detach view={view} volume={item} />),
+            },
           ]}
         />
       </section>
@@ -141,9 +158,11 @@ export function InstanceDetail({ params }: { params: Params }) {
         about={`workspaces/${workspace}/instances/${name}`}
         version={view.metadata.resourceVersion}
       />
-      <p>
-        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-      </p>
+      {!manager && (
+        <p>
+          <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+        </p>
+      )}
     </>
   );
 }
@@ -167,6 +186,7 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
     resolve(spec.skuRef, { tenant }) ? `seca.compute/v1/tenants/${tenant}/skus/${nameOf(spec.skuRef.resource)}` : "",
   );
   const open = addresses.flatMap((item) => item.status?.ipAddress ?? []);
+  const isManaged = Boolean(managerOf(view));
   const user = annotations?.["rempart.login-name"] ?? "root";
   return (
     <dl class="facts">
@@ -192,7 +212,7 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
           </dd>
         </div>
       )}
-      {nics.length > 0 && (
+      {nics.length > 0 && !isManaged && (
         <div>
           <dt>SSH</dt>
           <dd>
@@ -204,7 +224,7 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
         <dt>{t.size}</dt>
         <dd>
           {size ? `${size.spec.vCPU} vCPU · ${plainSize(size.spec.ram)}` : nameOf(spec.skuRef.resource)}{" "}
-          <Resize view={view} size={size} />
+          {!isManaged && <Resize view={view} size={size} />}
         </dd>
       </div>
       <div>
@@ -229,7 +249,7 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
       <div>
         <dt>{t.deletionProtection}</dt>
         <dd>
-          {t.protectionStates[isProtected(view) ? "on" : "off"]} <ProtectionButton view={view} />
+          {t.protectionStates[isProtected(view) ? "on" : "off"]} {!isManaged && <ProtectionButton view={view} />}
         </dd>
       </div>
       <div>

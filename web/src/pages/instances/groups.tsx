@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { Problem, get, listFirstOrEmpty } from "../../api/call";
 import { bodyOf, change } from "../../api/change";
+import { managerOf } from "../../api/managed";
 import { apiPath, collection, nameOf, resolve, type Scope } from "../../api/path";
 import type { Nic, SecurityGroup } from "../../api/resource";
 import { DEFAULT_NETWORK } from "../../api/workflow";
@@ -44,9 +45,11 @@ export function GroupsOf({ nic }: { nic: Nic }) {
       () => {},
     );
   };
+  const names = groupsOf(nic).map(nameOf).join(", ") || t.none;
+  if (managerOf(nic)) return <dd>{names}</dd>;
   return (
     <dd>
-      {groupsOf(nic).map(nameOf).join(", ") || t.none}{" "}
+      {names}{" "}
       <DialogButton
         label={t.edit}
         kind="quiet"

@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
+import { managerOf } from "../../api/managed";
 import { collection, metadataOf, resolve, type Scope } from "../../api/path";
 import type { Instance, NetworkOptions, Nic } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
@@ -21,9 +22,7 @@ export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope
     <section>
       <div class="row">
         <h2>{kindTitle("nic")}</h2>
-        <span class="end">
-          <AttachNic view={view} scope={scope} />
-        </span>
+        <span class="end">{!managerOf(view) && <AttachNic view={view} scope={scope} />}</span>
       </div>
       {nics.length > 0 && (
         <Table
@@ -34,7 +33,7 @@ export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope
             { title: t.name, cell: (nic) => <ResourceLink view={nic} /> },
             { title: t.network, cell: ({ spec }) => metadataOf(resolve(spec.subnetRef, scope) ?? "").network ?? "–" },
             { title: t.privateIps, cell: ({ status }) => <code>{status.addresses.join(" · ")}</code>, wide: true },
-            { title: "", cell: (nic) => <DetachNic view={view} nic={nic.metadata.name} /> },
+            { title: "", cell: (nic) => !managerOf(view) && <DetachNic view={view} nic={nic.metadata.name} /> },
           ]}
         />
       )}

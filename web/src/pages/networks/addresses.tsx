@@ -12,6 +12,7 @@ import { asText } from "../../components/draft";
 import { Select, NameField } from "../../components/field";
 import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
+import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
 import { DeleteButton, ResourceLink } from "../../components/resource";
@@ -40,12 +41,12 @@ export function Addresses({ params }: { params: Params }) {
     {
       title: "",
       cell: (view) => (
-        <div class="row end">
+        <RowActions view={view}>
           <Move view={view} />
           {view.status.attachedTo && <Detach view={view} />}
           <ProtectionButton view={view} />
           <Delete view={view} />
-        </div>
+        </RowActions>
       ),
     },
   ];

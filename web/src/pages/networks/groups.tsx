@@ -1,6 +1,7 @@
 // Security groups and their inbound and outbound rules. Traffic that no rule allows is denied.
 
 import { useState } from "preact/hooks";
+import { managerOf } from "../../api/managed";
 import { collection } from "../../api/path";
 import type { Body, EffectiveRule, Protocol, SecurityGroupRuleSpec as Rule, SecurityGroup } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
@@ -8,6 +9,7 @@ import { command, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";
 import { Listing, type Column } from "../../components/listing";
+import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { t } from "../../locales/tenant";
@@ -25,12 +27,12 @@ export function Groups({ params }: { params: Params }) {
     {
       title: "",
       cell: (view) => (
-        <div class="row end">
+        <RowActions view={view}>
           <AddRule view={view} />
           <DeleteButton view={view} kind="security-group">
             {t.deleteSecurityGroupHint}
           </DeleteButton>
-        </div>
+        </RowActions>
       ),
     },
   ];
@@ -75,7 +77,7 @@ function Rules({ view, direction }: { view: SecurityGroup; direction: Rule["dire
       <p>{t.deleteRuleHint}</p>
     </DialogButton>
   );
-  return <RuleList groups={[view]} direction={direction} controls={removeButton} />;
+  return <RuleList groups={[view]} direction={direction} controls={managerOf(view) ? () => null : removeButton} />;
 }
 
 const snippets = (view: SecurityGroup, body: Body) => writeSnippets("security-group", view.metadata.ref, body);

@@ -1,0 +1,110 @@
+// English UI text for the pages for model endpoints.
+
+export const endpoints = {
+  // List and creation
+  endpointsIntro: "A model endpoint serves a language model from an instance of your own, through an OpenAI-compatible API.",
+  noEndpoints: "No model endpoints yet. Create one to get a URL and an API key, then try the model in this console.",
+  emptyCatalogue: "The catalogue has no models yet. Ask your operator to add one.",
+  emptyCatalogueForOperator: "The catalogue has no models yet. To find one to add, run:",
+  endpointsGuide: "Guide to model endpoints",
+  createEndpoint: "Create endpoint",
+  endpointNameHint: "Clients also give this name as the model’s name.",
+  model: "Model",
+  tasks: { chat: "chat", embeddings: "embeddings" },
+  licence: (name: string) => `licence ${name}`,
+  unknownLicence: "unknown licence",
+  instanceSize: "Instance size",
+  smallestSize: "Smallest that holds the model",
+  defaultNetwork: "Default network",
+  endpointNetworkHint: "Every instance in this network can reach the endpoint. It cannot be changed later.",
+  enterName: "Enter a name.",
+
+  // Details
+  endpointNotFound: (name: string) => `Model endpoint ${name} does not exist or has been deleted.`,
+  baseUrl: "Base URL",
+  access: "Access",
+  publicAccess: "Public",
+  internalAccess: "Internal",
+  privateIp: "Private IP",
+  certificateExpiry: "Certificate valid until",
+  deleteEndpointHint:
+    "Its instance, volumes, addresses and API keys will be deleted too. Applications that use it will stop working.",
+
+  // Settings
+  settings: "Settings",
+  settingsTitle: (name: string) => `Settings of ${name}`,
+  settingsHint: "A different model or size replaces the instance. The URL and the API keys are kept.",
+  limits: {
+    contextTokens: "Context length (tokens)",
+    parallelRequests: "Parallel requests",
+    requestsPerMinute: "Requests a minute per key",
+    tokensPerMinute: "Tokens a minute per key",
+  },
+  byDefault: "Default",
+  nothingChanged: "Change a setting first.",
+  accessTitle: (name: string) => `Access to ${name}`,
+  publicAddress: "Public address",
+  publicAddressHint: "Anyone on the internet who has an API key can use the endpoint. Requires a certificate.",
+  certificate: "Certificate",
+  certificateHint: "PEM file with the intermediate certificates. With a certificate, the endpoint serves only HTTPS.",
+  renewCertificateHint: "PEM file with the intermediate certificates. Leave empty to keep the current certificate.",
+  privateKey: "Private key",
+  privateKeyHint: "PEM file without a passphrase. It is stored encrypted and never shown.",
+  removeCertificate: "Remove the certificate",
+  removeCertificateHint: "The endpoint then serves plain HTTP in its network.",
+  notPem: (file: string) => `${file} cannot be read, or is too large for a PEM file.`,
+
+  // API keys
+  apiKeys: "API keys",
+  noApiKeys: "This endpoint has no API keys, so it refuses every request.",
+  digest: "SHA-256",
+  addApiKey: "Add API key",
+  keyNameHint: "Use one key for each application: limits and token counts apply to each key.",
+  addApiKeyHint: "The key is generated in this browser and shown once. Only its SHA-256 is stored.",
+  newKeyNotice: (name: string) => `Save the API key “${name}” now. It cannot be shown again.`,
+  keySaved: "I have saved it",
+  revoke: "Revoke",
+  revokeApiKeyTitle: (name: string) => `Revoke API key ${name}?`,
+  revokeApiKeyHint: "Its running requests will be ended. The key is no longer accepted once the endpoint is active again.",
+
+  // Client settings
+  clientSettings: "Client settings",
+  environment: "Environment",
+  keyVariableHint: "Set OPENAI_API_KEY to one of the endpoint’s API keys.",
+  internalHint: "Only instances in the endpoint’s network can reach this URL. To use it from your computer, run:",
+  dnsHint: (host: string, address: string) => `Point ${host} to ${address} in DNS.`,
+
+  // Chat
+  tryModel: "Try the model",
+  chatPrivacy:
+    "The conversation passes through the controllers on its way to the endpoint. It is stored nowhere, and is lost when you leave this page.",
+  chatNeedsKey: "The chat needs an API key, which stays in this tab’s memory only.",
+  pasteKey: "API key",
+  useKey: "Use this key",
+  createChatKey: "Create a key for the chat",
+  unknownKey: "This is not one of the endpoint’s API keys.",
+  usingKey: (name: string) => `API key: ${name}`,
+  conversation: "Conversation",
+  you: "You",
+  reasoning: "Reasoning",
+  message: "Message",
+  messageHint: "Enter sends the message. Shift-Enter starts a new line.",
+  send: "Send",
+  stop: "Stop",
+  newConversation: "New conversation",
+  chatOptions: "Chat options",
+  systemPrompt: "System prompt",
+  maxAnswerTokens: "Maximum answer length (tokens)",
+  awaitingAnswer: "Waiting for the model…",
+  endpointNotReady: "Wait until the endpoint is active.",
+  tokenCounts: (prompt: string, answer: string) => `Tokens: ${prompt} in the prompt, ${answer} in the answer`,
+  endings: { stopped: "Stopped", length: "Cut off at the length limit", failed: "Incomplete" },
+  connectionBroken: "The connection to the endpoint ended before the answer was complete. Send the message again.",
+  unreadableAnswer: "The endpoint’s answer is not in the expected format. Check that its image is meant for model endpoints.",
+  /** Advice for the gateway's error codes, where its own message addresses the authors of clients. */
+  gatewayErrors: {
+    invalid_api_key: "The endpoint refused the API key. It has been revoked, or has not been applied yet.",
+    context_length_exceeded:
+      "The conversation does not fit the model’s context. Shorten the message, start a new conversation, or raise the context length in the settings.",
+  } as Record<string, string>,
+};

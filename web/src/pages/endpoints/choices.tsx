@@ -1,0 +1,56 @@
+// The form fields that select an endpoint's model and instance size.
+
+import { useEffect, useState } from "preact/hooks";
+import { listFirst } from "../../api/call";
+import type { Model, Sku } from "../../api/resource";
+import { listSkus } from "../../api/skus";
+import { useTick } from "../../api/tick";
+import { Select } from "../../components/field";
+import { mebibytes, plainSize } from "../../components/format";
+import { t } from "../../locales/endpoints";
+import { smallestFirst } from "../instances/sizes";
+import { rate } from "../price";
+
+/** Returns the models that can be served, or `undefined` until the catalogue has been read. */
+export function useModels(): Model[] | undefined {
+  const [models, setModels] = useState<Model[]>();
+  const tick = useTick();
+  useEffect(() => {
+    void listFirst<Model>("rempart.catalogue/v1/models").then(
+      (all) => setModels(all.filter(({ status }) => status.state === "active")),
+      () => {},
+    );
+  }, [tick]);
+  return models;
+}
+
+/** Describes a model's task, size and licence. */
+export const describeModel = ({ status: { file, license } }: Model) =>
+  [
+    ...(file ? [t.tasks[file.task], mebibytes(Math.ceil(file.sizeBytes / 2 ** 20))] : []),
+    license ? t.licence(license) : t.unknownLicence,
+  ].join(" · ");
+
+interface Choice {
+  value: string;
+  onValue: (name: string) => void;
+}
+
+export function ModelSelect({ models = [], ...field }: Choice & { models: readonly Model[] | undefined }) {
+  const options = models.map((model) => [model.metadata.name, `${model.metadata.name} · ${describeModel(model)}`] as const);
+  // On a phone the options are cut off, so the hint repeats the description.
+  const chosen = models.find(({ metadata }) => metadata.name === field.value);
+  return <Select {...field} label={t.model} options={options} hint={chosen && describeModel(chosen)} />;
+}
+
+/** Selects an instance SKU. With `isOptional`, the user can leave the choice to the server. */
+export function SkuSelect({ tenant, isOptional, ...field }: Choice & { tenant: string; isOptional?: boolean }) {
+  const [skus, setSkus] = useState<Sku[]>([]);
+  useEffect(() => void listSkus<Sku>("instances", tenant).then(setSkus, () => {}), [tenant]);
+  const options = smallestFirst(skus).map((sku) => {
+    const { metadata, spec } = sku;
+    const facts = [metadata.name.replace(/^seca\./, ""), `${spec.vCPU} vCPU`, plainSize(spec.ram), rate(sku, "instance")];
+    return [metadata.name, facts.filter(Boolean).join(" · ")] as const;
+  });
+  return <Select {...field} label={t.instanceSize} options={isOptional ? [["", t.smallestSize], ...options] : options} />;
+}

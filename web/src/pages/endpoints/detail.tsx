@@ -1,0 +1,128 @@
+// The page of a model endpoint: state, chat, client settings and API keys.
+
+import type { ComponentChildren } from "preact";
+import { collection, metadataOf, nameOf, resolve } from "../../api/path";
+import type { Model, ModelEndpoint } from "../../api/resource";
+import { useResource } from "../../api/watch";
+import { ErrorNotice, Link } from "../../components/button";
+import { CopyButton } from "../../components/commands";
+import { ago, dateTime, number } from "../../components/format";
+import { DeleteButton, ResourceLink } from "../../components/resource";
+import { navigate, type Params } from "../../components/router";
+import { Explanation, State } from "../../components/state";
+import { t } from "../../locales/endpoints";
+import { Access } from "./access";
+import { Chat } from "./chat";
+import { describeModel, useModels } from "./choices";
+import { ClientSettings } from "./clients";
+import { instanceOf } from "./gateway";
+import { ApiKeys, NewKeys, useKeyring } from "./keys";
+import { LIMITS, Settings } from "./settings";
+
+export function EndpointDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
+  const ref = `${collection("model-endpoints", { tenant, workspace })}/${name}`;
+  const { view, gone, problem } = useResource<ModelEndpoint>(ref);
+  const keyring = useKeyring(ref, view);
+  const models = useModels();
+  const list = `/t/${tenant}/w/${workspace}/endpoints`;
+  if (!view) {
+    return (
+      <>
+        <h1>{name}</h1>
+        <ErrorNotice>{problem?.message}</ErrorNotice>
+        {gone && !problem ? (
+          <p>
+            {t.endpointNotFound(name)} <a href={list}>{t.nav.modelEndpoints}</a>
+          </p>
+        ) : (
+          !problem && <p class="waiting">{t.loading}</p>
+        )}
+      </>
+    );
+  }
+  return (
+    <>
+      <div class="row title">
+        <h1>{name}</h1>
+        <State view={view} />
+        <span class="end row">
+          <Settings view={view} models={models} />
+          <DeleteButton view={view} kind="model-endpoint" typed={name} isProminent onDone={() => navigate(list)}>
+            {t.deleteEndpointHint}
+          </DeleteButton>
+        </span>
+      </div>
+      <Explanation view={view} />
+      <NewKeys keyring={keyring} />
+      <Facts view={view} models={models} />
+      {view.status.task !== "embeddings" && <Chat view={view} keyring={keyring} />}
+      <ClientSettings view={view} />
+      <ApiKeys view={view} keyring={keyring} />
+      <p>
+        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+      </p>
+    </>
+  );
+}
+
+/** A term and its value. It is hidden if there is no value. */
+const Fact = ({ term, children }: { term: string; children: ComponentChildren }) =>
+  children ? (
+    <div>
+      <dt>{term}</dt>
+      <dd>{children}</dd>
+    </div>
+  ) : null;
+
+function Facts({ view, models }: { view: ModelEndpoint; models: readonly Model[] | undefined }) {
+  const { metadata, spec, status } = view;
+  const scope = { tenant: metadata.tenant ?? "", workspace: metadata.workspace };
+  const modelName = nameOf(spec.modelRef.resource);
+  const model = models?.find((item) => item.metadata.name === modelName);
+  const instance = instanceOf(view);
+  const instanceUrl = `/t/${scope.tenant}/w/${scope.workspace}/instances/${instance?.name}`;
+  return (
+    <dl class="facts">
+      <Fact term={t.baseUrl}>
+        {status.url && (
+          <span class="row">
+            <code>{status.url}</code>
+            <CopyButton text={status.url} />
+          </span>
+        )}
+      </Fact>
+      <Fact term={t.model}>
+        {modelName}
+        <br />
+        {model && <small>{describeModel(model)}</small>}
+      </Fact>
+      <Fact term={t.access}>
+        {spec.publicIp ? t.publicAccess : t.internalAccess} <Access view={view} />
+      </Fact>
+      <Fact term={t.publicIp}>{status.publicAddress && <code>{status.publicAddress}</code>}</Fact>
+      <Fact term={t.certificateExpiry}>{status.certificateExpiresAt && dateTime(status.certificateExpiresAt)}</Fact>
+      <Fact term={t.network}>{metadataOf(resolve(spec.subnetRef, scope) ?? "").network}</Fact>
+      <Fact term={t.privateIp}>{status.address && <code>{status.address}</code>}</Fact>
+      <Fact term={t.instanceSize}>{nameOf(spec.skuRef.resource).replace(/^seca\./, "")}</Fact>
+      <Fact term={t.instance}>
+        {instance && (
+          <>
+            <a href={instanceUrl}>{instance.name}</a>
+            <br />
+            <small>
+              <Link href={`${instanceUrl}/terminal`} requires={instance.consolePermission}>
+                {t.serialConsole}
+              </Link>
+            </small>
+          </>
+        )}
+      </Fact>
+      {LIMITS.map(({ field }) => (
+        <Fact key={field} term={t.limits[field]}>
+          {spec[field] && number(spec[field])}
+        </Fact>
+      ))}
+      <Fact term={t.created}>{ago(metadata.createdAt)}</Fact>
+    </dl>
+  );
+}

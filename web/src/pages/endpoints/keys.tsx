@@ -1,0 +1,153 @@
+// Lists, adds and revokes the API keys of an endpoint, and shows new ones once.
+
+import { useEffect, useRef, useState } from "preact/hooks";
+import { writePermission } from "../../api/dry-run";
+import type { ModelEndpoint } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { Button } from "../../components/button";
+import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { TextField } from "../../components/field";
+import { Table } from "../../components/listing";
+import { t } from "../../locales/endpoints";
+import { exampleRecord, generateSecret, knownKeys, recordOf, rememberKey, type KnownKey } from "./secrets";
+
+export interface Keyring {
+  /** The endpoint's current keys whose secrets this tab knows, oldest first. */
+  keys: readonly KnownKey[];
+  /** Generates a key and adds it to the endpoint. Unless `isShown`, only the chat ever has its secret. */
+  create: (name: string, isShown: boolean) => Promise<void>;
+  /** Remembers a pasted secret. Returns false if it is not one of the endpoint's keys. */
+  adopt: (secret: string) => boolean;
+  /** Stops showing a new key. The chat can still use it. */
+  hide: (key: KnownKey) => void;
+}
+
+export function useKeyring(ref: string, view: ModelEndpoint | undefined): Keyring {
+  const [, rerender] = useState(0);
+  const changed = () => rerender((count) => count + 1);
+  const listed = (digest: string) => view?.spec.apiKeys?.find(({ sha256 }) => sha256 === digest);
+  return {
+    keys: (knownKeys.get(ref) ?? []).filter(({ sha256 }) => listed(sha256)),
+    create: async (name, isShown) => {
+      const secret = generateSecret();
+      await runWorkflow(workflowRequest(ref, "add-key", recordOf(name, secret)));
+      rememberKey(ref, name, secret, isShown);
+      changed();
+    },
+    adopt: (secret) => {
+      const key = listed(recordOf("", secret).sha256);
+      if (key) (rememberKey(ref, key.name, secret, false), changed());
+      return key !== undefined;
+    },
+    hide: (key) => ((key.isShown = false), changed()),
+  };
+}
+
+/** Shows each new key until the user confirms that they have saved it. */
+export function NewKeys({ keyring }: { keyring: Keyring }) {
+  const shown = keyring.keys.filter((key) => key.isShown);
+  return shown.map((key) => <NewKey key={key.sha256} apiKey={key} onSaved={() => keyring.hide(key)} />);
+}
+
+function NewKey({ apiKey: { name, secret }, onSaved }: { apiKey: KnownKey; onSaved: () => void }) {
+  const notice = useRef<HTMLDivElement>(null);
+  // The button that created the key may be far below, so move the user here.
+  useEffect(() => (notice.current?.focus({ preventScroll: true }), notice.current?.scrollIntoView({ block: "center" })), []);
+  return (
+    <div class="notice good new-key" role="group" aria-label={t.newKeyNotice(name)} tabIndex={-1} ref={notice}>
+      <p>{t.newKeyNotice(name)}</p>
+      <div class="row">
+        <code>{secret}</code>
+        <CopyButton text={secret} />
+        <span class="end">
+          <Button onClick={() => (onSaved(), document.getElementById("main")?.focus({ preventScroll: true }))}>
+            {t.keySaved}
+          </Button>
+        </span>
+      </div>
+    </div>
+  );
+}
+
+export function ApiKeys({ view, keyring }: { view: ModelEndpoint; keyring: Keyring }) {
+  const keys = view.spec.apiKeys ?? [];
+  return (
+    <section>
+      <div class="row">
+        <h2>{t.apiKeys}</h2>
+        <span class="end">
+          <AddKey view={view} keyring={keyring} />
+        </span>
+      </div>
+      {keys.length ? (
+        <Table
+          caption={t.apiKeys}
+          rows={keys}
+          keyOf={(key) => key.name}
+          columns={[
+            { title: t.name, cell: (key) => key.name },
+            { title: t.digest, cell: (key) => <code title={key.sha256}>{key.sha256.slice(0, 16)}…</code>, wide: true },
+            { title: "", cell: (key) => <RevokeKey view={view} name={key.name} /> },
+          ]}
+        />
+      ) : (
+        <div class="empty">{t.noApiKeys}</div>
+      )}
+    </section>
+  );
+}
+
+function AddKey({ view: { metadata }, keyring }: { view: ModelEndpoint; keyring: Keyring }) {
+  const [name, setName] = useState("");
+  const shown = name.trim() || "my-app";
+  return (
+    <DialogButton
+      label={t.addApiKey}
+      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
+      title={t.addApiKey}
+      confirm={t.create}
+      requires={writePermission(metadata.ref)}
+      snippets={{
+        rempart: command("rempart", "endpoint", "add-key", metadata.name, shown, ...scopeFlags(metadata)),
+        requests: [workflowRequest(metadata.ref, "add-key", exampleRecord(shown))],
+      }}
+      onOpen={() => setName("")}
+      task={() => keyring.create(name.trim(), true)}
+    >
+      <TextField
+        label={t.name}
+        required
+        maxLength={64}
+        autocomplete="off"
+        placeholder="my-app"
+        value={name}
+        onValue={setName}
+        hint={t.keyNameHint}
+      />
+      <p>{t.addApiKeyHint}</p>
+    </DialogButton>
+  );
+}
+
+function RevokeKey({ view: { metadata }, name }: { view: ModelEndpoint; name: string }) {
+  const request = workflowRequest(metadata.ref, "revoke-key", { name });
+  return (
+    <DialogButton
+      label={t.revoke}
+      kind="quiet"
+      danger
+      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
+      title={t.revokeApiKeyTitle(name)}
+      confirm={t.revoke}
+      requires={writePermission(metadata.ref)}
+      snippets={{
+        rempart: command("rempart", "endpoint", "revoke-key", metadata.name, name, ...scopeFlags(metadata)),
+        requests: [request],
+      }}
+      task={() => runWorkflow(request)}
+    >
+      <p>{t.revokeApiKeyHint}</p>
+    </DialogButton>
+  );
+}

@@ -1,0 +1,126 @@
+// The model endpoints of a workspace, and the form for a new one.
+
+import { useState } from "preact/hooks";
+import { createPermission } from "../../api/dry-run";
+import { endpointUrl } from "../../api/managed";
+import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
+import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { NameSelect } from "../../components/choices";
+import { command, scopeFlags } from "../../components/commands";
+import { NameField } from "../../components/field";
+import { ago } from "../../components/format";
+import { useSession } from "../../components/frame";
+import { Listing, type Column } from "../../components/listing";
+import { navigate, type Params } from "../../components/router";
+import { Explanation, State } from "../../components/state";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/endpoints";
+import { flag } from "../instances/launch";
+import { ModelSelect, SkuSelect, useModels } from "./choices";
+import { exampleRecord, generateSecret, recordOf, rememberKey } from "./secrets";
+
+/** The name of an endpoint's first key, as in the CLI. */
+const FIRST_KEY = "default";
+
+const columns = (): Column<ModelEndpoint>[] => [
+  { title: t.name, cell: ({ metadata }) => <a href={endpointUrl(metadata.ref)}>{metadata.name}</a> },
+  {
+    title: t.state,
+    cell: (view) => (
+      <>
+        <State view={view} />
+        <Explanation view={view} />
+      </>
+    ),
+  },
+  { title: t.model, cell: ({ spec }) => nameOf(spec.modelRef.resource) },
+  { title: t.baseUrl, cell: ({ status }) => <code>{status.url}</code>, wide: true },
+  { title: t.access, cell: ({ spec }) => (spec.publicIp ? t.publicAccess : t.internalAccess), wide: true },
+  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
+];
+
+export function Endpoints({ params: { tenant = "", workspace } }: { params: Params }) {
+  const scope = { tenant, workspace };
+  const models = useModels();
+  return (
+    <>
+      <h1>{t.nav.modelEndpoints}</h1>
+      <p>{t.endpointsIntro}</p>
+      <Listing<ModelEndpoint>
+        collection={collection("model-endpoints", scope)}
+        caption={t.nav.modelEndpoints}
+        columns={columns()}
+        empty={<NextStep hasModels={models?.length !== 0} />}
+      >
+        <CreateEndpoint scope={scope} models={models} />
+      </Listing>
+    </>
+  );
+}
+
+function NextStep({ hasModels }: { hasModels: boolean }) {
+  const { operator } = useSession();
+  return (
+    <>
+      <p>{hasModels ? t.noEndpoints : operator ? t.emptyCatalogueForOperator : t.emptyCatalogue}</p>
+      {!hasModels && operator && (
+        <p>
+          <code>rempart model suggest</code>
+        </p>
+      )}
+      <a href="/manual/using/models.html">{t.endpointsGuide}</a>
+    </>
+  );
+}
+
+function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Model[] | undefined }) {
+  const [name, setName] = useState("");
+  const [chosenModel, setModel] = useState("");
+  const [sku, setSku] = useState("");
+  const [network, setNetwork] = useState("");
+  const [secret, setSecret] = useState(generateSecret);
+  const model = chosenModel || (models?.[0]?.metadata.name ?? "");
+  const endpoints = collection("model-endpoints", scope);
+  const ref = `${endpoints}/${encodeURIComponent(name)}`;
+  const request = (apiKey: ApiKey) =>
+    workflowRequest(ref, "serve", { model, ...(sku && { sku }), ...(network && { network }), apiKey, createWorkspace: true });
+  const equivalents = (plan: Plan | undefined) => {
+    const isNewWorkspace = plan?.changes.some(({ ref, action }) => action === "create" && metadataOf(ref).kind === "workspace");
+    const flags = [
+      flag("--model", model),
+      flag("--sku", sku),
+      flag("--network", network),
+      isNewWorkspace && "--create-workspace",
+    ];
+    return { rempart: command("rempart", "model", "serve", name, ...flags, ...scopeFlags(scope)) };
+  };
+  return (
+    <WorkflowButton
+      label={t.createEndpoint}
+      kind="main"
+      title={t.createEndpoint}
+      confirm={t.create}
+      blocked={models?.length === 0 && t.emptyCatalogue}
+      requires={createPermission(endpoints)}
+      disabledReason={name ? undefined : t.enterName}
+      request={name && model ? request(recordOf(FIRST_KEY, secret)) : undefined}
+      shownRequest={request(exampleRecord(FIRST_KEY))}
+      equivalents={equivalents}
+      onOpen={() => (setName(""), setSecret(generateSecret()))}
+      onDone={() => (rememberKey(ref, FIRST_KEY, secret, true), navigate(endpointUrl(ref)))}
+    >
+      <NameField maxLength={64} label={t.name} value={name} onValue={setName} placeholder="chat" hint={t.endpointNameHint} />
+      <ModelSelect models={models} value={model} onValue={setModel} />
+      <SkuSelect tenant={scope.tenant} isOptional value={sku} onValue={setSku} />
+      <NameSelect
+        label={t.network}
+        collection={collection("networks", scope)}
+        empty={t.defaultNetwork}
+        value={network}
+        onValue={setNetwork}
+        hint={t.endpointNetworkHint}
+      />
+    </WorkflowButton>
+  );
+}
