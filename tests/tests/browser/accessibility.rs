@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::Fixture;
+use super::chromium::Browser;
 
 pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme",
@@ -17,6 +18,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/w/w/networks",
     "/t/acme/w/w/groups",
     "/t/acme/w/w/addresses",
+    "/t/acme/w/w/endpoints",
     "/t/acme/w/w/resources",
     "/t/acme/images",
     "/t/acme/ssh-keys",
@@ -61,8 +63,12 @@ const AUDIT_SCRIPT: &str = "return (async () => {
 })()";
 
 pub(super) async fn check(fixture: &Fixture, axe: &str, path: &str, with_dialogs: bool) {
-    let browser = &fixture.browser;
     fixture.go(path).await;
+    check_open_page(&fixture.browser, axe, path, with_dialogs).await;
+}
+
+/// Audits the page without reloading it, so that it keeps its state. `path` names it in failures.
+pub(super) async fn check_open_page(browser: &Browser, axe: &str, path: &str, with_dialogs: bool) {
     let ready = "return Boolean(document.querySelector('h1')) && !document.querySelector('.waiting')";
     browser.wait_until(&format!("{path} to be there"), ready).await;
     browser.run(&format!("{axe}; window.axe = axe"), json!([])).await.expect("axe-core");

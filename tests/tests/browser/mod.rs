@@ -15,6 +15,7 @@ mod backups;
 pub(crate) mod chromium;
 mod connection;
 mod documents;
+mod endpoints;
 mod enforced;
 mod forms;
 mod long_list;
