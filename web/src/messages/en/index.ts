@@ -4,6 +4,7 @@ import consoles from "./consoles.json";
 import endpoints from "./endpoints.json";
 import errors from "./errors.json";
 import failover from "./failover.json";
+import gateway from "./gateway.json";
 import migrations from "./migrations.json";
 import networks from "./networks.json";
 import permissions from "./permissions.json";
@@ -26,4 +27,5 @@ export const messages = {
   ...migrations,
   ...failover,
   ...endpoints,
+  ...gateway,
 };
