@@ -6,7 +6,8 @@ use std::process::{Command, Stdio};
 
 use rempart_api::{Kind, Urn};
 use rempart_tests::{
-    WAIT_TIMEOUT, console, endpoint_image, require_program, stdout_of, tenant_command, test_model, until_some,
+    WAIT_TIMEOUT, console, endpoint_image, require_program, stdout_of, tenant_command, test_model, until,
+    until_some,
 };
 use serde_json::{Value, json};
 
@@ -93,9 +94,10 @@ impl Scenario {
         (host, uid)
     }
 
-    fn serial_log(&self) -> String {
+    /// Returns how often the guest has loaded the model.
+    fn loads(&self) -> usize {
         let (host, uid) = self.guest();
-        console(&self.fixture.hosts[host].agent, &uid)
+        console(&self.fixture.hosts[host].agent, &uid).matches("the model is ready").count()
     }
 
     /// Sends a request from a guest in the network, and expects a text in the response.
@@ -182,7 +184,7 @@ async fn an_internal_endpoint_answers_across_key_changes_a_migration_and_failure
     scenario.ask(&client, &second, answered).await;
     scenario.tenant("endpoint revoke-key chat default");
     scenario.ask(&client, &first, "401").await;
-    assert_eq!(scenario.serial_log().matches("the model is ready").count(), 1, "{}", scenario.serial_log());
+    assert_eq!(scenario.loads(), 1);
     let export = scenario.fixture.dir.path().join("export");
     scenario.tenant(&format!("export {} -w w", export.display()));
     let definitions = std::fs::read_to_string(export.join("w/definitions.yaml")).expect("definitions");
@@ -192,7 +194,7 @@ async fn an_internal_endpoint_answers_across_key_changes_a_migration_and_failure
     scenario.operator("migrate acme/w/endpoint-chat");
     assert_eq!(scenario.guest(), (1 - source, uid));
     scenario.ask(&client, &second, answered).await;
-    assert!(!scenario.serial_log().contains("the model is ready"), "the model has been reloaded");
+    assert_eq!(scenario.loads(), 1);
     scenario.fixture.log_progress("the endpoint has migrated");
 
     // The channel to the guest must work on the new host, also with a new agent, libvirtd and leader.
@@ -211,10 +213,7 @@ async fn an_internal_endpoint_answers_across_key_changes_a_migration_and_failure
     scenario.ask(&client, &second, "401").await;
 
     scenario.fixture.reboot(1 - source);
-    until_some("the model to be loaded again", WAIT_TIMEOUT, || async {
-        Some(scenario.serial_log()).filter(|log| log.contains("the model is ready")).ok_or_else(String::new)
-    })
-    .await;
+    until("the model to be loaded again", WAIT_TIMEOUT, || scenario.loads() == 2).await;
     if client.host != source {
         client.wait_for_console("tiny: boot 2 of this disk").await;
     }
@@ -266,10 +265,9 @@ async fn a_public_endpoint_serves_only_https_and_explains_a_broken_model() {
     scenario.fixture.external.run(&plain).expect_err("a closed port");
     assert!(scenario.ask_through_controllers().contains("assistant"));
 
-    let loads = || scenario.serial_log().matches("the model is ready").count();
-    let before = loads();
+    let before = scenario.loads();
     scenario.tenant("model serve chat --certificate new.pem --private-key new.key");
-    assert!(ask(&new).is_ok() && ask(&old).is_err() && loads() == before);
+    assert!(ask(&new).is_ok() && ask(&old).is_err() && scenario.loads() == before);
     let key = std::fs::read_to_string(new.with_extension("key")).expect("the key");
     let key = key.lines().nth(1).expect("its text");
     assert!(!scenario.tenant("endpoint show chat -o json").contains(key));
