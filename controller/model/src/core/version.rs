@@ -175,6 +175,9 @@ impl ClusterVersion {
     /// The first version with model endpoints, their provider in roles, and reports on managed services.
     pub const WITH_MODEL_ENDPOINTS: ClusterVersion = ClusterVersion(5);
 
+    /// The first in which a migration's target can still take over if it returns while its recovery waits.
+    pub const WITH_TAKEOVER_DURING_RECOVERY: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

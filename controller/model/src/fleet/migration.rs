@@ -129,9 +129,11 @@ impl State {
             MigrationPhase::Transferring => (is_revoked(source) && self.by_uid(detail.subject()).is_none())
                 .then(|| MigrationStep::Fail(format!("host {source} was revoked"))),
             // The source's copy may be the only one left, so it stays, as an orphan.
-            // A fenced target needs the order if it returns before its resources have left; their failover ends the migration.
+            // A fenced target needs the order if it returns before its resources have left; their failover or recovery ends the migration.
+            MigrationPhase::Confirming if is_revoked(target) => Some(MigrationStep::Finish),
             MigrationPhase::Confirming
-                if is_revoked(target) || self.fence_of(target).is_some_and(|fence| fence.recovering) =>
+                if self.core.version < ClusterVersion::WITH_TAKEOVER_DURING_RECOVERY
+                    && self.fence_of(target).is_some_and(|fence| fence.recovering) =>
             {
                 Some(MigrationStep::Finish)
             }

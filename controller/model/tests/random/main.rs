@@ -182,6 +182,29 @@ fn source_that_fails_during_a_preflight_check_releases_its_guest() {
 }
 
 #[test]
+fn target_that_returns_before_its_recovery_still_takes_over() {
+    let round = || Operation::Failover(FailoverOperation::Round);
+    let fail = |host| Operation::Failover(FailoverOperation::Fail { host, is_off: false });
+    let operations = [
+        Operation::Migration(MigrationOperation::Migrate { pick: 6, cold: false }),
+        round(),
+        fail(0),
+        Operation::Migration(MigrationOperation::Step {
+            host: 2,
+            link: migration::protocol::PeerLink::BreaksLate,
+            is_connected: false,
+        }),
+        round(),
+        fail(1),
+        fail(2),
+        round(),
+        Operation::Failover(FailoverOperation::Undo { host: 0, dies_first: true }),
+    ];
+    let events = count_events(World::with_failovers(), &operations);
+    assert!(events.contains_key("handover heard from the controllers"), "{events:?}");
+}
+
+#[test]
 fn tenant_is_told_to_detach_a_volume_that_is_lost_before_it_arrives() {
     let (round, fail) = (FailoverOperation::Round, FailoverOperation::Fail { host: 2, is_off: true });
     let operations = [
