@@ -1,20 +1,21 @@
 //! `rempart model serve` and `rempart endpoint`: model endpoints and their API keys.
 //!
-//! A key is generated here, and only its SHA-256 is sent. It is printed before any wait, so an interruption cannot lose it.
+//! A key is generated here, and only its SHA-256 is sent. It is printed even if the wait fails or is interrupted.
 
 mod connect;
 
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::Subcommand;
 use rempart_api::inference::{ApiKey, ModelEndpointSpec, ModelEndpointStatus, PrivateKey};
 use rempart_api::workflow::{self as api, Workflow};
-use rempart_api::{Kind, ResourceView, Urn};
+use rempart_api::{Condition, Kind, Phase, ResourceView, Urn};
 use serde_json::json;
 
 use crate::args::{Consent, WaitOptions};
 use crate::commands::resize::restarts;
-use crate::plumbing::failure::Result;
+use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
@@ -175,7 +176,13 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
     if let Some(secret) = secret.as_ref().filter(|_| format == Format::Table) {
         session.screen.print(&format!("API key, shown only once: {secret}\n"))?;
     }
-    let waited = wait_until_applied(session, &urn, serve.wait).await;
+    match secret.as_ref().filter(|_| format != Format::Table) {
+        Some(secret) => session.screen.if_interrupted(format!(
+            "Interrupted; the endpoint is being created in the background. API key, shown only once: {secret}"
+        )),
+        None => workflow::note_if_interrupted(session, "change", &urn),
+    }
+    let waited = wait_until_active(session, &urn, serve.wait).await;
     // Even after a failure, this is the only chance to learn the key.
     let view = session.get(&urn).await;
     match (format, secret) {
@@ -225,13 +232,14 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
                 _ => output::value(session.screen, format, &json!({ "name": key, "apiKey": secret }))?,
             }
             session.screen.note("Store this key now: it cannot be shown again.");
-            wait_until_applied(session, &urn, *wait).await
+            wait_for_keys(session, &urn, *wait, "The key is stored, and works once the endpoint runs").await
         }
         Command::RevokeKey(KeyArgs { name, key, wait }) => {
             let (urn, mut request) = (session.urn(Kind::ModelEndpoint, name)?, api::RevokeKey::default());
             request.name.clone_from(key);
             workflow::execute(session, &urn, &Workflow::RevokeKey(request)).await?;
-            wait_until_applied(session, &urn, *wait).await?;
+            let delayed = "The revocation is stored, but the key may work until it has reached the endpoint";
+            wait_for_keys(session, &urn, *wait, delayed).await?;
             let outcome = if wait.no_wait { "is being revoked" } else { "is revoked" };
             session.screen.note(&format!("The key {} {outcome}.", sanitise(key)));
             Ok(())
@@ -240,13 +248,34 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
 }
 
 /// Waits until the model answers with the current settings and keys.
-async fn wait_until_applied(session: &Session<'_>, urn: &Urn, options: WaitOptions) -> Result<()> {
+async fn wait_until_active(session: &Session<'_>, urn: &Urn, options: WaitOptions) -> Result<()> {
     if options.no_wait {
         return Ok(());
     }
-    workflow::note_if_interrupted(session, "change", urn);
     let waited = wait::until(session, urn, Goal::Active, options).await;
     waited
         .map(drop)
         .map_err(|failure| failure.next("Your change is stored, and takes effect once the endpoint runs"))
+}
+
+/// Waits until the guest has the current keys, whether or not its model answers. `delayed` gives the consequence of a failure.
+async fn wait_for_keys(session: &Session<'_>, urn: &Urn, options: WaitOptions, delayed: &str) -> Result<()> {
+    if options.no_wait {
+        return Ok(());
+    }
+    workflow::note_if_interrupted(session, "change", urn);
+    let check = async || {
+        let view = session.get(urn).await?;
+        let ModelEndpointStatus { status, up_to_date, .. } =
+            view.status_as().map_err(|error| wait::unreadable_status(&view, &error))?;
+        let message = sanitise(status.conditions.first().and_then(Condition::message).unwrap_or_default());
+        match status.state {
+            _ if up_to_date => Ok(ControlFlow::Break(())),
+            Phase::Error => Err(Failure::failed(format!("{} has failed: {message}", full_name(urn)))),
+            _ => Ok(ControlFlow::Continue(message)),
+        }
+    };
+    wait::poll(session, &full_name(urn), options.timeout, check)
+        .await
+        .map_err(|failure| failure.next(delayed))
 }

@@ -100,8 +100,44 @@ fn explain_option(workflow: &Workflow, problem: &Problem, failure: Failure) -> F
         Workflow::Rebuild(rebuild) if rebuild.image.is_none() && is_invalid("/image") => {
             Failure { exit: Exit::Usage, ..failure }.next("Specify an image with --image IMAGE")
         }
+        Workflow::Serve(_) | Workflow::AddKey(_) | Workflow::RevokeKey(_) => {
+            Failure { text: with_endpoint_options(&failure.text), ..failure }
+        }
         _ => failure,
     }
+}
+
+/// The fields of an endpoint's spec and of the workflow `serve`, with the options that set them.
+const ENDPOINT_OPTIONS: [(&[&str], &str); 12] = [
+    (&["model", "modelRef"], "--model"),
+    (&["sku", "skuRef"], "--sku"),
+    (&["image", "imageRef"], "--image"),
+    (&["volumeSku", "storageSkuRef"], "--volume-sku"),
+    (&["network", "subnetRef"], "--network"),
+    (&["zone"], "--zone"),
+    (&["certificate"], "--certificate"),
+    (&["privateKey"], "--private-key"),
+    (&["contextTokens"], "--context-tokens"),
+    (&["parallelRequests"], "--parallel-requests"),
+    (&["requestsPerMinute"], "--requests-per-minute"),
+    (&["tokensPerMinute"], "--tokens-per-minute"),
+];
+
+/// Replaces each JSON Pointer in the refusal of an endpoint with the argument that the user gave.
+fn with_endpoint_options(message: &str) -> String {
+    let rename = |word: &str| {
+        let field = word.strip_prefix('/')?.strip_suffix(':')?.trim_start_matches("spec/");
+        if field.starts_with("apiKeys/") && field.ends_with("/name") {
+            return Some("the key's name".to_owned());
+        }
+        let (_, option) = ENDPOINT_OPTIONS.iter().find(|(fields, _)| fields.contains(&field))?;
+        Some(format!("{option}:"))
+    };
+    message
+        .split(' ')
+        .map(|word| rename(word).unwrap_or_else(|| word.to_owned()))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// Replaces each URN in a server's message with the name that the CLI's own messages use.
@@ -116,6 +152,16 @@ pub(crate) fn with_full_names(message: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pointers_in_the_refusal_of_an_endpoint_become_options() {
+        assert_eq!(
+            with_endpoint_options(
+                "x: /model: is required; /spec/privateKey: is wrong; /spec/apiKeys/1/name: is taken; /other: y"
+            ),
+            "x: --model: is required; --private-key: is wrong; the key's name is taken; /other: y"
+        );
+    }
 
     #[test]
     fn urns_in_messages_become_full_names() {
