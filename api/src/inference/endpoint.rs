@@ -124,6 +124,9 @@ pub struct ModelEndpointStatus {
     /// The end of the certificate's validity.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub certificate_expires_at: Option<Timestamp>,
+    /// Whether the guest has the current settings and keys. Until then, a revoked key may still work.
+    #[serde(default)]
+    pub up_to_date: bool,
     /// The instance that serves the model.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_ref: Option<Reference>,

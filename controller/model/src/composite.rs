@@ -22,7 +22,9 @@ use crate::core::object::Object;
 use crate::core::ownership::{Part, desired_parts};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
-use crate::core::state::State;
+use crate::core::state::permissions::VerbSet;
+use crate::core::state::{SHARED_TENANT, State};
+use crate::core::tx::Tx;
 use crate::fleet::orphans::lost_since;
 use crate::workflow::{PlanContext, Planner, Secrets, first_difference};
 pub(crate) use progress::{progress, shown_status};
@@ -40,6 +42,19 @@ impl State {
     }
 }
 
+impl Tx {
+    /// Checks that the actor may write each part that `owner` adds or changes, as if there were no composite resource.
+    pub(crate) fn check_part_permissions(&self, owner: &Object) -> Result<(), Refusal> {
+        let parts = |owner: &Object| desired_parts(&self.state, owner).unwrap_or_default();
+        let before = || self.state.get(&owner.urn).map(|old| parts(old)).unwrap_or_default();
+        let may_write = |urn: &Urn| {
+            urn.tenant() == SHARED_TENANT || self.state.is_allowed(&self.actor, urn, VerbSet::PUT)
+        };
+        let denied = parts(owner).into_iter().find(|part| !may_write(&part.urn) && !before().contains(part));
+        denied.map_or(Ok(()), |part| Err(Refusal::no_permission("create", &part.urn)))
+    }
+}
+
 /// Plans the next batch that brings the parts of `owner` closer to the desired ones; `None` if nothing can be done now.
 ///
 /// # Errors
@@ -54,6 +69,10 @@ pub fn reconcile(
     }
     let mut desired = desired_parts(state, owner).filter(|_| !owner.is_deleting()).unwrap_or_default();
     if is_replacing(state, owner, &desired) {
+        if !state.managed_by(&owner.urn).any(|part| part.is_deleting()) {
+            // Parts that work are not deleted for successors that would be refused.
+            check_feasible(state, owner)?;
+        }
         // They are deleted as surplus, and desired again once the last of them is gone.
         desired.retain(|part| part.revision.is_none());
     }

@@ -135,7 +135,8 @@ impl State {
         if has_failed && step.is_none() {
             return assert_eq!(object.status.state, Phase::Error, "{urn}");
         }
-        let open = object.status.state != Phase::Active;
+        // The parts of a composite resource have the steps.
+        let open = object.status.state != Phase::Active && !self.composites.contains(urn);
         assert!(step.is_some() || !open || urn.kind() == Kind::Host, "{urn} is in transition without a step");
         assert!(
             step.is_none() || self.in_flight.contains(urn),
@@ -148,7 +149,7 @@ impl State {
                 "{urn} is in another kind's step: {step:?}"
             );
         }
-        if object.status.state == Phase::Error && urn.kind() != Kind::Host {
+        if object.status.state == Phase::Error && urn.kind() != Kind::Host && !self.composites.contains(urn) {
             let failing = matches!(step, Some(Step::Failing | Step::AwaitingKey | Step::Lost));
             assert!(failing || overdue(self, object).is_some(), "{urn}: failed for no reason");
         }

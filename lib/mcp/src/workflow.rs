@@ -17,7 +17,7 @@ pub(crate) const DELETE_WITH_PARTS: &str = "delete-with-parts";
 /// An action's name, its purpose and the schema of its options.
 type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
-/// The workflows of model endpoints are left out: their keys must not pass through an assistant.
+/// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
 const ACTIONS: [WorkflowAction; 9] = [
     (
         "launch",

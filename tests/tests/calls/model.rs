@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 20] = [
+const ADVERTISED: [&str; 21] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -31,6 +31,7 @@ const ADVERTISED: [&str; 20] = [
     "rempart.identity",
     "rempart.catalogue",
     "rempart.storage",
+    "rempart.inference",
     "rempart.assistant",
     "rempart.cluster",
     "rempart.console",

@@ -79,8 +79,14 @@ const NOT_FOR_USERS: &[&str] = &[
 ];
 
 /// Directories that may contain the source of a translated message.
-const SOURCES: &[&str] =
-    &["api/src/", "controller/", "agent/src/", "lib/image-format/src/", "lib/backup-repository/src/"];
+const SOURCES: &[&str] = &[
+    "api/src/",
+    "controller/",
+    "agent/src/",
+    "lib/image-format/src/",
+    "lib/backup-repository/src/",
+    "model-gateway/src/",
+];
 
 /// The placeholder for a leading subject or a preceding sentence.
 const LEADING_PLACEHOLDER: &str = "{} ";

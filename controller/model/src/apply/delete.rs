@@ -38,8 +38,16 @@ impl Tx {
         }
         let operation = deletion_of(delete.urn.kind());
         operation.map_or(Ok(()), |operation| self.state.check_conflicts(operation, &old))?;
-        let users = self.state.referrers(&delete.urn).filter(|user| self.state.prevents_deletion(user));
-        let users: Vec<Urn> = users.take(MAX_LISTED + 1).map(|user| user.urn.clone()).collect();
+        let referrers = self.state.referrers(&delete.urn).filter(|user| self.state.prevents_deletion(user));
+        let mut users: Vec<Urn> = Vec::new();
+        for user in referrers.take(MAX_LISTED + 1) {
+            // A managed part cannot be deleted by itself.
+            let named =
+                user.manager().filter(|manager| self.manager.as_ref() != Some(*manager)).unwrap_or(&user.urn);
+            if !users.contains(named) {
+                users.push(named.clone());
+            }
+        }
         if !users.is_empty() {
             return Err(Refusal::conflict(format!(
                 "{} is used by {}; delete or update the dependent resources first",
@@ -115,7 +123,8 @@ impl Tx {
         let collections = Kind::table().iter().map(move |row| first(row.kind));
         let collections = collections.filter(|first| first.parent().as_ref() == Some(parent));
         collections.flat_map(|first| {
-            let some = self.state.collection(&first).take(100).filter(|child| !child.is_deleting());
+            let some = self.state.collection(&first).take(100);
+            let some = some.filter(|child| !child.is_deleting() && child.manager().is_none());
             some.take(MAX_LISTED + 1).map(|child| child.urn.to_string()).collect::<Vec<_>>()
         })
     }

@@ -99,6 +99,7 @@ impl Tx {
         object.count_request(self.now);
         self.update_default_sku(&object);
         self.record_owner(&mut object);
+        self.check_part_permissions(&object)?;
         let object = self.admit_by_kind(object, old_spec.as_ref(), put.host.as_deref())?;
         if created {
             self.claim_parts(&object);

@@ -25,12 +25,9 @@ pub(crate) fn progress(
     }
     let parts = || state.managed_by(&owner.urn);
     let explain_part = |part: &Object| explain(state, part, verdicts);
-    let guest = parts().find_map(|part| match &part.detail {
-        Detail::Instance(detail) => Some((&**part, &**detail)),
-        _ => None,
-    });
+    let guest = guest_of(state, owner);
     if owner.is_deleting() {
-        let why = guest.and_then(|(instance, _)| explain_part(instance));
+        let why = host_problem(state, guest);
         return Some((
             Phase::Deleting,
             why.unwrap_or_else(|| said("Removing", "Its parts are being deleted.")),
@@ -46,8 +43,7 @@ pub(crate) fn progress(
         ));
     }
     // The last report of an unreachable host proves nothing, and it does not learn of revoked keys.
-    let host = guest.and_then(|(instance, _)| instance.placement());
-    if let Some(problem) = host.and_then(|placement| explain_host_problem(state, &placement.host)) {
+    if let Some(problem) = host_problem(state, guest) {
         return Some((Phase::Error, problem));
     }
     let is_behind = match rehearse(state, owner) {
@@ -75,6 +71,20 @@ pub(crate) fn progress(
     }
     let of_service = service_progress(owner, detail, working);
     of_service.or_else(|| Some((Phase::Error, explain_expiry(state, owner)?)))
+}
+
+/// The instance of a composite resource, with its detail.
+type Guest<'a> = (&'a Object, &'a InstanceDetail);
+
+fn guest_of<'a>(state: &'a State, owner: &'a Object) -> Option<Guest<'a>> {
+    state.managed_by(&owner.urn).find_map(|part| match &part.detail {
+        Detail::Instance(detail) => Some((&**part, &**detail)),
+        _ => None,
+    })
+}
+
+fn host_problem(state: &State, guest: Option<Guest<'_>>) -> Option<Explanation> {
+    explain_host_problem(state, &guest?.0.placement()?.host)
 }
 
 fn service_progress(
@@ -111,15 +121,11 @@ fn said(reason: &str, message: &str) -> Explanation {
     Explanation::new(reason, message, message)
 }
 
-/// Returns the status of `owner` while it shows `phase`. The stored history ends in `active`, which it has not reached then.
+/// Returns the status of `owner` while it shows `phase`. The stored history has only its updates, and the reports of its service.
 pub(crate) fn shown_status(owner: &Object, phase: Option<Phase>) -> Status {
     let mut status = owner.status.clone();
     if let Some(phase) = phase.filter(|phase| *phase != status.state) {
-        status.conditions.remove(0);
-        status.state = phase;
-        if status.conditions.first().is_none_or(|newest| newest.state != phase) {
-            status.enter(phase, owner.modified_at);
-        }
+        status.enter(phase, owner.modified_at);
     }
     status
 }

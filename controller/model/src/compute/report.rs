@@ -5,7 +5,7 @@ use rempart_api::compute::PowerState;
 
 use crate::core::command::InstanceReport;
 use crate::core::object::instance::{is_converged, is_settled};
-use crate::core::object::{Detail, InstanceDetail, Object, OffCause, ServiceState};
+use crate::core::object::{Detail, InstanceDetail, Object, OffCause, ServiceReport, ServiceState};
 use crate::core::planted::planted;
 use crate::core::tx::{Tx, resume_phase};
 
@@ -38,6 +38,7 @@ impl Tx {
             let service = instance.service.get_or_insert_default();
             service.was_ready |= observed.state == ServiceState::Ready;
             service.report = Some(observed.clone());
+            self.record_service_state(before, observed);
         }
         if !deleting {
             observe_disks(instance, report);
@@ -69,6 +70,25 @@ impl Tx {
             self.write(object);
         }
         self.delete_replaced(replaced);
+    }
+
+    /// Adds a new report on the service in `instance` to the history of the resource that manages it.
+    fn record_service_state(&mut self, instance: &Object, report: &ServiceReport) {
+        let Some(owner) = instance.manager().and_then(|owner| self.state.get(owner)) else { return };
+        let phase = match report.state {
+            _ if owner.is_deleting() => return,
+            ServiceState::Unresponsive => Phase::Error,
+            _ if report.revision != owner.resource_version => return,
+            ServiceState::Failed => Phase::Error,
+            ServiceState::Ready => Phase::Active,
+            ServiceState::Starting if owner.status.state == Phase::Creating => return,
+            ServiceState::Starting => Phase::Updating,
+        };
+        if phase != owner.status.state {
+            let mut owner = (**owner).clone();
+            owner.status.enter(phase, self.now);
+            self.write(owner);
+        }
     }
 
     /// Records the observed power state. A guest shutdown or crash under the newest power generation becomes the desired state.

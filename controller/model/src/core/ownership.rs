@@ -151,7 +151,7 @@ impl State {
 }
 
 /// A resource that a composite resource consists of. An instance among the parts is kept running.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Part {
     pub(crate) urn: Urn,
     pub(crate) spec: Spec,

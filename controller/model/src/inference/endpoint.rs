@@ -127,6 +127,7 @@ impl State {
         &self,
         endpoint: &mut Object,
         old: Option<&ModelEndpointSpec>,
+        is_new_guest: bool,
     ) -> Result<(), Refusal> {
         let is_shared_image =
             self.targets(endpoint, Kind::Image).all(|image| image.tenant() == SHARED_TENANT);
@@ -134,9 +135,10 @@ impl State {
         if new.certificate.is_none() || new.private_key.is_some() {
             return Ok(());
         }
-        // The guest receives the key, so anyone who could switch to an image of their own could read it.
-        let kept = old.filter(|old| is_shared_image || old.image_ref == new.image_ref);
-        let why = "is required with the first certificate, and with a new image of your own";
+        // The guest receives the key, so anyone who could have a guest start from an image of their own could read it.
+        let kept = old.filter(|_| is_shared_image || !is_new_guest);
+        let why =
+            "is required with the first certificate, and whenever an image of your own gets a new instance";
         let key = kept.and_then(|old| old.private_key.clone());
         Arc::make_mut(new).private_key =
             Some(key.ok_or_else(|| Refusal::invalid(vec![FieldError::new("/spec/privateKey", why)]))?);
@@ -145,22 +147,23 @@ impl State {
 }
 
 impl Tx {
-    /// Completes the PUT of an endpoint. It is stored as active; views derive its state from its parts.
+    /// Completes the PUT of an endpoint. It becomes active when its service reports that it is ready.
     pub(crate) fn admit_endpoint(
         &mut self,
         mut object: Object,
         old: Option<&Spec>,
     ) -> Result<Arc<Object>, Refusal> {
         let old_spec = if let Some(Spec::ModelEndpoint(old)) = old { Some(&**old) } else { None };
-        self.state.keep_private_key(&mut object, old_spec)?;
         let old_revision = self.state.get(&object.urn).map(|old| revision(&self.state, old));
-        if old_revision != Some(revision(&self.state, &object)) {
+        let is_new_guest = old_revision != Some(revision(&self.state, &object));
+        self.state.keep_private_key(&mut object, old_spec, is_new_guest)?;
+        if is_new_guest {
             self.state.check_servable(&object)?;
         }
-        if old.is_none() {
-            object.status.enter(Phase::Creating, self.now);
+        let phase = if old.is_none() { Phase::Creating } else { Phase::Updating };
+        if old.is_none() || object.status.state != phase {
+            object.status.enter(phase, self.now);
         }
-        object.status.enter(Phase::Active, self.now);
         let endpoint = self.write(object);
         // Desired state is sent only for changed objects, and the gateway's configuration is a part of the instance's.
         let instance = PartNames::of(&endpoint.urn).instance;

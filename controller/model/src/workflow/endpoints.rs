@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use rempart_api::inference::gateway::ServingSettings;
 use rempart_api::inference::{ApiKey, DEFAULT_IMAGE, ModelEndpointSpec};
 use rempart_api::workflow::{ChangeAction, RevokeKey, Serve};
 use rempart_api::{ErrorCode, Kind, Phase, Reference, Urn};
@@ -13,9 +14,13 @@ use crate::composite::check_feasible;
 use crate::core::object::Object;
 use crate::core::refusal::{Refusal, RefusalClass, list_names};
 use crate::core::spec::Spec;
-use crate::core::state::SHARED_TENANT;
 use crate::core::state::permissions::VerbSet;
+use crate::core::state::{SHARED_TENANT, State};
 use crate::inference::endpoint::{PartNames, revision};
+
+fn serving(state: &State, endpoint: &Object) -> Option<ServingSettings> {
+    Some(state.gateway_configuration(endpoint)?.serving)
+}
 
 impl Planner<'_> {
     pub(super) fn serve(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
@@ -29,8 +34,14 @@ impl Planner<'_> {
             Some(old) => self.change_endpoint(&old, request)?,
             None => self.create_endpoint(urn, request)?,
         }
+        let endpoint = self.existing(urn)?;
+        // The plan shows the defaults that were chosen.
+        for kind in [Kind::Model, Kind::InstanceSku, Kind::Image] {
+            let source = self.state().linked(&endpoint, kind).next().map(|source| source.urn.clone());
+            source.iter().for_each(|source| self.note(ChangeAction::Reuse, source));
+        }
         // The leader creates the parts later, so a quota or a name that is taken would otherwise show only in the status.
-        check_feasible(self.state(), &*self.existing(urn)?)
+        check_feasible(self.state(), &endpoint)
     }
 
     fn create_endpoint(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
@@ -72,6 +83,8 @@ impl Planner<'_> {
                 "endpoint {} gets a new instance: it does not answer until that has started, and its token counts start from zero",
                 urn.name()
             ));
+        } else if serving(self.state(), old) != serving(self.state(), &*self.existing(urn)?) {
+            self.warn(format!("endpoint {} reloads its model, and does not answer meanwhile", urn.name()));
         }
         Ok(())
     }

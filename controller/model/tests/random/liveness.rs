@@ -90,6 +90,11 @@ fn expected(state: &State, object: &Object) -> Phase {
     let source = match &object.detail {
         Detail::Migration(migration) if migration.progress.failure.is_some() => return Phase::Error,
         Detail::Image(image) => image.source.as_ref(),
+        // No simulated guest runs a service.
+        _ if object.urn.kind() == Kind::ModelEndpoint && object.resource_version == 1 => {
+            return Phase::Creating;
+        }
+        _ if object.urn.kind() == Kind::ModelEndpoint => return Phase::Updating,
         _ => None,
     };
     let Some(source) = source else {

@@ -20,7 +20,7 @@ fn dry_run(changes: &[(ChangeAction, Kind, &str, Option<api::KeepReason>)]) -> a
 fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
     let schema = options_schema();
     let alternatives = schema["anyOf"].as_array().unwrap();
-    for (name, kinds) in Workflow::ROUTES {
+    for (name, kinds) in Workflow::ROUTES.into_iter().filter(|(_, kinds)| *kinds != [Kind::ModelEndpoint]) {
         let action = action_name(name);
         let alternative = alternatives.iter().find(|one| one["title"] == action).expect(action);
         let error = parse(action, kinds[0], Some(&json!({ "typo": 1 }))).unwrap().unwrap_err();

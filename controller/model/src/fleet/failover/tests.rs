@@ -94,7 +94,7 @@ impl World {
     }
 
     /// Moves everything that can move, as the leader does.
-    fn evacuate(&mut self, host: &str) {
+    pub(crate) fn evacuate(&mut self, host: &str) {
         for urn in [0, 1].into_iter().flat_map(|_| evacuation_order(&self.state, host)).collect::<Vec<_>>() {
             if let Some(step) = self.state.evacuation_step(&urn) {
                 self.step(host, step).unwrap();

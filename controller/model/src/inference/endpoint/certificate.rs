@@ -5,8 +5,8 @@ use x509_parser::extensions::GeneralName;
 
 /// The facts of the first certificate in a chain.
 pub(super) struct CertificateFacts {
-    /// The first DNS name that is not a wildcard.
-    pub(super) host_name: Option<String>,
+    /// The first DNS name that is not a wildcard, or else the first wildcard.
+    dns_name: Option<String>,
     pub(super) expires_at: Timestamp,
 }
 
@@ -20,14 +20,20 @@ impl CertificateFacts {
         let (_, pem) = x509_parser::pem::parse_x509_pem(without_byte_order_mark(chain).as_bytes()).ok()?;
         let certificate = pem.parse_x509().ok()?;
         let alternatives = certificate.subject_alternative_name().ok()?;
-        let mut names = alternatives.iter().flat_map(|extension| &extension.value.general_names);
+        let names = alternatives.iter().flat_map(|extension| &extension.value.general_names);
         let is_plain = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c));
-        let host_name = names.find_map(|name| match name {
-            GeneralName::DNSName(name) if is_plain(name) => Some((*name).to_owned()),
+        let usable = names.filter_map(|name| match name {
+            GeneralName::DNSName(name) if is_plain(name.strip_prefix("*.").unwrap_or(name)) => Some(*name),
             _ => None,
         });
+        let dns_name = usable.min_by_key(|name| name.starts_with('*')).map(str::to_owned);
         let expires_at = Timestamp::from_unix_ms(certificate.validity().not_after.timestamp() * 1000);
-        Some(CertificateFacts { host_name, expires_at })
+        Some(CertificateFacts { dns_name, expires_at })
+    }
+
+    /// Returns a host name for which the certificate is valid. The endpoint's name takes the place of a wildcard.
+    pub(super) fn host_name(&self, endpoint: &str) -> Option<String> {
+        Some(self.dns_name.as_ref()?.replace('*', &endpoint.replace('.', "-")))
     }
 }
 

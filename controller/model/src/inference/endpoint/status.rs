@@ -27,15 +27,20 @@ pub(crate) fn endpoint_status(
     };
     let (address, public_address) = (address_of(&names.nic), address_of(&names.public_ip));
     let certificate = spec.certificate.as_deref().and_then(CertificateFacts::read);
-    let host = certificate.as_ref().and_then(|facts| facts.host_name.clone());
+    let host = certificate.as_ref().and_then(|facts| facts.host_name(endpoint.urn.name()));
     let host = host.or_else(|| public_address.or(address).map(url_host));
     let scheme = if spec.certificate.is_some() { "https" } else { "http" };
+    let report = part(&names.instance).and_then(|instance| match &instance.detail {
+        Detail::Instance(detail) => detail.service.as_ref()?.report.as_ref(),
+        _ => None,
+    });
     let fields = [
         ("url", json!(host.map(|host| format!("{scheme}://{host}/v1")))),
         ("address", json!(address)),
         ("publicAddress", json!(public_address)),
         ("task", json!(state.model_of(endpoint).map(|model| model.file.task))),
         ("certificateExpiresAt", json!(certificate.map(|facts| facts.expires_at))),
+        ("upToDate", json!(report.is_some_and(|report| report.revision == endpoint.resource_version))),
         ("instanceRef", json!(part(&names.instance).map(|instance| Reference::to_urn(&instance.urn)))),
     ];
     fields

@@ -3,7 +3,7 @@ use rempart_api::{ErrorCode, Urn};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::core::command::{Command, HostAction, ReleaseCommand, WindDownCommand};
+use crate::core::command::{Command, HostAction, WindDownCommand};
 use crate::core::object::{OffCause, ServiceState};
 use crate::fixture::*;
 
@@ -112,7 +112,10 @@ fn the_private_key_is_kept_but_not_for_a_tenants_new_image() {
     assert_eq!(configuration(&world).tls, Some(("c".into(), PrivateKey("k".into()))));
     let image = world.get(&Urn::in_tenant(Kind::Image, "t1", "debian-12")).spec.to_json();
     world.created(&Urn::in_tenant(Kind::Image, "t1", "spy"), image);
-    assert!(serve(&mut world, json!({"image": "spy"})).unwrap_err().detail.contains("privateKey"));
+    // The image may have been replaced under its name since the key was uploaded.
+    for change in [json!({"image": "spy"}), json!({"sku": "big"})] {
+        assert!(serve(&mut world, change).unwrap_err().detail.contains("privateKey"));
+    }
 }
 
 #[test]
@@ -148,6 +151,67 @@ fn a_replacement_that_cannot_be_created_is_refused_before_anything_is_deleted() 
     serve(&mut world, json!({"contextTokens": 512})).unwrap();
     world.run_endpoint();
     assert_eq!(shown(&world), "active");
+}
+
+#[test]
+fn a_plain_update_over_the_quota_keeps_the_instance() {
+    let mut world = World::with_endpoint();
+    let (uid, mut spec) = (world.get(&guest()).uid, world.get(&endpoint()).spec.to_json());
+    world.updated(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "quota": {"vCPU": 1}}));
+    spec["skuRef"] = json!("big");
+    world.updated(&endpoint(), spec);
+    world.run_endpoint();
+    assert_eq!((world.get(&guest()).uid, shown(&world).as_str()), (uid, "error PartsRefused"));
+}
+
+#[test]
+fn an_endpoint_grants_no_permission_for_its_parts() {
+    let mut world = World::with_endpoint();
+    let reading = ["seca.storage", "seca.network"].map(|provider| (provider, "get"));
+    let permissions = [("rempart.inference", "*")].into_iter().chain(reading);
+    let permissions =
+        permissions.map(|(provider, verb)| json!({"provider": provider, "resources": ["*"], "verb": [verb]}));
+    world.created(
+        &Urn::in_tenant(Kind::Role, "t1", "keys"),
+        json!({"permissions": Vec::from_iter(permissions)}),
+    );
+    world.created(
+        &Urn::in_tenant(Kind::RoleAssignment, "t1", "bob"),
+        json!({"subs": ["bob"], "roles": ["keys"], "scopes": [{}]}),
+    );
+    world.actor = "bob".into();
+    world.workflow(&endpoint(), "add-key", api_key("second", "2")).unwrap();
+    serve(&mut world, json!({"contextTokens": 512})).unwrap();
+    for change in [json!({"publicIp": true, "certificate": "c", "privateKey": "k"}), json!({"sku": "big"})] {
+        let refusal = serve(&mut world, change).unwrap_err();
+        assert!(
+            refusal.code == Some(ErrorCode::PermissionDenied) && refusal.detail.contains("endpoint-chat"),
+            "{refusal:?}"
+        );
+    }
+}
+
+#[test]
+fn the_history_has_only_states_that_were_reached() {
+    let mut world = World::with_endpoint();
+    serve(&mut world, json!({"contextTokens": 512})).unwrap();
+    assert_eq!(world.status(&endpoint())["upToDate"], false);
+    world.report_service(ServiceState::Failed, "out of memory");
+    assert_eq!(world.status(&endpoint())["upToDate"], true);
+    serve(&mut world, json!({"contextTokens": 256})).unwrap();
+    let history = world.status(&endpoint())["conditions"].take();
+    let states: Vec<_> = history.as_array().unwrap().iter().map(|condition| &condition["state"]).collect();
+    assert_eq!(json!(states), json!(["updating", "error", "updating", "active", "creating", "pending"]));
+}
+
+#[test]
+fn refused_deletions_name_the_endpoint_and_not_its_parts() {
+    let mut world = World::with_endpoint();
+    let subnet = world.state.of_kind(Kind::Subnet).next().unwrap().urn.clone();
+    for urn in [subnet, endpoint().parent().unwrap()] {
+        let detail = world.delete(&urn).unwrap_err().detail;
+        assert!(!detail.contains("endpoint-chat"), "{detail}");
+    }
 }
 
 #[test]
@@ -196,14 +260,12 @@ fn a_drain_moves_the_endpoint_or_keeps_it_stopped_until_it_ends() {
 }
 
 #[test]
-fn an_endpoint_whose_host_is_given_up_is_rebuilt_elsewhere() {
+fn an_endpoint_whose_host_is_recovered_is_rebuilt_elsewhere() {
     let mut world = World::with_endpoint();
     world.disconnect("h1");
-    for urn in [guest(), volume("endpoint-chat-boot"), volume("endpoint-chat-model")] {
-        world
-            .apply(Command::Release(ReleaseCommand { host: "h1".into(), uid: world.get(&urn).uid }))
-            .unwrap();
-    }
+    world.host_action("h1", HostAction::Fence).unwrap();
+    world.host_action("h1", HostAction::Recover).unwrap();
+    world.evacuate("h1");
     world.run_endpoint();
     assert_eq!((world.host_of(&guest()), shown(&world).as_str()), ("h2", "active"));
 }
