@@ -82,7 +82,7 @@ async fn run(settings: Settings) -> anyhow::Result<()> {
             never = following => match never {},
         }
     };
-    Ok(gateway.run_during(serve).await?)
+    Ok(gateway.run_during(Box::pin(serve)).await?)
 }
 
 fn listen(address: SocketAddr) -> anyhow::Result<std::net::TcpListener> {

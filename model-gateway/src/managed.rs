@@ -128,7 +128,7 @@ impl Managed<'_> {
         let serving = gateway.clone();
         let task = tokio::spawn(async move {
             let served: io::Result<((), ())> =
-                serving.run_during(async { tokio::try_join!(http, https) }).await;
+                serving.run_during(Box::pin(async { tokio::try_join!(http, https) })).await;
             served.err().into_iter().for_each(|error| tracing::error!(%error, "a listener has failed"));
         });
         Ok(Running { started_with, gateway, stop, task })
