@@ -283,6 +283,7 @@ fn holds_are_derived_from_the_schemas() {
         "instance data_volumes block-storage",
         "instance primary_nic_ref nic",
         "instance security_group_ref security-group",
+        "model-endpoint subnet_ref subnet",
         "nic public_ip_refs public-ip",
         "nic security_group_refs security-group",
         "nic subnet_ref subnet",

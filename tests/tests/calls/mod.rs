@@ -238,6 +238,13 @@ fn check_exercised(exercised: &Coverage) {
             }
             continue;
         }
+        // No model gets its file, so none can be served. The model's random logs cover endpoints.
+        if kind == Kind::ModelEndpoint {
+            for what in ["put KIND 403", "delete KIND 404"] {
+                expect(what.replace("KIND", kind.info().name));
+            }
+            continue;
+        }
         expect(format!("get {kind} done"));
         if row.verbs == Verbs::All || row.catalogue {
             for outcome in ["created", "replaced", "403"] {
