@@ -44,6 +44,24 @@ pub fn from_api(attributes: &[Attribute], json: &Json) -> Object {
     known.map(|one| (one.name.clone(), value(&one.kind, &json[&one.member]))).collect()
 }
 
+/// Fits an object from another provider version to `attributes`, at every depth: missing attributes become null, and unknown ones are
+/// dropped.
+pub fn upgrade(attributes: &[Attribute], mut stored: Object) -> Object {
+    fn upgrade_value(kind: &Type, stored: Value) -> Value {
+        match (kind, stored) {
+            (Type::Object(attributes), Value::Object(object)) => Value::Object(upgrade(attributes, object)),
+            (Type::List(kind), Value::List(items)) => {
+                Value::List(items.into_iter().map(|item| upgrade_value(kind, item)).collect())
+            }
+            (_, other) => other,
+        }
+    }
+    let upgraded = |one: &Attribute| {
+        (one.name.clone(), upgrade_value(&one.kind, stored.remove(&one.name).unwrap_or_default()))
+    };
+    attributes.iter().map(upgraded).collect()
+}
+
 /// Converts one API value to a Terraform value.
 pub fn value(kind: &Type, json: &Json) -> Value {
     match (kind, json) {

@@ -248,15 +248,13 @@ impl Protocol for Provider {
         Ok(Response::new(ResourceConfigResponse::default()))
     }
 
-    /// Upgrades a state from another provider version: missing attributes become null, and unknown ones are dropped.
+    /// Upgrades a state from another provider version.
     async fn upgrade_resource_state(&self, request: Request<UpgradeRequest>) -> RpcResult<UpgradeResponse> {
         let UpgradeRequest { type_name, raw_state, .. } = request.into_inner();
         let resource = Resource::by_type_name(&type_name).map_err(malformed)?;
         let stored = json(&raw_state.unwrap_or_default().json).map_err(malformed)?;
-        let mut stored = Value::from(stored).object().unwrap_or_default();
-        let attributes = resource.attributes().into_iter();
         let state =
-            attributes.map(|one| (one.name.clone(), stored.remove(&one.name).unwrap_or_default())).collect();
+            crate::convert::upgrade(&resource.attributes(), Value::from(stored).object().unwrap_or_default());
         Ok(Response::new(UpgradeResponse {
             upgraded_state: encode_object(Some(state)),
             diagnostics: Vec::new(),
