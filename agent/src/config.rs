@@ -1,6 +1,7 @@
 //! The agent's settings. Each is a flag, a key in the configuration file and an environment variable (`rempart_daemon::settings`).
 
 use crate::disk::pool::StoragePool;
+use crate::gpus::OfferedGpu;
 use clap::Parser;
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::metrics::MetricsListen;
@@ -107,6 +108,10 @@ pub struct Arguments {
     /// Memory to offer; defaults to all of the host's memory.
     #[arg(long, env = "REMPART_AGENT_MEMORY_MIB")]
     pub memory_mib: Option<u64>,
+    /// GPUs to offer, as comma-separated MODEL=ADDRESS, such as l40s=0000:41:00.0. Instance SKUs refer to the model; each device must be
+    /// bound to vfio-pci.
+    #[arg(long, env = "REMPART_AGENT_GPUS", value_delimiter = ',')]
+    pub gpus: Vec<OfferedGpu>,
     /// Disk space to offer; defaults to the space that is free or used by volumes, minus a reserve of 5 % (at most 100 GiB).
     #[arg(long, env = "REMPART_AGENT_DISK_MIB")]
     pub disk_mib: Option<u64>,

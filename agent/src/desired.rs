@@ -353,6 +353,18 @@ pub struct Hardware {
     pub disks: Vec<Disk>,
     /// Network interfaces that the guest should have on this host.
     pub nics: Vec<Nic>,
+    /// GPUs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpus: Option<GuestGpus>,
+}
+
+/// The GPUs that a guest gets at each start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuestGpus {
+    /// The model, as the host's settings name it.
+    pub model: String,
+    /// Their number, 1 to 8.
+    pub count: u32,
 }
 
 /// A volume attached to an instance.

@@ -5,12 +5,13 @@
 
 use crate::admission::Admission;
 use crate::disk::{DiskError, Disks, VolumeOrigin};
+use crate::gpus::{GpuShortage, Gpus};
 use crate::keys::VolumeKeys;
 use crate::ledger::{Ledger, LedgerError, LedgerSnapshot};
 use crate::networks::{NetworkError, Networks};
 use crate::plan::Action;
 use crate::services::ServiceStates;
-use crate::vm::{Hypervisor, HypervisorError};
+use crate::vm::{Guest, Hypervisor, HypervisorError};
 use crate::world::{HostContext, ObservedHost};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub struct SharedLedger {
     ledger: Arc<Mutex<Ledger>>,
     keys: VolumeKeys,
     services: ServiceStates,
+    gpus: Gpus,
     admission: Admission,
 }
 
@@ -43,6 +45,7 @@ impl SharedLedger {
             ledger: Arc::new(Mutex::new(ledger)),
             keys: VolumeKeys::default(),
             services: ServiceStates::default(),
+            gpus: Gpus::default(),
             admission: Admission::default(),
         }
     }
@@ -51,6 +54,17 @@ impl SharedLedger {
     #[must_use]
     pub fn with_admission(self, admission: Admission) -> Self {
         Self { admission, ..self }
+    }
+
+    /// Offers GPUs to the guests of this ledger.
+    #[must_use]
+    pub fn with_gpus(self, gpus: Gpus) -> Self {
+        Self { gpus, ..self }
+    }
+
+    /// Returns the host's GPUs.
+    pub fn gpus(&self) -> &Gpus {
+        &self.gpus
     }
 
     /// Returns the handle that decides whether guests may start from this ledger.
@@ -120,6 +134,9 @@ pub enum ActionError {
     /// Freezing or thawing a guest failed.
     #[error(transparent)]
     Quiesce(#[from] QuiesceError),
+    /// A guest cannot get its GPUs.
+    #[error(transparent)]
+    Gpus(#[from] GpuShortage),
     /// The controllers refused this host after the start was planned.
     #[error("the controllers have refused this host, so it starts no guests")]
     HostRefused,
@@ -149,6 +166,7 @@ impl Executor {
         world.missing_keys = missing.collect();
         world.silent = self.networks.as_deref().map(Networks::silent).unwrap_or_default();
         world.services = self.ledger.services().all();
+        world.gpus = self.ledger.gpus().report();
         world.starts_blocked = !self.ledger.admission().state().allows_starts();
         (world, error)
     }
@@ -223,12 +241,23 @@ impl Executor {
                 let key = self.ledger.keys().of(*volume).ok_or(ActionError::KeyMissing(*volume))?;
                 self.hypervisor.set_key(*volume, &key)?;
             }
-            Action::Start(_) | Action::Resume(_) if !self.ledger.admission().state().allows_starts() => {
+            Action::Start(_) | Action::StartWithGpus(..) | Action::Resume(_)
+                if !self.ledger.admission().state().allows_starts() =>
+            {
                 return Err(ActionError::HostRefused);
             }
             Action::Start(uid) => {
                 self.volumes_of(*uid).into_iter().try_for_each(|volume| self.prepare_to_open(volume))?;
                 self.hypervisor.start(*uid)?;
+            }
+            Action::StartWithGpus(guest, needed) => {
+                self.volumes_of(guest.uuid)
+                    .into_iter()
+                    .try_for_each(|volume| self.prepare_to_open(volume))?;
+                self.ledger.gpus().assign::<ActionError>(guest.uuid, needed, |gpus| {
+                    self.hypervisor.define(&Guest { gpus, ..Guest::clone(guest) })?;
+                    Ok(self.hypervisor.start(guest.uuid)?)
+                })?;
             }
             Action::HotPlugNic { instance, network, nic } => {
                 self.networks()?.prepare_hot_plug(*network)?;

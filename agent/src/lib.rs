@@ -19,6 +19,7 @@ pub mod disk;
 pub mod durable;
 pub mod execute;
 pub mod fencing;
+pub mod gpus;
 pub mod identity;
 pub mod join;
 pub mod keys;

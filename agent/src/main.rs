@@ -14,6 +14,7 @@ use rempart_agent::disk::usage;
 use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger, UefiSync};
 use rempart_agent::fencing::{self, Fencing};
+use rempart_agent::gpus::{self, Gpus};
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
 use rempart_agent::layout::DataDir;
@@ -92,8 +93,9 @@ fn ceph(arguments: CephArguments) -> anyhow::Result<()> {
     print_line(&rempart_ceph::run(arguments.command, &agent.data_dir, &agent.host)?)
 }
 
-/// Checks that the join token file exists, unless the host has already joined.
+/// Checks the list of GPUs, and that the join token file exists unless the host has already joined.
 fn check(arguments: &Arguments) -> anyhow::Result<()> {
+    gpus::check_distinct(&arguments.gpus).map_err(anyhow::Error::msg)?;
     let joined = DataDir::new(std::path::absolute(&arguments.data_dir)?).identity_dir().join("identity.json");
     match &arguments.join_token_file {
         Some(token) if !token.exists() && !joined.exists() => bail!(
@@ -111,6 +113,7 @@ fn print_line(line: &str) -> anyhow::Result<()> {
 }
 
 fn start(arguments: Arguments) -> anyhow::Result<()> {
+    gpus::check_distinct(&arguments.gpus).map_err(anyhow::Error::msg)?;
     log::init(&arguments.log, LOG_FILTER);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let outcome = runtime.block_on(run(arguments));
@@ -150,7 +153,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     };
     let admission = Admission::open(data.identity_dir().join("refused"));
     let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?.await_confirmation(&boot_id))
-        .with_admission(admission.clone());
+        .with_admission(admission.clone())
+        .with_gpus(Gpus::new(arguments.gpus, "/".into()));
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
     let libvirt = Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
     let hypervisor: Arc<dyn Hypervisor> = libvirt.clone();
@@ -212,6 +216,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let (core, notify, observations) =
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     ServiceMonitor::spawn(ledger.clone(), hypervisor.clone(), notify.clone())?;
+    Gpus::spawn_monitor(ledger.clone(), hypervisor.clone())?;
 
     let address = arguments.migration.address(arguments.network.tunnel_address);
     let migration = MigrationSupport {

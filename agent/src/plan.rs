@@ -206,6 +206,8 @@ pub enum Action {
     GiveKey(Uuid),
     /// Launches a guest's QEMU, paused.
     Start(Uuid),
+    /// Resets free GPUs, adds them to a guest's definition, and launches its QEMU, paused.
+    StartWithGpus(Box<Guest>, crate::desired::GuestGpus),
     /// Hot-plugs a NIC into a running guest, with its link down.
     HotPlugNic {
         /// The guest.
@@ -279,7 +281,7 @@ impl Action {
             Self::Define(_) => "define",
             Self::RecordPower(..) => "record power",
             Self::GiveKey(_) => "give key",
-            Self::Start(_) => "start",
+            Self::Start(_) | Self::StartWithGpus(..) => "start",
             Self::HotPlugNic { .. } => "hot-plug NIC",
             Self::AttachNic { .. } => "attach NIC",
             Self::EnableLink(..) => "enable link",
@@ -451,6 +453,7 @@ pub fn guest(
         memory_mib: hardware.memory_mib,
         disks: disks.collect(),
         nics: nics.collect(),
+        gpus: Vec::new(),
         seed: data.seed_file(instance.uid),
         run_dir: data.run_dir(instance.uid),
     })

@@ -52,6 +52,8 @@ pub struct Observation {
     pub disk: Option<wire::DiskUsage>,
     /// Status of the storage pools; `None` before the first check.
     pub pools: Option<Vec<wire::Pool>>,
+    /// The GPUs that the operator offers.
+    pub gpus: Vec<wire::Gpu>,
     /// The migrations in the ledger.
     pub migrations: BTreeMap<Uuid, migrations::ObservedMigration>,
 }
@@ -74,6 +76,7 @@ impl Observation {
             inventory,
             disk,
             pools,
+            gpus,
             migrations,
         } = other;
         self.hypervisor == *hypervisor
@@ -82,6 +85,7 @@ impl Observation {
             && self.inventory == *inventory
             && self.disk == *disk
             && self.pools == *pools
+            && self.gpus == *gpus
             && self.migrations == *migrations
             && are_same(&self.instances, instances)
     }
@@ -118,6 +122,7 @@ pub fn observe(last: &Observation, sources: ReportSources<'_>) -> Observation {
         orphans: sources.orphans.cloned(),
         disk: disk(last.disk, sources.world.disk),
         pools: pools(last.pools.as_ref(), sources.world.pools.as_ref()),
+        gpus: sources.world.gpus.clone(),
         ..Observation::default()
     };
     if let RoundScope::Objects(objects) = sources.scope {
@@ -431,6 +436,7 @@ pub fn difference(known: Option<&Observation>, now: &Observation) -> Vec<wire::O
     if base.pools != now.pools {
         first.pools = now.pools.clone().map(|pools| wire::Pools { pools });
     }
+    first.gpus = (base.gpus != now.gpus).then(|| wire::Gpus { gpus: now.gpus.clone() });
     first.migrations = migrations::changed(&base.migrations, &now.migrations);
     if base.disk != now.disk {
         first.disk = now.disk;

@@ -12,7 +12,7 @@ use crate::layout::DataDir;
 use crate::ledger::{LedgerSnapshot, VolumeRecord};
 use crate::services::GuestRun;
 use crate::vm::{Domain, Hypervisor, HypervisorError};
-use rempart_proto::agent::v1::{DiskUsage, Pool, ServiceObserved};
+use rempart_proto::agent::v1::{DiskUsage, Gpu, Pool, ServiceObserved};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -51,6 +51,8 @@ pub struct ObservedHost {
     pub disk: Option<DiskUsage>,
     /// Status of the storage pools, checked together with `disk`.
     pub pools: Option<Vec<Pool>>,
+    /// The GPUs that the operator offers.
+    pub gpus: Vec<Gpu>,
 }
 
 /// The observed state of a volume.

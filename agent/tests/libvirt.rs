@@ -13,12 +13,14 @@ use rempart_agent::desired::VolumeLimits;
 use rempart_agent::disk::source::DiskSource;
 use rempart_agent::disk::volume;
 use rempart_agent::disk::volume_path::VolumePath;
+use rempart_agent::gpus::PciFunction;
 use rempart_agent::keys::VolumeKey;
 use rempart_agent::layout::DataDir;
 use rempart_agent::vm::definition::SLOTS;
 use rempart_agent::vm::libvirt::Libvirt;
 use rempart_agent::vm::{
-    Acceleration, AttachedDevices, Domain, Firmware, Guest, GuestDisk, Hypervisor, HypervisorError, OffCause,
+    Acceleration, AttachedDevices, Domain, Firmware, Guest, GuestDisk, GuestGpu, Hypervisor, HypervisorError,
+    OffCause,
 };
 use rustix::process::{
     Pid, PidfdFlags, PidfdGetfdFlags, Signal, getpid, kill_process, pidfd_getfd, pidfd_open,
@@ -46,6 +48,7 @@ fn guest_lifecycle_survives_libvirtd_restarts() {
     bench.lifecycle(&bench.guest("bios", &machine, Firmware::Bios));
     if survey.uefi {
         bench.lifecycle(&bench.guest("uefi", &machine, Firmware::Uefi));
+        bench.large_bar(&machine);
     }
     bench.all_slots_used(&machine);
     bench.hostile_names(&machine);
@@ -81,6 +84,7 @@ impl Fixture {
                 ..blank_disk(&files, 0)
             }],
             nics: vec![],
+            gpus: vec![],
             seed: files.join("seed.img"),
             run_dir: files.clone(),
         };
@@ -241,6 +245,42 @@ impl Fixture {
         fs::remove_file(DataDir::new(&guest.run_dir).volume_file(guest.disks[0].volume)).unwrap();
         assert!(refusal(self.libvirt.start(guest.uuid)).contains(&guest.disks[0].volume.to_string()));
         self.remove(&guest);
+    }
+
+    /// This host has no IOMMU, so an emulated device with the same BAR takes the place of the GPU in the guest's definition.
+    fn large_bar(&self, machine: &str) {
+        const BAR_BYTES: u64 = 128 << 30;
+        let gpu = GuestGpu { functions: vec![PciFunction::parse("41:00.0").unwrap()], bar_bytes: BAR_BYTES };
+        let guest = Guest { gpus: vec![gpu], memory_mib: 256, ..self.guest("gpu", machine, Firmware::Uefi) };
+        self.libvirt.define(&guest).unwrap();
+        let name = guest.uuid.to_string();
+        let defined = self.host.virsh(&["dumpxml", &name]);
+        assert_eq!(rempart_agent::vm::definition::passed_through(&defined), guest.gpus[0].functions);
+        assert_eq!(self.domain(guest.uuid).unwrap().attached, AttachedDevices::from_guest(&guest));
+        let (head, rest) = defined.split_once("<hostdev ").unwrap();
+        let (hostdev, tail) = rest.split_once("</hostdev>").unwrap();
+        let bus = u8::from_str_radix(&hostdev.rsplit_once("bus='0x").unwrap().1[..2], 16).unwrap();
+        // Like libvirt's own devices it is in JSON, because QEMU creates those last.
+        let device = format!(r#"{{"driver":"pci-testdev","membar":{BAR_BYTES},"bus":"pci.{bus}"}}"#);
+        let device = format!("<qemu:arg value='-device'/><qemu:arg value='{device}'/></qemu:commandline>");
+        let document = guest.run_dir.join("domain.xml");
+        fs::write(&document, format!("{head}{}", tail.replace("</qemu:commandline>", &device))).unwrap();
+        self.host.virsh(&["create", document.to_str().unwrap()]);
+        // The firmware opens the window of the device's root port only if the BAR fits.
+        wait_until("a window for the BAR", || {
+            let buses = self.host.virsh(&["qemu-monitor-command", &name, "--hmp", "info pci"]);
+            let window = |line: &str| {
+                let (start, end) = line
+                    .trim()
+                    .strip_prefix("prefetchable memory range [0x")?
+                    .strip_suffix(']')?
+                    .split_once(", 0x")?;
+                u64::from_str_radix(end, 16).ok()?.checked_sub(u64::from_str_radix(start, 16).ok()?)
+            };
+            buses.lines().filter_map(window).find(|bytes| bytes + 1 >= BAR_BYTES)
+        });
+        self.libvirt.power_off(guest.uuid).unwrap();
+        self.libvirt.undefine(guest.uuid).unwrap();
     }
 
     fn foreign_domain(&self) {

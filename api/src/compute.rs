@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thin_vec::ThinVec;
 
+use crate::gpu::{InstanceGpus, SkuGpus};
 use crate::{Reference, Status, Timestamp, empty_as_absent};
 
 /// An instance size.
@@ -17,6 +18,9 @@ pub struct InstanceSkuSpec {
     /// Memory in **gigabytes** (GiB), 1..65536.
     #[schemars(range(min = 1, max = 65536))]
     pub ram: u32,
+    /// GPUs that each instance has to itself.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpu: Option<SkuGpus>,
 }
 
 /// Desired state of an instance. User data often contains credentials, so [`std::fmt::Debug`] omits it.
@@ -137,6 +141,9 @@ pub struct InstanceStatus {
     /// Time of the last start, stop or restart; absent if the instance has never run.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub power_state_since: Option<Timestamp>,
+    /// The GPUs that are reserved for the instance; absent if it has none, or no host yet.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpu: Option<InstanceGpus>,
 }
 
 #[cfg(test)]

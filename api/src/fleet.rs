@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 use crate::failover::{BmcStatus, FailoverStatus};
+use crate::gpu::{GpuCapacity, HostGpu};
 use crate::migration::{DrainStatus, MigrationSupport};
 
 mod last_desired;
@@ -163,6 +164,9 @@ pub struct HostStatus {
     /// The result of the checks of its BMC; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub bmc: Option<BmcStatus>,
+    /// The GPUs that the host has or that its instances need, by model.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub gpu_capacity: Vec<GpuCapacity>,
 }
 
 /// A host's report about itself.
@@ -207,6 +211,9 @@ pub struct HostReport {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
     pub system_uuid: Option<uuid::Uuid>,
+    /// The GPUs that the operator offers on the host.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub gpus: Vec<HostGpu>,
 }
 
 /// A host's connectivity to other hosts and to the external network.

@@ -25,6 +25,7 @@ pub mod failover;
 pub mod fields;
 pub mod fleet;
 pub mod fleet_network;
+pub mod gpu;
 pub mod identity;
 pub mod inference;
 pub mod installation;

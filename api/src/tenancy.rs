@@ -83,6 +83,8 @@ pub enum Countable {
     Addresses,
     /// Resources of every kind.
     Resources,
+    /// GPUs of instances, of any model. Usage lists them only if some are used or limited, because clients of 0.3.0 lack this item.
+    Gpus,
 }
 
 /// Preferred name of [`Countable`].
@@ -90,7 +92,7 @@ pub type QuotaItem = Countable;
 
 impl Countable {
     /// All items, in order.
-    pub const ALL: [Countable; 8] = [
+    pub const ALL: [Countable; 9] = [
         Countable::Instances,
         Countable::Vcpu,
         Countable::RamGb,
@@ -99,6 +101,7 @@ impl Countable {
         Countable::PublicIps,
         Countable::Addresses,
         Countable::Resources,
+        Countable::Gpus,
     ];
 
     /// Returns the key used in quotas and usage.
@@ -117,6 +120,7 @@ impl Countable {
             Countable::PublicIps => "public IPs",
             Countable::Addresses => "NIC addresses",
             Countable::Resources => "resources",
+            Countable::Gpus => "GPUs",
         }
     }
 }

@@ -10,6 +10,8 @@ PACKAGES+=(
     postgresql-15
     # For a storage pool that the servers share.
     nfs-kernel-server
+    # Binds GPUs to vfio-pci.
+    driverctl
 )
 # Space for nested guests.
 SPARE_MIB=1500

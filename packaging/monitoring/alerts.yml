@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: 'Storage pool {{ $labels.pool }} is filling up, or a host cannot use it'
           symptom: docs/operating/symptoms.md#pool
+      - alert: RempartGpu
+        expr: max by (host, model) (rempart_host_gpus{what="offered"} - ignoring (what) rempart_host_gpus{what="usable"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} GPUs of model {{ $labels.model }} on {{ $labels.host }} are quarantined or unavailable'
+          symptom: docs/operating/symptoms.md#gpu
       - alert: RempartCeph
         expr: min by (pool) (rempart_pool_ceph_healthy) == 0
         for: 15m

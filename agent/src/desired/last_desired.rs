@@ -110,5 +110,6 @@ fn hardware(hardware: &Hardware) -> wire::Hardware {
         memory_mib: hardware.memory_mib,
         disks: disks.collect(),
         nics: nics.collect(),
+        gpus: hardware.gpus.clone().map(|gpus| wire::GuestGpus { model: gpus.model, count: gpus.count }),
     }
 }

@@ -5,8 +5,8 @@
 use super::migration::{Migration, migration};
 use super::network::{DesiredNetwork, network};
 use super::{
-    Blob, CopySource, Digest, Disk, Hardware, ImageFormat, Instance, Nic, Object, Origin, Power, Presence,
-    Restore, Seed, SeedNic, Service, Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
+    Blob, CopySource, Digest, Disk, GuestGpus, Hardware, ImageFormat, Instance, Nic, Object, Origin, Power,
+    Presence, Restore, Seed, SeedNic, Service, Snapshot, Stamp, Volume, VolumeLimits, VolumePool,
 };
 use crate::keys::VolumeKey;
 use rempart_image_format::MAX_VIRTUAL_SIZE_BYTES;
@@ -351,6 +351,7 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
         memory_mib: message.memory_mib,
         disks: message.disks.into_iter().map(disk).collect::<Result<_, _>>()?,
         nics: message.nics.into_iter().map(nic).collect::<Result<_, _>>()?,
+        gpus: message.gpus.map(gpus).transpose()?,
     };
     let mut slots: Vec<u32> = hardware.disks.iter().map(|disk| disk.slot).collect();
     slots.extend(hardware.nics.iter().map(|nic| nic.slot));
@@ -358,6 +359,12 @@ fn hardware(message: wire::Hardware) -> Result<Hardware, String> {
     let volumes = hardware.disks.iter().map(|disk| disk.volume).collect();
     ensure(all_distinct(volumes), "a volume is attached twice")?;
     Ok(hardware)
+}
+
+fn gpus(wire::GuestGpus { model, count }: wire::GuestGpus) -> Result<GuestGpus, String> {
+    ensure((1..=8).contains(&count), "an instance with GPUs must have 1 to 8")?;
+    ensure(is_plain_name(&model, MAX_NAME_BYTES), "invalid name of a GPU model")?;
+    Ok(GuestGpus { model, count })
 }
 
 fn disk(message: wire::Disk) -> Result<Disk, String> {

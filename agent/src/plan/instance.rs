@@ -203,7 +203,7 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
     for power_move in moves {
         let action = match power_move {
             PowerMove::Record(record) => Action::RecordPower(uid, record),
-            PowerMove::Start => Action::Start(uid),
+            PowerMove::Start => start(input, record),
             PowerMove::Resume => {
                 // The guest must not execute before the rules of its networks are in force.
                 let nics =
@@ -224,6 +224,16 @@ fn power_actions(input: PlanInput<'_>, record: &InstanceRecord, moves: Vec<Power
         actions.push(action);
     }
     actions
+}
+
+/// Returns the step that launches a guest. The definition of a stopped guest has no GPUs, so it is redefined once it is off again.
+fn start(input: PlanInput<'_>, record: &InstanceRecord) -> Action {
+    let with_gpus = || {
+        let gpus = record.instance.hardware.as_ref()?.gpus.clone()?;
+        let guest = super::guest(&input.host.data, input.ledger, record, &input.world.in_ceph)?;
+        Some(Action::StartWithGpus(Box::new(guest), gpus))
+    };
+    with_gpus().unwrap_or(Action::Start(record.instance.uid))
 }
 
 fn claims(record: &InstanceRecord) -> BTreeSet<Claim> {

@@ -56,6 +56,7 @@ pub(crate) fn instance() -> Instance {
         epoch: 1,
         presence: Presence::Present,
         hardware: Some(Hardware {
+            gpus: None,
             machine: "pc-q35-7.2".into(),
             cpu_model: "Nehalem".into(),
             cpu_features: Vec::new(),
@@ -419,7 +420,7 @@ impl Fixture {
                 self.missed_unplugs = self.missed_unplugs.saturating_sub(1);
             }
             Action::GiveKey(volume) => assert!(!self.world.missing_keys.contains(volume), "there is none"),
-            Action::Start(_) => {
+            Action::Start(_) | Action::StartWithGpus(..) => {
                 if !self.is_running() {
                     self.starts += 1;
                     let mut volumes = self.ledger.instances[&INSTANCE].instance.volumes();

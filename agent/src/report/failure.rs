@@ -98,6 +98,11 @@ pub fn of_error(error: &ActionError) -> Failure {
         ActionError::Network(_) => {
             failure("NetworkFailed", "The instance's network could not be set up; retrying.", error)
         }
+        ActionError::Gpus(_) => failure(
+            "GpuUnavailable",
+            "A GPU of the instance's host is out of order. An operator must repair it, or move the instance.",
+            error,
+        ),
         ActionError::HostRefused => failure("HostRevoked", "The host is out of service.", error),
         ActionError::Ledger(_) => failure("StorageFailed", "A storage operation failed; retrying.", error),
         ActionError::Panicked(_) => failure("AgentFault", "An internal error occurred; retrying.", error),

@@ -61,6 +61,7 @@ impl HelloSource {
             disk: self.disk,
             underlay: self.underlay.clone(),
             migration: self.migration,
+            gpus: self.ledger.gpus().report(),
             networks: ledger.networks.keys().map(Uuid::to_string).collect(),
         }
     }

@@ -30,6 +30,7 @@ mod digest;
 mod disks;
 mod domain;
 mod encrypted;
+mod gpus;
 mod origin;
 mod overlays;
 mod pci;
@@ -41,6 +42,7 @@ pub use attached::AttachedDevices;
 pub use disks::{disk_element, write_disk};
 pub(crate) use domain::NAMESPACE;
 pub use encrypted::{SplitDomain, split};
+pub use gpus::passed_through;
 pub use origin::DefinedFrom;
 pub use overlays::{relocated, with_disk_source, without_base_image, write_overlays};
 pub use pci::{SLOTS, target_name};
@@ -121,6 +123,11 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
         (Firmware::Uefi, None) => return Err(DefinitionError::NoUefi),
     };
     let memory = || Mebibytes { unit: "MiB", value: guest.memory_mib };
+    let address_width = gpus::address_width(guest);
+    // Without 1 GiB pages, OVMF uses at most 40 address bits.
+    let features =
+        guest.cpu_features.iter().map(String::as_str).chain(address_width.as_ref().map(|_| "pdpe1gb"));
+    let features = features.map(cpu_feature).collect::<Result<_, _>>()?;
     let document = Domain {
         kind: match facts.acceleration {
             Acceleration::Kvm => "kvm",
@@ -141,7 +148,8 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
             model: CpuModel { fallback: "forbid", name: writable("cpu_model", &guest.cpu_model)? },
             // One socket: some guests are licensed for no more.
             topology: Topology { sockets: 1, dies: 1, cores: guest.vcpus, threads: 1 },
-            feature: guest.cpu_features.iter().map(|name| cpu_feature(name)).collect::<Result<_, _>>()?,
+            address_width,
+            feature: features,
         },
         clock: Clock {
             offset: "utc",
@@ -160,6 +168,7 @@ pub fn write(guest: &Guest, facts: &DefinitionFacts) -> Result<String, Definitio
             suspend_to_disk: Enabled { enabled: "no" },
         },
         devices: devices(guest)?,
+        qemu_arguments: gpus::firmware_arguments(guest),
     };
     print(&document)
 }
@@ -227,8 +236,11 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
         nics.push(interface(nic)?);
     }
     let input = |kind| Input { kind, bus: "ps2" };
+    let highest_slot = taken.last().copied().unwrap_or_default();
+    let gpu_ports = || RootPort::for_gpus(highest_slot).take(guest.gpus.len());
     Ok(Devices {
-        controller: controllers(taken.last().copied().unwrap_or_default()),
+        controller: controllers(RootPort::all(highest_slot).chain(gpu_ports())),
+        hostdev: gpus::host_devices(guest, gpu_ports()),
         disk: disks,
         interface: nics,
         serial: Serial {
@@ -260,7 +272,7 @@ fn devices(guest: &Guest) -> Result<Devices<'_>, DefinitionError> {
     })
 }
 
-fn controllers(highest_slot: u32) -> Vec<Controller> {
+fn controllers(ports: impl Iterator<Item = RootPort>) -> Vec<Controller> {
     let bare =
         |kind, index, model| Controller { kind, index, model, hardware: None, target: None, address: None };
     let port = |port: RootPort| Controller {
@@ -272,7 +284,7 @@ fn controllers(highest_slot: u32) -> Vec<Controller> {
     };
     [bare("usb", None, "none"), bare("pci", Some(0), "pcie-root")]
         .into_iter()
-        .chain(RootPort::all(highest_slot).map(port))
+        .chain(ports.map(port))
         .chain([Controller {
             address: Some(pci::channel_address()),
             ..bare("virtio-serial", Some(0), "virtio")

@@ -16,6 +16,7 @@ pub mod virtualization;
 
 use crate::desired::VolumeLimits;
 use crate::disk::source::DiskSource;
+use crate::gpus::PciFunction;
 use crate::keys::VolumeKey;
 pub(crate) use change_notifier::ChangeNotifier;
 pub use change_notifier::ChangedDomains;
@@ -230,6 +231,8 @@ pub struct Guest {
     pub disks: Vec<GuestDisk>,
     /// Network interfaces, the primary one first.
     pub nics: Vec<GuestNic>,
+    /// The host's devices that are passed through, at most 8. Only the definition from which a guest starts has any.
+    pub gpus: Vec<GuestGpu>,
     /// The NoCloud seed, read-only.
     pub seed: PathBuf,
     /// Directory, for libvirt to write, of this guest's serial log (`serial.log`), serial socket (`serial.sock`) and
@@ -290,6 +293,15 @@ pub struct GuestNic {
     pub mtu: u32,
     /// As [`GuestDisk::slot`]; no disk has the same.
     pub slot: u32,
+}
+
+/// A PCI device of the host, bound to VFIO.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GuestGpu {
+    /// All its functions, in order.
+    pub functions: Vec<PciFunction>,
+    /// The total size of their 64-bit BARs.
+    pub bar_bytes: u64,
 }
 
 /// A failed hypervisor call.

@@ -238,6 +238,7 @@ impl DesiredGuest {
         let pool = Some(VolumePool { name: "nas".into(), id: POOL, made: false });
         let volumes = vec![volume(Some(blob.clone())), Volume { pool, ..volume(None) }];
         let hardware = Hardware {
+            gpus: None,
             machine: "pc-q35-7.2".into(),
             cpu_model: "qemu64".into(),
             cpu_features: Vec::new(),

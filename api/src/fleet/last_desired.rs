@@ -82,6 +82,9 @@ pub struct LastInstance {
     pub disks: Vec<LastDisk>,
     /// Generation of the latest start, stop or restart request.
     pub power_generation: u64,
+    /// GPUs.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpus: Option<crate::gpu::InstanceGpus>,
 }
 
 /// A disk of [`LastInstance`].

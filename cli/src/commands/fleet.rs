@@ -14,6 +14,7 @@ use crate::plumbing::session::Session;
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::confirm;
 
+pub(crate) mod gpus;
 mod placements;
 mod pools;
 
@@ -44,6 +45,12 @@ Examples: rempart fleet instances --host host-1
     /// List storage pools with their usage and the hosts that can reach them
     #[command(after_help = "Example: rempart fleet pools")]
     Pools,
+    /// List the hosts' GPUs with their state, and explain those that guests cannot use
+    #[command(after_help = "\
+Example: rempart fleet gpus
+
+To find the instance in the last column: rempart fleet find UID")]
+    Gpus,
 }
 
 /// Arguments of `fleet orphans`.
@@ -145,6 +152,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         Command::Orphans(orphans) => run_orphans(session, format, orphans).await,
         Command::Instances(args) => placements::instances(session, format, args).await,
         Command::Pools => pools::list(session, format).await,
+        Command::Gpus => gpus::list(session, format).await,
         Command::Find(args) => placements::find(session, format, args).await,
     }
 }

@@ -29,7 +29,7 @@ pub(crate) enum Command {
         #[arg(value_parser = argument::target)]
         name: String,
     },
-    /// Test the tunnels, MTU and migration ports between hosts, and their gateways and DNS
+    /// Test the tunnels, MTU and migration ports between hosts, and their gateways, DNS and GPUs
     Check(check::Check),
     /// Move all instances and volumes off a host, for maintenance
     Drain(drain::Drain),

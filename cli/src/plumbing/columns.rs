@@ -280,6 +280,10 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("VCPUS", |row| format_value(row.spec("/vCPU")).into()),
             ("MEMORY", |row| with_unit(row.spec("/ram"), "GB")),
             DEFAULT,
+            ("GPUS", |row| match row.spec("/gpu/model").as_str() {
+                Some(model) => format!("{} × {model}", row.spec("/gpu/count")).into(),
+                None => "".into(),
+            }),
         ],
         Kind::StorageSku => &[
             NAME,

@@ -4,6 +4,7 @@ mod actions;
 pub(crate) mod desired;
 mod devices;
 pub(crate) mod explain;
+mod gpus;
 mod hardware;
 pub(crate) mod identity;
 mod offline;

@@ -1,6 +1,7 @@
 //! A small cloud to test with.
 
 mod endpoints;
+mod gpus;
 mod migrations;
 pub(crate) mod specs;
 mod workflows;
@@ -25,6 +26,7 @@ use crate::explain::explain;
 use crate::fleet::placement;
 use crate::{ClusterVersion, Envelope, Explanation};
 pub(crate) use endpoints::{api_key, endpoint};
+pub(crate) use gpus::with_gpus;
 pub(crate) use migrations::{migrating_host, migration};
 pub(crate) use specs::*;
 pub(crate) use workflows::listed;

@@ -218,6 +218,9 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
             if let Some(since) = instance.power_state_since {
                 set("powerStateSince", json!(since));
             }
+            if let Some(gpus) = object.gpus() {
+                set("gpu", json!(gpus));
+            }
         }
         (_, Detail::Migration(migration)) => {
             if let Value::Object(progress) = json!(migration.progress) {
@@ -304,6 +307,7 @@ pub fn host_status(state: &State, object: &Object) -> Option<HostStatus> {
         since: host.since,
         reported_at: host.reported_at,
         host: host.report.clone(),
+        gpu_capacity: state.gpu_capacity(object.urn.name()),
         allocatable: offer.map_or_else(HostResources::default, |offer| HostResources {
             vcpus: offer.vcpus,
             memory_mib: offer.memory_mib,

@@ -325,6 +325,7 @@ fn is_all_known(state: &State, hello: &Hello, reported: &HostReport) -> bool {
     let hardware = |report: &HostReport| report.virtualization.guest_hardware.is_some();
     (reported.disk.is_none() || detail.report.disk.is_some())
         && migrations::traits(state, hello) == detail.traits
+        && (state.core().version < ClusterVersion::WITH_GPUS || reported.gpus == detail.report.gpus)
         && (!hardware(reported) || hardware(&detail.report))
         && (state.core().version < ClusterVersion::WITH_MIGRATIONS
             || reported.migration == detail.report.migration && reported.pools == detail.report.pools)
@@ -348,6 +349,9 @@ async fn record_host(
     if state.core().version < ClusterVersion::WITH_MIGRATIONS {
         (report.migration, report.system_uuid) = (None, None);
         report.pools.iter_mut().for_each(|pool| (pool.ceph, pool.client_addresses) = (None, Vec::new()));
+    }
+    if state.core().version < ClusterVersion::WITH_GPUS {
+        report.gpus.clear();
     }
     let host_seen = HostSeen {
         host: hello.host.clone(),
@@ -389,6 +393,9 @@ async fn propose_reports(
     }
     if let Some(pools) = &observed.pools {
         report.pools = wire::pools(pools);
+    }
+    if let Some(offered) = &observed.gpus {
+        report.gpus = wire::gpus(&offered.gpus);
     }
     if report != *known {
         record_host(open, hello, certificate, report.clone(), false).await?;

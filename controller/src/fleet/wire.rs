@@ -1,7 +1,9 @@
 //! Conversions between the model's types and the agent protocol (`proto/agent/v1`).
 
+mod gpus;
 mod pools;
 
+pub(super) use gpus::gpus;
 pub(super) use pools::{last_known_pools, pools};
 
 use std::collections::BTreeMap;
@@ -11,6 +13,7 @@ use rempart_api::fleet::{
     LastInstance, LastObject, LastVolume, Leftover, LeftoverPart, UnexpectedDomain, Virtualization,
     VolumePool,
 };
+use rempart_api::gpu::InstanceGpus;
 use rempart_api::storage::{BlobFormat, BlobSpec, BootMode};
 use rempart_api::{Reference, Timestamp};
 use rempart_model::{
@@ -43,6 +46,7 @@ pub(super) fn host_report(hello: &proto::Hello, known: &Virtualization) -> Resul
         pools: Vec::new(),
         migration: hello.migration.map(super::migrations::support),
         system_uuid: hello.system_uuid.parse().ok(),
+        gpus: gpus(&hello.gpus),
     })
 }
 
@@ -148,6 +152,7 @@ fn last_instance(instance: proto::Instance) -> Option<LastDesired> {
         vcpus: hardware.vcpus,
         memory_mib: hardware.memory_mib,
         power_generation: instance.power.map_or(0, |power| power.generation),
+        gpus: hardware.gpus.map(|gpus| InstanceGpus { count: gpus.count, model: gpus.model }),
     });
     let (reference, sku_ref) = instance.origin.map(convert_origin).unwrap_or_default();
     Some(LastDesired { reference, sku_ref, epoch: instance.epoch, object })
@@ -326,6 +331,7 @@ pub(super) fn instance(instance: DesiredInstance) -> proto::Instance {
                 })
                 .collect(),
             nics: instance.nics.iter().map(nic).collect(),
+            gpus: hardware.gpus.map(|gpus| proto::GuestGpus { model: gpus.model, count: gpus.count }),
         }),
         seed: Some(proto::Seed {
             instance_id: instance.instance_id,

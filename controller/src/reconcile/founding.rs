@@ -103,7 +103,11 @@ fn catalogue() -> Vec<PutCommand> {
     ] {
         let architecture = [("Architecture", "amd64"), ("architecture", "amd64")];
         let urn = Urn::in_tenant(Kind::InstanceSku, SHARED_TENANT, name);
-        entries.push(put(urn, labels(tier, &architecture), Spec::from(InstanceSkuSpec { vcpu, ram })));
+        entries.push(put(
+            urn,
+            labels(tier, &architecture),
+            Spec::from(InstanceSkuSpec { vcpu, ram, gpu: None }),
+        ));
     }
     // Local disks without redundancy: the honest class is the ephemeral one.
     for (name, tier, iops) in [("seca.le500", "LE500", 500), ("seca.le5k", "LE5K", 5000)] {

@@ -50,6 +50,7 @@ pub(super) fn capacity<'a>(state: &'a State) -> ScrapeMetrics {
     let expected =
         hosts.iter().filter(|host| !matches!(host.2.host_state, HostState::Joining | HostState::Revoked));
     passing.gauge("rempart_host_up", expected.map(|host| one(host, host.2.reachable.into())));
+    gpus(&hosts, &mut passing);
     pools(state, &mut passing);
     let draining =
         hosts.iter().filter_map(|(host, zone, status)| Some((*host, *zone, status.drain.as_ref()?)));
@@ -72,6 +73,24 @@ pub(super) fn drains(draining: &[(&str, &str, &DrainStatus)], passing: &mut Scra
         })
     });
     passing.gauge("rempart_host_drain_resources", resources);
+}
+
+/// Adds the series of the hosts that have GPUs, by model.
+fn gpus(hosts: &[(&str, &str, HostStatus)], passing: &mut ScrapeMetrics) {
+    let series = hosts.iter().flat_map(|(host, _, status)| {
+        status.gpu_capacity.iter().flat_map(|capacity| {
+            let offered = status.host.gpus.iter().filter(|gpu| gpu.model == capacity.model).count() as u64;
+            let amounts = [
+                ("offered", offered),
+                ("usable", capacity.usable.into()),
+                ("allocated", capacity.allocated.into()),
+            ];
+            amounts.map(|(label, count)| {
+                ([("host", *host), ("model", &*capacity.model), ("what", label)], count)
+            })
+        })
+    });
+    passing.gauge("rempart_host_gpus", series);
 }
 
 /// Adds the storage pool series, as each host sees them.

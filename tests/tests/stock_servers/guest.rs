@@ -104,7 +104,7 @@ impl Guest<'_> {
 }
 
 /// Waits until a script succeeds on a server. It polls there, because each login costs an emulated server seconds.
-fn wait_on(servers: &StockServers, server: usize, script: &str) {
+pub(super) fn wait_on(servers: &StockServers, server: usize, script: &str) {
     let poll = format!("until {script} >&2; do sleep 3; done");
     servers.on(server, &format!("timeout 300 sh -c {}", quoted(&poll)));
 }

@@ -6,6 +6,7 @@
 mod ceph;
 pub(crate) mod emulator;
 mod endpoint;
+mod gpus;
 mod guest;
 mod migration;
 mod nfs;
@@ -62,6 +63,14 @@ async fn endpoint_answers_under_kvm_and_apparmor() {
     rempart_tests::endpoint_image().expect("the image");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     endpoint::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 25 minutes: make soak PART=stock-gpus"]
+async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
+    let Some(servers) = StockServers::start_with(["host", "host"], &gpus::DEVICES).await else { return };
+    gpus::check(&servers).await;
     assert_no_denials(&servers);
 }
 

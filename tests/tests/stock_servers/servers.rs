@@ -46,6 +46,11 @@ impl StockServers {
     ///
     /// The test runs again in a network namespace of its own, and only that run gets the servers.
     pub(super) async fn start(images: [&str; 2]) -> Option<StockServers> {
+        Self::start_with(images, &[]).await
+    }
+
+    /// Like [`StockServers::start`], with further `devices` in each server, as QEMU's `-device` takes them.
+    pub(super) async fn start_with(images: [&str; 2], devices: &[&str]) -> Option<StockServers> {
         let build = |name: &str| _ = built_image(name).expect("the image is built");
         if !has_own_network(|| BTreeSet::from([images[0], images[1], "tiny"]).into_iter().for_each(build)) {
             return None;
@@ -57,7 +62,7 @@ impl StockServers {
              ip address add {NETWORK}.254/24 dev servers"
         ));
         for (server, image) in SERVERS.into_iter().zip(images) {
-            servers.boot(server, &cached_image(image));
+            servers.boot(server, &cached_image(image), devices);
         }
         servers.start_controller().await;
         let packages = crate::install::packages(&servers.dir.path().join("packages"));
@@ -79,7 +84,7 @@ impl StockServers {
         Some(servers)
     }
 
-    fn boot(&mut self, server: usize, image: &Path) {
+    fn boot(&mut self, server: usize, image: &Path, devices: &[&str]) {
         let name = format!("server-{server}");
         self.run(&format!(
             "mkdir {name}; ip tuntap add {name} mode tap; ip link set {name} master servers up"
@@ -93,6 +98,7 @@ impl StockServers {
         command.args(["-m", "3072", "-nic"]).arg(format!(
             "tap,ifname={name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0{server}"
         ));
+        command.args(devices.iter().flat_map(|device| ["-device", device]));
         self.spawn(&name, command);
     }
 

@@ -31,7 +31,7 @@ fn samples() -> Vec<Sample> {
     let key = json!({ "kid": "k", "kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" });
     let permission = |verb: &str| json!({ "provider": "seca.compute", "resources": ["*"], "verb": [verb] });
     let quota = json!({
-        "addresses": 90, "instances": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
+        "addresses": 90, "gpus": 90, "instances": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
     });
     let bucket = |region: &str, key: &str, secret: &str| {
         let endpoint = format!("https://{region}.example");
@@ -39,7 +39,11 @@ fn samples() -> Vec<Sample> {
     };
     let sku = |kind| Urn::in_tenant(kind, "public", "item");
     vec![
-        sample(sku(Kind::InstanceSku), json!({ "vCPU": 1, "ram": 1 }), json!({ "vCPU": 2, "ram": 2 })),
+        sample(
+            sku(Kind::InstanceSku),
+            json!({ "vCPU": 1, "ram": 1 }),
+            json!({ "vCPU": 2, "ram": 2, "gpu": { "count": 1, "model": "l4", "vendor": "v", "ram": 24 } }),
+        ),
         sample(
             sku(Kind::NetworkSku),
             json!({ "bandwidth": 1, "packets": 1 }),

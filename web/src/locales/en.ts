@@ -224,6 +224,7 @@ export const en = {
     storageGB: "Storage (GB)",
     publicIps: "Public IPs",
     addresses: "NIC addresses",
+    gpus: "GPUs",
     resources: "Resources",
   },
   workspaces: "Workspaces",

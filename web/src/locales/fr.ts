@@ -233,6 +233,7 @@ export const fr: typeof en = {
     storageGB: "Stockage (Go)",
     publicIps: "IP publiques",
     addresses: "Adresses d’interface",
+    gpus: "GPU",
     resources: "Ressources",
   },
   workspaces: "Espaces de travail",

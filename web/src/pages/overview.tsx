@@ -179,7 +179,7 @@ function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
   return (
     <section class="meters" aria-label={t.usage}>
       {view.spec.suspended && <p class="notice bad">{t.tenantSuspended}</p>}
-      {SHOWN.map((what) => (
+      {SHOWN.concat(usage.gpus ? "gpus" : []).map((what) => (
         <Meter key={what} label={t.quotas[what]} used={usage[what]?.used ?? 0} limit={usage[what]?.limit} />
       ))}
     </section>

@@ -45,6 +45,7 @@ fn valid_message() -> wire::Desired {
             epoch: 1,
             presence: wire::Presence::Present.into(),
             hardware: Some(wire::Hardware {
+                gpus: None,
                 machine: "pc-q35-7.2".into(),
                 cpu_model: "Nehalem".into(),
                 cpu_features: Vec::new(),

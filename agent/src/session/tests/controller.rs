@@ -212,6 +212,7 @@ impl FaultyLink {
 /// A blank volume and an instance on it; `generation` is that of power, and the index of the state.
 pub(super) fn desired(generation: u64, on: bool) -> wire::Desired {
     let hardware = wire::Hardware {
+        gpus: None,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Nehalem".into(),
         cpu_features: Vec::new(),

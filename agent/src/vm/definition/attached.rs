@@ -68,10 +68,7 @@ impl AttachedDevices {
     /// Parses libvirt's domain XML. Returns `None` if it does not have the expected form.
     pub fn read(document: &str) -> Option<Self> {
         let Document { devices } = quick_xml::de::from_str(document).ok()?;
-        let slot = |address: Option<Address>| {
-            let bus = address?.bus?;
-            pci::slot_of_bus(u32::from_str_radix(bus.strip_prefix("0x")?, 16).ok()?)
-        };
+        let slot = |address: Option<Address>| pci::slot_of_bus(hexadecimal(&address?.bus?)?);
         let (mut disks, mut overlaid, mut limits) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
         let mut foreign_disks = BTreeSet::new();
         for disk in devices.disk {
@@ -97,7 +94,10 @@ impl AttachedDevices {
             taps.extend(tap);
             nic_slots.extend(slot(interface.address));
         }
-        let ports = devices.controller.into_iter().filter(|controller| controller.kind == "pci");
+        let ports = devices
+            .controller
+            .into_iter()
+            .filter(|controller| controller.kind == "pci" && !controller.is_for_gpu());
         let ports = ports.filter_map(|controller| pci::slot_of_bus(controller.index?));
         Some(Self {
             disks,
@@ -163,6 +163,8 @@ impl Source {
 struct Address {
     #[serde(rename = "@bus")]
     bus: Option<String>,
+    #[serde(rename = "@slot")]
+    slot: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -171,6 +173,18 @@ struct Controller {
     kind: String,
     #[serde(rename = "@index")]
     index: Option<u32>,
+    address: Option<Address>,
+}
+
+impl Controller {
+    /// Returns whether this is the root port of a GPU, whose bus number would otherwise be taken for that of a slot.
+    fn is_for_gpu(&self) -> bool {
+        self.address.as_ref().and_then(|address| hexadecimal(address.slot.as_ref()?)) == Some(pci::GPU_DEVICE)
+    }
+}
+
+fn hexadecimal(text: &str) -> Option<u32> {
+    u32::from_str_radix(text.strip_prefix("0x")?, 16).ok()
 }
 
 #[derive(Deserialize)]

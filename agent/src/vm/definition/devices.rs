@@ -2,6 +2,7 @@
 
 use super::disks::Disk;
 use super::domain::State;
+use super::gpus::HostDevice;
 use super::pci::PciAddress;
 use serde::Serialize;
 
@@ -17,6 +18,8 @@ pub(super) struct Devices<'a> {
     pub(super) graphics: Graphics,
     pub(super) audio: Audio,
     pub(super) video: Video,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) hostdev: Vec<HostDevice>,
     pub(super) rng: Rng,
     pub(super) memballoon: Balloon,
 }

@@ -3,7 +3,7 @@
 use super::{DefinitionFacts, UefiImage};
 use crate::desired::VolumeLimits;
 use crate::disk::source::{DiskSource, RbdAccess};
-use crate::vm::{Acceleration, Firmware, Guest, GuestDisk, GuestNic};
+use crate::vm::{Acceleration, Firmware, Guest, GuestDisk, GuestGpu, GuestNic};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use xxhash_rust::xxh3::xxh3_128;
@@ -27,6 +27,7 @@ impl Guest {
             memory_mib,
             disks,
             nics,
+            gpus,
             seed,
             run_dir,
         } = self;
@@ -64,6 +65,10 @@ impl Guest {
         for disk in disks.iter().filter(|disk| !disk.limits.is_unlimited()) {
             let VolumeLimits { iops, bytes_per_second } = disk.limits;
             fields.text("limits").number(disk.slot.into()).number(iops.into()).number(bytes_per_second);
+        }
+        for GuestGpu { functions, bar_bytes } in gpus {
+            let functions: Vec<_> = functions.iter().map(ToString::to_string).collect();
+            fields.text("GPU").text(&functions.join(",")).number(*bar_bytes);
         }
         fields.finish()
     }

@@ -4,6 +4,7 @@
 //! element. Whatever a field holds, quick-xml escapes it, so no value can become structure.
 
 use super::devices::Devices;
+use super::gpus::{AddressWidth, QemuArguments};
 use serde::Serialize;
 
 /// Namespace of our element in a domain's `<metadata>`.
@@ -35,6 +36,8 @@ pub(super) struct Domain<'a> {
     pub(super) on_crash: &'static str,
     pub(super) pm: PowerManagement,
     pub(super) devices: Devices<'a>,
+    #[serde(rename = "qemu:commandline", skip_serializing_if = "Option::is_none")]
+    pub(super) qemu_arguments: Option<QemuArguments>,
 }
 
 /// The element in which libvirt stores applications' metadata.
@@ -134,6 +137,8 @@ pub(super) struct Cpu<'a> {
     pub(super) check: &'static str,
     pub(super) model: CpuModel<'a>,
     pub(super) topology: Topology,
+    #[serde(rename = "maxphysaddr", skip_serializing_if = "Option::is_none")]
+    pub(super) address_width: Option<AddressWidth>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) feature: Vec<CpuFeature<'a>>,
 }

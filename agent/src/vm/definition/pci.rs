@@ -7,9 +7,10 @@
 //!         04.0-7  root ports of slots 8-15, and so on
 //!         ...
 //!         0d.0-7  root ports of slots 80-87
+//!         0e.0-7  root ports of GPUs
 //!         1a.0-2  root ports of the system: seed, rng, balloon
 //!         1b      virtio-serial, for the guest agent
-//!         0e-19   free; for system ports to come
+//!         0f-19   free; for system ports to come
 //!         1f      LPC bridge, SATA, SMBus            (q35's own)
 //! ```
 //!
@@ -34,6 +35,8 @@ const SYSTEM_PORTS: u32 = 3;
 /// Behind all slots: Linux names disks in this order, and the boot disk is expected to be `/dev/vda`.
 const SYSTEM_DEVICE: u32 = 0x1a;
 const FIRST_SLOT_DEVICE: u32 = 0x03;
+/// Behind all slots too, so that a guest's disks and NICs keep their names when it gains or loses a GPU.
+pub(super) const GPU_DEVICE: u32 = 0x0e;
 
 /// A PCI Express root port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +73,16 @@ impl RootPort {
         (0..SYSTEM_PORTS).map(Self::of_system).chain((0..ports_of(highest)).filter_map(Self::of_slot))
     }
 
+    /// Returns the ports for the GPUs of such a guest. libvirt allows no gaps between its bus numbers, so theirs follow those of the slots.
+    pub(super) fn for_gpus(highest: u32) -> impl Iterator<Item = Self> {
+        let first_bus = 1 + SYSTEM_PORTS + ports_of(highest);
+        (0..PORTS_PER_GROUP).map(move |function| Self {
+            device: GPU_DEVICE,
+            function,
+            bus: first_bus + function,
+        })
+    }
+
     /// Returns libvirt's number of the bus behind the port.
     pub(super) fn bus(self) -> u32 {
         self.bus
@@ -83,6 +96,11 @@ impl RootPort {
     /// Returns the address of the device behind the port.
     pub(super) fn address_behind(self) -> PciAddress {
         PciAddress::new(self.bus, 0, 0, None)
+    }
+
+    /// Returns the address of one function of the device behind the port.
+    pub(super) fn function_behind(self, function: u32, is_multifunction: bool) -> PciAddress {
+        PciAddress::new(self.bus, 0, function, (is_multifunction && function == 0).then_some("on"))
     }
 
     /// Port number as the guest reads it from the link capabilities; it must be unique.

@@ -34,11 +34,13 @@ impl TargetCatalog {
         self.zones.first().map(String::as_str).ok_or_else(|| Failure::failed("this region has no zone"))
     }
 
-    /// Returns the smallest instance SKU with at least `vcpus` and `memory_gb`.
+    /// Returns the smallest instance SKU without a GPU that has at least `vcpus` and `memory_gb`.
     pub(super) fn size(&self, vcpus: u32, memory_gb: u32) -> Result<&str> {
         let number = |sku: &ResourceView, field: &str| sku.spec[field].as_u64().unwrap_or(0);
         let fits = |sku: &&ResourceView| {
-            number(sku, "vCPU") >= vcpus.into() && number(sku, "ram") >= memory_gb.into()
+            number(sku, "vCPU") >= vcpus.into()
+                && number(sku, "ram") >= memory_gb.into()
+                && sku.spec["gpu"].is_null()
         };
         let smallest =
             self.sizes.iter().filter(fits).min_by_key(|sku| (number(sku, "ram"), number(sku, "vCPU")));
@@ -94,6 +96,10 @@ impl TargetCatalog {
                 (Countable::Instances, 1),
                 (Countable::Vcpu, of_sku("vCPU")),
                 (Countable::RamGb, of_sku("ram")),
+                (
+                    Countable::Gpus,
+                    self.sku(kind, body).and_then(|sku| sku.spec["gpu"]["count"].as_u64()).unwrap_or(0),
+                ),
             ],
             Kind::BlockStorage => {
                 vec![(Countable::Volumes, 1), (Countable::StorageGb, spec["sizeGB"].as_u64().unwrap_or(0))]

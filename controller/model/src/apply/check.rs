@@ -62,7 +62,7 @@ impl Tx {
         }
         check_map(&mut faults, "/labels", &put.labels, 63);
         check_map(&mut faults, "/annotations", &put.annotations, 1024);
-        // SKUs may have free-form operator extensions (SECA: GPUs, until SKUs have a field for them).
+        // SKUs may have free-form operator extensions.
         let operators = urn.kind().info().catalogue;
         if operators {
             check_map(&mut faults, "/extensions", &put.extensions, 1024);

@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::compute::{InstanceSpec, PowerState, VolumeReference};
+use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState, VolumeReference};
 use rempart_api::migration::MigrationCause;
 use rempart_api::workflow::predecessors;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
@@ -31,19 +31,24 @@ use crate::storage::volumes::space::SpaceRequest;
 
 impl Tx {
     /// Returns the size of the SKU that an instance is to get.
-    pub(super) fn size_of_sku(&self, instance: &Urn, sku_ref: &Reference) -> Result<(u32, u32), Refusal> {
+    pub(super) fn size_of_sku(
+        &self,
+        instance: &Urn,
+        sku_ref: &Reference,
+    ) -> Result<InstanceSkuSpec, Refusal> {
         let at_fault = |why: String| Refusal::invalid(vec![FieldError::new("/skuRef", why)]);
         let sku = self.state.resolve(sku_ref, Kind::InstanceSku, instance);
         let sku = sku.map_err(|error| at_fault(error.to_string()))?;
         match self.state.get(&sku).filter(|found| !found.is_deleting()).map(|found| &found.spec) {
-            Some(Spec::InstanceSku(size)) => Ok((size.vcpu, size.ram)),
+            Some(Spec::InstanceSku(size)) => Ok(InstanceSkuSpec::clone(size)),
             _ => Err(at_fault(format!("{sku} does not exist"))),
         }
     }
 
     /// Changes an instance's SKU. If its host lacks the capacity, the instance is migrated first, with its guest still running.
     pub(crate) fn resize(&mut self, mut object: Object, sku_ref: &Reference) -> Result<(), Refusal> {
-        let (vcpus, ram_gb) = self.size_of_sku(&object.urn, sku_ref)?;
+        let InstanceSkuSpec { vcpu: vcpus, ram: ram_gb, gpu } = self.size_of_sku(&object.urn, sku_ref)?;
+        let has_other_gpus = self.change_gpus(&mut object, gpu.as_ref().map(Into::into))?;
         let (Spec::Instance(spec), Detail::Instance(instance)) = (&mut object.spec, &mut object.detail)
         else {
             return Ok(());
@@ -67,7 +72,8 @@ impl Tx {
                 volume.urn
             )));
         }
-        if !self.can_migrate(&object, None, MigrationCause::Resize) {
+        // The GPUs have changed at once, so the rest of the size must not wait for a migration that may fail.
+        if has_other_gpus || !self.can_migrate(&object, None, MigrationCause::Resize) {
             let why = format!(
                 "not enough capacity for {vcpus} vCPUs and {ram_gb} GB of memory on the host that stores the volumes of {}; \
                  choose a smaller size, or try again later",

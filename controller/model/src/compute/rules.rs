@@ -1,7 +1,7 @@
 //! Rules for instances and their SKUs.
 
-use rempart_api::Kind;
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
+use rempart_api::{Kind, check_short_name, gpu};
 use thin_vec::ThinVec;
 
 use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail};
@@ -111,5 +111,16 @@ impl SpecRules for InstanceSkuSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
         check_range(faults, "/spec/ram", self.ram.into(), 1, 65_536);
+        let Some(gpus) = &self.gpu else { return };
+        check_range(faults, "/spec/gpu/count", gpus.count.into(), 1, gpu::MAX_PER_INSTANCE.into());
+        if let Err(error) = check_short_name(&gpus.model) {
+            faults.push(FieldError::new("/spec/gpu/model", error.to_string()));
+        }
+        if let Some(vendor) = &gpus.vendor {
+            check_text(faults, "/spec/gpu/vendor", vendor, 64);
+        }
+        if let Some(ram) = gpus.ram {
+            check_range(faults, "/spec/gpu/ram", ram.into(), 1, 65_536);
+        }
     }
 }

@@ -4,12 +4,14 @@
 //! it gone, and one being migrated counts on both hosts. Limits are the host's capacity times the operator's overcommit ratio. If they fall below the allocation (the host
 //! shrank), nothing new is placed and nothing is moved.
 
+mod gpus;
 pub(crate) mod requirements;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
 use rempart_api::fleet::{HostPool, Overcommit};
+use rempart_api::gpu::{HostGpu, InstanceGpus};
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
@@ -61,6 +63,8 @@ struct HostShare<'a> {
     host: &'a str,
     allocated: Allocation,
     group: Option<AntiAffinityGroup>,
+    /// Not summed up, but a change of them may free capacity.
+    gpus: Option<&'a InstanceGpus>,
 }
 
 fn share(object: &Object) -> Option<HostShare<'_>> {
@@ -74,12 +78,12 @@ fn share(object: &Object) -> Option<HostShare<'_>> {
                 instances: 1,
                 ..Allocation::default()
             };
-            Some(HostShare { host, allocated, group: AntiAffinityGroup::of(object) })
+            Some(HostShare { host, allocated, group: AntiAffinityGroup::of(object), gpus: object.gpus() })
         }
         (Spec::BlockStorage(spec), Detail::Volume(volume)) => {
             let disk_mib = if volume.pool.is_some() { 0 } else { volume.reserved_mib(spec) };
             let allocated = Allocation { disk_mib, volumes: 1, ..Allocation::default() };
-            Some(HostShare { host, allocated, group: None })
+            Some(HostShare { host, allocated, group: None, gpus: None })
         }
         _ => None,
     }
@@ -99,7 +103,12 @@ fn incoming_share(object: &Object) -> Option<HostShare<'_>> {
         }
         _ => return None,
     }
-    Some(HostShare { host: &incoming.placement.host, allocated, group: AntiAffinityGroup::of(object) })
+    Some(HostShare {
+        host: &incoming.placement.host,
+        allocated,
+        group: AntiAffinityGroup::of(object),
+        gpus: object.gpus(),
+    })
 }
 
 fn shares(object: Option<&Object>) -> [Option<HostShare<'_>>; 2] {
@@ -133,6 +142,8 @@ pub(crate) struct HostOffer<'a> {
     pub(crate) pools: &'a [HostPool],
     /// Percentage of the storage pools' space that may be allocated.
     pub(crate) disk_percent: u32,
+    /// The GPUs that the operator offers, in any state.
+    pub(crate) gpus: &'a [HostGpu],
 }
 
 impl HostOffer<'_> {
@@ -163,6 +174,7 @@ impl HostOffer<'_> {
             connectivity: Connectivity::of_host(detail),
             pools: &report.pools,
             disk_percent,
+            gpus: &report.gpus,
         })
     }
 
@@ -257,7 +269,7 @@ impl State {
         }
     }
 
-    fn occupy(&mut self, HostShare { host, allocated, group }: HostShare<'_>, urn: &Urn) {
+    fn occupy(&mut self, HostShare { host, allocated, group, .. }: HostShare<'_>, urn: &Urn) {
         let host = self.shared_name(host);
         self.change_allocation(&host, |sum| {
             sum.vcpus += allocated.vcpus;
@@ -271,7 +283,7 @@ impl State {
         }
     }
 
-    fn vacate(&mut self, HostShare { host, allocated, group }: HostShare<'_>, urn: &Urn) {
+    fn vacate(&mut self, HostShare { host, allocated, group, .. }: HostShare<'_>, urn: &Urn) {
         if planted("room-not-given-back") {
             return;
         }

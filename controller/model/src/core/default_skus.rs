@@ -122,7 +122,11 @@ impl Tx {
         }
         Arc::make_mut(&mut self.state.core.default_skus).remove(removed);
         let mut candidates: Vec<_> = self.state.of_kind(removed.kind()).cloned().collect();
-        candidates.sort_by_key(|sku| (sku.urn.tenant() != SHARED_TENANT, sku.created_at, legacy_rank(sku).0));
+        // Nobody should get a GPU without asking for one.
+        let has_gpus = |sku: &Object| matches!(&sku.spec, Spec::InstanceSku(spec) if spec.gpu.is_some());
+        candidates.sort_by_key(|sku| {
+            (sku.urn.tenant() != SHARED_TENANT, has_gpus(sku), sku.created_at, legacy_rank(sku).0)
+        });
         for sku in candidates {
             if self.state.default_sku(removed.kind(), sku.urn.tenant()).is_none() {
                 Arc::make_mut(&mut self.state.core.default_skus).insert(sku.urn.clone());

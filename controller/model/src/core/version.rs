@@ -25,6 +25,7 @@
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, and 4 in `d22dd728`. Their entries and meanings are frozen.
 
+use rempart_api::tenancy::Countable;
 use rempart_api::{ErrorCode, Kind};
 use serde::{Deserialize, Serialize};
 
@@ -178,6 +179,9 @@ impl ClusterVersion {
     /// The first in which a migration's target can still take over if it returns while its recovery waits.
     pub const WITH_TAKEOVER_DURING_RECOVERY: ClusterVersion = ClusterVersion(5);
 
+    /// The first version with GPUs in SKUs, quotas, hosts' reports and guests' hardware.
+    pub const WITH_GPUS: ClusterVersion = ClusterVersion(5);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -245,6 +249,7 @@ impl Command {
             Self::Migration(command) => command.since(),
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
+            Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
             Self::HostSeen(seen) if !seen.traits.is_unknown() => ClusterVersion::WITH_SAFE_DRAINS,
             Self::Report(report) if report.objects.iter().any(ObjectReport::has_service) => {
                 ClusterVersion::WITH_MODEL_ENDPOINTS
@@ -314,6 +319,11 @@ impl Spec {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Spec::Region(_) => ClusterVersion(2),
+            Spec::InstanceSku(sku) if sku.gpu.is_some() => ClusterVersion::WITH_GPUS,
+            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::Gpus) => ClusterVersion::WITH_GPUS,
+            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::Gpus) => {
+                ClusterVersion::WITH_GPUS
+            }
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
             Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {

@@ -2,7 +2,8 @@
 //!
 //! The filter is a chain of named rules; the first rule that rejects a host is the one counted. An instance is first reduced to a
 //! [`PlacementDemand`]. Equal demands get equal results from one `State`, so many identical waiting instances cost one evaluation
-//! ([`VerdictCache`]). The policy is to spread: of the hosts that fit, the one with the most free memory wins.
+//! ([`VerdictCache`]). The policy is to spread: of the hosts that fit, the one with the most free memory wins. Hosts with
+//! GPUs come last, so that other instances do not use up the memory that goes with those GPUs.
 
 mod apply;
 mod architecture;
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
+use rempart_api::gpu::InstanceGpus;
 use rempart_api::storage::BootMode;
 use rempart_api::{Kind, Urn};
 
@@ -34,6 +36,7 @@ pub struct PlacementDemand {
     zone: String,
     vcpus: u32,
     memory_mib: u64,
+    gpus: Option<InstanceGpus>,
     uefi: bool,
     /// The boot volume is for a CPU architecture that the hosts do not have.
     foreign_arch: bool,
@@ -83,6 +86,7 @@ fn demand_of_any_architecture(
         zone: spec.zone.to_string(),
         vcpus,
         memory_mib,
+        gpus: state.required_gpus(instance),
         uefi: firmware == BootMode::Uefi,
         foreign_arch: false,
         space,
@@ -128,6 +132,7 @@ pub(crate) fn takes_migration(
         zone: source.zone.to_owned(),
         vcpus,
         memory_mib,
+        gpus: subject.gpus().cloned(),
         uefi: size(state, subject).is_some_and(|size| size.firmware == BootMode::Uefi),
         foreign_arch: false,
         space,
@@ -142,16 +147,35 @@ pub(crate) fn takes_migration(
     check(state, &demand, host, offer, state.allocated(host))
 }
 
-/// Returns the MiB of a host's memory that are not allocated.
-pub(crate) fn free_memory_mib(state: &State, host: &Object) -> u64 {
+/// Ranks a host as the target of a move: first by having no GPUs, then by the MiB of its memory that are not allocated.
+pub(crate) fn rank_as_target(state: &State, host: &Object) -> (bool, u64) {
     let allocated = state.allocated(host.urn.name());
-    HostOffer::of(host).map_or(0, |offer| offer.memory_mib.saturating_sub(allocated.memory_mib))
+    let rank =
+        |offer: HostOffer<'_>| (offer.gpus.is_empty(), offer.memory_mib.saturating_sub(allocated.memory_mib));
+    HostOffer::of(host).map(rank).unwrap_or_default()
 }
 
-/// Maximum number of fitting hosts to compare if none has the preferred connectivity.
+/// How well a host that fits suits a demand; more is better.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Suitability {
+    connectivity: Connectivity,
+    /// False if the instance would take memory from a host with GPUs without needing any.
+    spares_gpu_hosts: bool,
+}
+
+impl PlacementDemand {
+    fn suitability(&self, offer: HostOffer<'_>) -> Suitability {
+        Suitability {
+            connectivity: offer.connectivity.min(self.connectivity),
+            spares_gpu_hosts: self.gpus.is_some() || offer.gpus.is_empty(),
+        }
+    }
+}
+
+/// Maximum number of fitting hosts to compare if none is ideal.
 const MAX_CANDIDATES: usize = 1000;
 
-/// Returns the host with the most free memory among those that fit and best provide the connectivity that the instance needs.
+/// Returns the host with the most free memory among those that fit and best suit the instance.
 pub fn choose(state: &State, instance: &Object) -> Option<String> {
     choose_for(state, &demand(state, instance).ok()?)
 }
@@ -161,7 +185,7 @@ pub fn choose_for(state: &State, demand: &PlacementDemand) -> Option<String> {
     let fits = |host: &str| {
         let offer = HostOffer::named(state, host)?;
         check(state, demand, host, offer, state.allocated(host)).ok()?;
-        Some(offer.connectivity.min(demand.connectivity))
+        Some(demand.suitability(offer))
     };
     match demand.volume_hosts.as_slice() {
         [volume_host] if !planted("disk-on-another-host") => {
@@ -171,13 +195,14 @@ pub fn choose_for(state: &State, demand: &PlacementDemand) -> Option<String> {
         _ => {
             let enough = |free_mib| free_mib >= demand.memory_mib || planted("room-unchecked");
             let rooms = state.hosts_by_capacity(&demand.zone).take_while(|(free_mib, _)| enough(*free_mib));
-            let mut best: Option<(Connectivity, &str)> = None;
+            let ideal = Suitability { connectivity: demand.connectivity, spares_gpu_hosts: true };
+            let mut best: Option<(Suitability, &str)> = None;
             let fitting = rooms.filter_map(|(_, host)| Some((fits(host)?, host)));
-            for (joined, host) in fitting.take(MAX_CANDIDATES) {
-                if best.is_none_or(|(most, _)| joined > most) {
-                    best = Some((joined, host));
+            for (suitability, host) in fitting.take(MAX_CANDIDATES) {
+                if best.is_none_or(|(most, _)| suitability > most) {
+                    best = Some((suitability, host));
                 }
-                if joined == demand.connectivity {
+                if suitability == ideal {
                     break;
                 }
             }
@@ -232,7 +257,7 @@ impl PlacementVerdict {
 
 fn evaluate(state: &State, demand: &PlacementDemand) -> PlacementVerdict {
     let mut verdict = PlacementVerdict::default();
-    let mut most = (Connectivity::Isolated, 0);
+    let mut most = None;
     for host in state.of_kind(Kind::Host) {
         let name = host.urn.name();
         let Some(offer) = HostOffer::of(host) else { continue };
@@ -240,8 +265,8 @@ fn evaluate(state: &State, demand: &PlacementDemand) -> PlacementVerdict {
         match check(state, demand, name, offer, allocated) {
             Ok(()) => {
                 let free_mib = offer.memory_mib.saturating_sub(allocated.memory_mib);
-                let best = (offer.connectivity.min(demand.connectivity), free_mib);
-                if verdict.host.is_none() || best > most {
+                let best = Some((demand.suitability(offer), free_mib));
+                if best > most {
                     (most, verdict.host) = (best, Some(name.to_owned()));
                 }
             }
@@ -280,6 +305,8 @@ fn check(
     if planted("room-unchecked") {
         return Ok(());
     }
+    let lacks_gpus = |gpus: &InstanceGpus| state.free_gpus(name, &gpus.model) < gpus.count;
+    refuse(PlacementRule::Gpus, demand.gpus.as_ref().is_some_and(lacks_gpus))?;
     refuse(PlacementRule::PhysicalSize, demand.memory_mib > offer.physical_mib)?;
     refuse(PlacementRule::Vcpus, allocated.vcpus + u64::from(demand.vcpus) > offer.vcpus)?;
     refuse(PlacementRule::Memory, allocated.memory_mib + demand.memory_mib > offer.memory_mib)?;

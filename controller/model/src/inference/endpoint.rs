@@ -108,6 +108,10 @@ impl State {
             }
         }
         let sku = self.linked(endpoint, Kind::InstanceSku).next();
+        if matches!(sku.map(|sku| &sku.spec), Some(Spec::InstanceSku(sku)) if sku.gpu.is_some()) {
+            let why = "model endpoints run on CPUs; choose a SKU without a GPU";
+            return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
+        }
         if let (Some(model), Some(Spec::InstanceSku(sku))) =
             (self.model_of(endpoint), sku.map(|sku| &sku.spec))
             && u64::from(sku.ram) < model.minimum_memory_gb()

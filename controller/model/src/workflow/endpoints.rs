@@ -142,7 +142,7 @@ impl Planner<'_> {
         let offered = [endpoint.tenant(), SHARED_TENANT].into_iter();
         let offered = offered.flat_map(|tenant| self.state().of_tenant(Kind::InstanceSku, tenant));
         let fitting = offered.filter_map(|sku| match &sku.spec {
-            Spec::InstanceSku(size) if u64::from(size.ram) >= needed_gb => {
+            Spec::InstanceSku(size) if u64::from(size.ram) >= needed_gb && size.gpu.is_none() => {
                 Some((size.ram, size.vcpu, &sku.urn))
             }
             _ => None,

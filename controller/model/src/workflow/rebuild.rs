@@ -36,7 +36,9 @@ impl Planner<'_> {
             // The operator may have changed the SKU's size since.
             let current =
                 requirements::size(state, &instance).map(|current| (current.vcpus, current.memory_mib));
-            if current == Some((size.vcpu, u64::from(size.ram) << 10)) || instance.is_being_resized() {
+            let has_size =
+                current == Some((size.vcpu, u64::from(size.ram) << 10)) || instance.is_being_resized();
+            if has_size && state.required_gpus(&instance) == size.gpu.as_ref().map(Into::into) {
                 return Ok(());
             }
         }

@@ -396,6 +396,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::inference::commands())
         .chain([crate::inference::report()])
         .chain(crate::fleet_network::commands())
+        .chain(crate::gpus::commands())
         .chain([crate::workflows::restore_in_place()])
         .map(envelope)
         .collect()
@@ -535,6 +536,7 @@ fn failed_capture() -> ObjectReport {
 pub(crate) fn host_report() -> HostReport {
     HostReport {
         system_uuid: None,
+        gpus: Vec::new(),
         migration: None,
         vcpus: 16,
         memory_mib: 65_536,
@@ -635,6 +637,7 @@ pub(crate) fn report_with_last_desired() -> HostReport {
         pool: None,
     };
     let instance = LastInstance {
+        gpus: None,
         machine: "pc-q35-7.2".into(),
         cpu_model: "Westmere".into(),
         cpu_features: Vec::new(),
@@ -716,7 +719,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         Spec::from(WorkspaceSpec(
             json!({"a": [1, -1, 0.5, null, true, {"b": "c"}]}).as_object().unwrap().clone(),
         )),
-        Spec::from(InstanceSkuSpec { vcpu: 4, ram: 16 }),
+        Spec::from(InstanceSkuSpec { vcpu: 4, ram: 16, gpu: None }),
         Spec::from(InstanceSpec {
             sku_ref: full,
             zone: "a".into(),
@@ -800,7 +803,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             owners: vec!["alice@example.eu".into()],
             subjects: None,
             suspended: true,
-            quota: Countable::ALL.into_iter().zip(1..).collect(),
+            quota: Countable::ALL.into_iter().filter(|item| *item != Countable::Gpus).zip(1..).collect(),
         }),
         Spec::from(TenantSpec {
             owners: vec!["alice@example.eu".into()],

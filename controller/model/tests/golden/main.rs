@@ -9,6 +9,7 @@
 mod entries;
 mod failover;
 mod fleet_network;
+mod gpus;
 mod history;
 mod inference;
 mod migrations;

@@ -431,6 +431,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::workflows::rows_with_uids(&objects));
     objects.extend(crate::workflows::rows_of_restores(&objects));
     objects.push(crate::fleet_network::host_row(&objects));
+    objects.push(crate::gpus::instance(&objects));
     objects
 }
 
@@ -542,6 +543,7 @@ fn instance(off_cause: OffCause) -> InstanceDetail {
         power_state_since: Some(time(1)),
         off_cause: Some(off_cause),
         hardware: Some(Hardware {
+            gpus: None,
             machine: MachineType::Q35V7_2,
             cpu_model: CpuModel::Westmere,
             cpu_features: CpuFeatures::NONE,

@@ -118,6 +118,7 @@ fn leftover(uid: Uuid, desired: &DesiredObject, running: bool) -> Option<Leftove
                 boot: hardware.firmware,
                 vcpus: hardware.vcpus,
                 memory_mib: hardware.memory_mib,
+                gpus: hardware.gpus.as_deref().cloned(),
                 disks: disks.collect(),
                 power_generation: instance.power.generation,
             };

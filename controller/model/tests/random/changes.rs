@@ -207,6 +207,11 @@ impl AppliedEntry<'_> {
                 panic!("{sku} is no SKU")
             };
             let wanted = (sku.vcpu, u64::from(sku.ram) << 10);
+            assert_eq!(
+                hardware.gpus.as_deref(),
+                sku.gpu.as_ref().map(Into::into).as_ref(),
+                "{urn}: its GPUs"
+            );
             if let Some(size) = instance(after).and_then(|instance| instance.awaited.as_ref()?.size) {
                 assert_eq!((size.vcpus, size.memory_mib), wanted, "{urn}: its awaited size");
                 continue;

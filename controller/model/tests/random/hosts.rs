@@ -2,7 +2,7 @@
 
 use rempart_api::fleet::Overcommit;
 use rempart_api::{Kind, Urn};
-use rempart_model::{Allocation, Detail, Object, ObjectChange, Spec, State};
+use rempart_model::{Allocation, Detail, Object, ObjectChange, Spec, State, host_status};
 
 /// Checks the placements that an entry made. A host that has shrunk may be over capacity, but then nothing may be added to it.
 pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectChange], is_evacuation: bool) {
@@ -12,6 +12,7 @@ pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectC
         if let Some(target) = object.incoming().map(|incoming| &incoming.placement.host) {
             let host = before.get(&Urn::global(Kind::Host, target)).expect("it was there before");
             check_limits(host, before.allocated(target), after.allocated(target));
+            check_gpus(host, before, after);
         }
         let host = before.get(&Urn::global(Kind::Host, &placement.host)).expect("it was there before");
         let old = change.before.as_ref().and_then(|before| before.placement());
@@ -21,6 +22,14 @@ pub(crate) fn check_placements(before: &State, after: &State, changes: &[ObjectC
             check_schedulable(host, &object.urn);
         }
         check_limits(host, before.allocated(&placement.host), after.allocated(&placement.host));
+        check_gpus(host, before, after);
+        let migration = object.incoming().and_then(|incoming| after.by_uid(incoming.migration)?.migration());
+        let has_gpus = matches!(&object.detail, Detail::Instance(instance) if instance.hardware.as_ref().is_some_and(|own| own.gpus.is_some()));
+        assert!(
+            !(has_gpus && migration.is_some_and(|migration| migration.progress.live)),
+            "{} moves live",
+            object.urn
+        );
     }
 }
 
@@ -33,6 +42,17 @@ fn check_schedulable(host: &Object, instance: &Urn) {
         "{instance} was placed on {}: {spec:?} {detail:?}",
         host.urn
     );
+}
+
+fn check_gpus(host: &Object, before: &State, after: &State) {
+    let allocated = |state: &State| {
+        let status = host_status(state, host).expect("a host");
+        status.gpu_capacity.first().map_or((0, 0), |capacity| (capacity.allocated, capacity.usable))
+    };
+    if matches!(&host.detail, Detail::Host(detail) if !detail.report.gpus.is_empty()) {
+        let ((earlier, _), (now, usable)) = (allocated(before), allocated(after));
+        assert!(now <= earlier || now <= usable, "{}: {now} of {usable} GPUs", host.urn);
+    }
 }
 
 fn check_limits(host: &Object, before: Allocation, after: Allocation) {

@@ -7,6 +7,7 @@ mod changes;
 #[cfg(feature = "planted")]
 mod conflicts;
 mod failover;
+mod gpus;
 mod host;
 mod hosts;
 mod liveness;
@@ -165,6 +166,12 @@ fn random_failover_logs_keep_invariants() {
         |log| count_events(World::with_failovers(), &log),
         &failover::EXERCISED,
     );
+}
+
+#[test]
+fn random_logs_with_gpus_keep_invariants() {
+    let logs = vec(failover_operation(), 1..=LENGTH_WITH_WORKFLOWS);
+    run_from(Some(1), CASES / 16, logs, |log| count_events(World::with_gpus(), &log), &["cold handover"]);
 }
 
 #[test]

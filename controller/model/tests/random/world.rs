@@ -39,6 +39,8 @@ pub(crate) struct World {
     pub(crate) due: Vec<DueMigration>,
     /// Whether the hosts have a Ceph pool, and can lose their sessions.
     pub(crate) has_failovers: bool,
+    /// Whether the hosts have GPUs.
+    pub(crate) has_gpus: bool,
     /// The messages of failovers that are under way, each with the host that it concerns.
     pub(crate) delayed: Vec<(u8, FailoverMessage)>,
     /// Expiry time of each token.
@@ -58,6 +60,7 @@ impl World {
             has_migrations: false,
             due: Vec::new(),
             has_failovers: false,
+            has_gpus: false,
             delayed: Vec::new(),
             tokens: BTreeMap::new(),
             overdue: Vec::new(),
@@ -490,6 +493,7 @@ impl World {
             leftovers: leftovers(size),
             migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
             pools: self.has_failovers.then(|| ceph_pool(host)).into_iter().collect(),
+            gpus: if self.has_gpus { crate::gpus::of_host(size) } else { Vec::new() },
             ..HostReport::default()
         };
         let uid = self.mint();

@@ -14,6 +14,7 @@ use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 use super::Host;
 
 mod failover;
+mod gpus;
 mod migrations;
 mod network;
 mod storage_pools;
@@ -54,6 +55,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     failover::check(facts, &mut findings);
     check_hosts(facts, &mut findings);
     storage_pools::check(facts, &mut findings);
+    gpus::check(facts, &mut findings);
     network::check(facts, &mut findings);
     migrations::check_drains(facts, &mut findings);
     migrations::check_deadlines(facts, &mut findings);

@@ -47,7 +47,7 @@ export function ModelSelect({ models = [], ...field }: Choice & { models: readon
 export function SkuSelect({ tenant, isOptional, ...field }: Choice & { tenant: string; isOptional?: boolean }) {
   const [skus, setSkus] = useState<Sku[]>([]);
   useEffect(() => void listSkus<Sku>("instances", tenant).then(setSkus, () => {}), [tenant]);
-  const options = smallestFirst(skus).map((sku) => {
+  const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu)).map((sku) => {
     const { metadata, spec } = sku;
     const facts = [metadata.name.replace(/^seca\./, ""), `${spec.vCPU} vCPU`, plainSize(spec.ram), rate(sku, "instance")];
     return [metadata.name, facts.filter(Boolean).join(" · ")] as const;

@@ -9,7 +9,7 @@ import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../
 import { useWatch } from "../../api/watch";
 import { Link, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
-import { ago, elapsed, gigabytes, dateTime, plainSize } from "../../components/format";
+import { ago, elapsed, gigabytes, dateTime } from "../../components/format";
 import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
@@ -31,6 +31,7 @@ import { Nics } from "./nics";
 import { PowerButton, Start } from "./power";
 import { Rebuild } from "./rebuild";
 import { Resize } from "./resize";
+import { describeSize } from "./sizes";
 
 export function InstanceDetail({ params }: { params: Params }) {
   const { tenant = "", workspace = "", name = "" } = params;
@@ -223,7 +224,7 @@ function Facts({ view, nics, addresses, boot }: FactsProps) {
       <div>
         <dt>{t.size}</dt>
         <dd>
-          {size ? `${size.spec.vCPU} vCPU · ${plainSize(size.spec.ram)}` : nameOf(spec.skuRef.resource)}{" "}
+          {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)}{" "}
           {!isManaged && <Resize view={view} size={size} />}
         </dd>
       </div>

@@ -59,11 +59,12 @@ function SizeOptions({
       () => {},
     );
   }, [tenant]);
-  // The instance's current vCPUs and memory are released, and it already counts towards the instance quota.
+  // The instance's current vCPUs, memory and GPUs are released, and it already counts towards the instance quota.
   const own = skus.find((item) => item.metadata.name === now)?.spec;
   const amounts: Usages = {
     ...(usage.vCPU && { vCPU: { ...usage.vCPU, used: usage.vCPU.used - (own?.vCPU ?? 0) } }),
     ...(usage.ramGB && { ramGB: { ...usage.ramGB, used: usage.ramGB.used - (own?.ram ?? 0) } }),
+    ...(usage.gpus && { gpus: { ...usage.gpus, used: usage.gpus.used - (own?.gpu?.count ?? 0) } }),
   };
   return <Sizes skus={skus} usage={amounts} value={value} onValue={onValue} />;
 }

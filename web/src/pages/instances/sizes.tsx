@@ -6,11 +6,18 @@ import { t } from "../../locales";
 import { rate } from "../price";
 import { exceededQuota, remaining } from "../quota";
 
-export const smallestFirst = (skus: Sku[]) => [...skus].sort((a, b) => a.spec.ram - b.spec.ram || a.spec.vCPU - b.spec.vCPU);
+const gpusOf = ({ spec }: Sku) => spec.gpu?.count ?? 0;
+
+export const smallestFirst = (skus: Sku[]) =>
+  [...skus].sort((a, b) => gpusOf(a) - gpusOf(b) || a.spec.ram - b.spec.ram || a.spec.vCPU - b.spec.vCPU);
+
+/** Returns a size as text, such as "8 vCPU · 64 GB · 1 × l40s". */
+export const describeSize = ({ vCPU, ram, gpu }: Sku["spec"]) =>
+  `${vCPU} vCPU · ${plainSize(ram)}${gpu ? ` · ${gpu.count} × ${gpu.model}` : ""}`;
 
 /** Returns the quota that another instance of this size would exceed, if any. */
-export const quotaExceededBy = ({ spec }: Sku, usage: Usages) =>
-  exceededQuota(usage, { instances: 1, vCPU: spec.vCPU, ramGB: spec.ram });
+export const quotaExceededBy = (sku: Sku, usage: Usages) =>
+  exceededQuota(usage, { instances: 1, vCPU: sku.spec.vCPU, ramGB: sku.spec.ram, gpus: gpusOf(sku) });
 
 interface Props {
   skus: readonly Sku[];
@@ -41,9 +48,7 @@ export function Sizes({ skus, usage, value, onValue }: Props) {
               disabled={Boolean(exceeded)}
               onChange={() => onValue(name)}
             />
-            <b>
-              {sku.spec.vCPU} vCPU · {plainSize(sku.spec.ram)}
-            </b>
+            <b>{describeSize(sku.spec)}</b>
             <small>{exceeded ? t.overQuota(exceeded) : name.replace(/^seca\./, "")}</small>
             {price && <small>{price}</small>}
           </label>

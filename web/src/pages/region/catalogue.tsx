@@ -44,6 +44,7 @@ export function Catalogue() {
           named,
           { title: "vCPU", cell: ({ spec }) => spec.vCPU, number: true },
           { title: t.memory, cell: ({ spec }) => plainSize(spec.ram), number: true },
+          { title: t.quotas.gpus, cell: ({ spec }) => spec.gpu && `${spec.gpu.count} × ${spec.gpu.model}`, wide: true },
           defaultColumn(),
           ...priceColumns("instance"),
         ]}

@@ -29,7 +29,8 @@ interface HostStatus extends Status {
   allocatable: HostResources;
   allocated: HostResources;
   instances: number;
-  host: { agentVersion: string; virtualization: { hypervisorVersion: string } };
+  host: { agentVersion: string; virtualization: { hypervisorVersion: string }; gpus?: { address: string; problem?: string }[] };
+  gpuCapacity?: { model: string; usable: number; allocated: number }[];
   drain?: DrainStatus;
   drainEvents?: DrainEvent[];
   failover?: FailoverStatus;
@@ -48,7 +49,8 @@ export const HostState = ({ view: { status } }: { view: Host }) =>
 export const HostExplanation = ({ view }: { view: Host }) =>
   view.status?.drain && view.status.hostState === "cordoned" ? null : <Explanation view={view} />;
 
-export function Capacity({ status: { allocated, allocatable }, small }: { status: HostStatus; small?: boolean }) {
+export function Capacity({ status, small }: { status: HostStatus; small?: boolean }) {
+  const { allocated, allocatable, gpuCapacity = [] } = status;
   return (
     <div class={small ? "meters small" : "meters"}>
       <Meter label="vCPU" used={allocated.vcpus} limit={allocatable.vcpus} />
@@ -56,6 +58,9 @@ export function Capacity({ status: { allocated, allocatable }, small }: { status
       {allocatable.diskMiB !== undefined && (
         <Meter label={t.disk} used={allocated.diskMiB ?? 0} limit={allocatable.diskMiB} show={mebibytes} />
       )}
+      {gpuCapacity.map((gpus) => (
+        <Meter key={gpus.model} label={`GPU ${gpus.model}`} used={gpus.allocated} limit={gpus.usable} />
+      ))}
     </div>
   );
 }

@@ -48,6 +48,14 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
               <ApiMessage>{view.status.bmc.trouble}</ApiMessage>
             </p>
           )}
+          {view.status?.host.gpus?.map(
+            ({ address, problem }) =>
+              problem && (
+                <p key={address} class="notice bad">
+                  <b>GPU {address}</b> <ApiMessage>{problem}</ApiMessage>
+                </p>
+              ),
+          )}
           {failover && <FailoverProgress failover={failover} />}
           {drain && <DrainProgress drain={drain} events={view.status?.drainEvents ?? []} />}
           <HostedResources host={name} />

@@ -15,7 +15,17 @@ import { ResourceLink } from "../../components/resource";
 import { t } from "../../locales/region";
 import { bodyOf, change } from "../../api/change";
 
-const COUNTED: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps", "addresses", "resources"];
+const COUNTED: Countable[] = [
+  "instances",
+  "vCPU",
+  "ramGB",
+  "gpus",
+  "volumes",
+  "storageGB",
+  "publicIps",
+  "addresses",
+  "resources",
+];
 
 function Amount({ view, what }: { view: Tenant; what: Countable }) {
   const { used = 0, limit } = view.status?.usage?.[what] ?? {};

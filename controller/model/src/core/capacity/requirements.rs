@@ -53,6 +53,8 @@ pub enum PlacementRule {
     VolumeMigrating,
     /// A public address of the instance is routed to another host.
     PublicAddress,
+    /// Not enough GPUs of the instance's model left.
+    Gpus,
 }
 
 impl PlacementRule {
@@ -74,6 +76,7 @@ impl PlacementRule {
             PlacementRule::PhysicalSize => "smaller than the instance",
             PlacementRule::Vcpus => "with insufficient vCPUs",
             PlacementRule::Memory => "with insufficient memory",
+            PlacementRule::Gpus => "without enough free GPUs of the required model",
             PlacementRule::Pool => "without the storage that the instance's volumes require",
             PlacementRule::VolumeMigrating => "waiting for a volume that is being moved",
             PlacementRule::PublicAddress => "without the routed block of the instance's public IP",

@@ -1,5 +1,6 @@
 //! A guest's virtual hardware. It is the same at every start, even if the host could offer newer hardware.
 
+use rempart_api::gpu::InstanceGpus;
 use rempart_api::storage::BootMode;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use thin_vec::ThinVec;
@@ -30,6 +31,9 @@ pub struct Hardware {
     /// Network interfaces, the primary one first. Given from cluster version 3 on.
     #[serde(skip_serializing_if = "ThinVec::is_empty", default)]
     pub nics: ThinVec<HardwareNic>,
+    /// GPUs. Given from cluster version 5 on.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpus: Option<Box<InstanceGpus>>,
 }
 
 /// A network interface of a guest.

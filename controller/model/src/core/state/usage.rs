@@ -43,6 +43,9 @@ impl UsageSums {
                 count(Countable::Instances, 1);
                 count(Countable::Vcpu, vcpu);
                 count(Countable::RamGb, ram_gb);
+                let is_counted = instance.hardware.is_some() || !object.is_deleting();
+                let gpus = state.required_gpus(object).filter(|_| is_counted);
+                count(Countable::Gpus, gpus.map_or(0, |gpus| gpus.count.into()));
                 sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
             }
             (Spec::BlockStorage(volume), Detail::Volume(detail)) => {
@@ -163,7 +166,10 @@ impl State {
             let limit = quota.and_then(|quota| quota.get(&countable)).copied();
             (countable, Usage { used: sums.amount(countable), limit })
         };
-        Countable::ALL.into_iter().map(usage).collect()
+        let is_shown = |(countable, usage): &(Countable, Usage)| {
+            *countable != Countable::Gpus || usage.used > 0 || usage.limit.is_some()
+        };
+        Countable::ALL.into_iter().map(usage).filter(is_shown).collect()
     }
 
     /// Returns the usage of the tenant and workspace that `urn` counts towards. The shared tenant has no quota and is skipped.

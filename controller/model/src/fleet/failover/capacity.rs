@@ -1,8 +1,9 @@
 //! Estimates whether the other hosts could restart the instances of any one host.
 //!
-//! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory within a zone and its Ceph pools.
+//! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory, and separately GPUs, within a zone and its
+//! Ceph pools.
 
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use rempart_api::Kind;
 use rempart_api::failover::FailoverCapacity;
@@ -19,9 +20,13 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
     for (host, offer) in offers.iter().filter(|(_, offer)| offer.reachable && !offer.pools.is_empty()) {
         let Some(detail) = state.host_detail(host) else { continue };
         let (mut sizes, mut pools) = (Vec::new(), Vec::new());
+        let mut gpus: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
         for object in state.on_host(host).filter(|object| state.restarts_automatically(object, detail)) {
             let Detail::Instance(instance) = &object.detail else { continue };
             sizes.extend(instance.largest_size().map(|(vcpus, memory_mib)| (memory_mib, u64::from(vcpus))));
+            if let Some(needed) = object.gpus() {
+                gpus.entry(&needed.model).or_default().push((needed.count.into(), 0));
+            }
             pools.extend(
                 state.volumes_moving_with(object).iter().map(|volume| volume.pool().and_then(|pool| pool.id)),
             );
@@ -41,15 +46,20 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
             let allocated = state.allocated(name);
             Some((other.free_mib(allocated)?, other.vcpus.saturating_sub(allocated.vcpus)))
         });
+        let gpus_fit = gpus.into_iter().all(|(model, counts)| {
+            let targets = offers.iter().filter(is_target);
+            let open = targets.filter(|(name, other)| other.free_mib(state.allocated(name)).is_some());
+            all_fit(counts, open.map(|(name, _)| (state.free_gpus(name, model).into(), 0)).collect())
+        });
         capacity.instances += sizes.len() as u64;
-        if !sizes.is_empty() && !all_fit(sizes, free.collect()) {
+        if !(gpus_fit && all_fit(sizes, free.collect())) {
             capacity.uncovered_hosts.push((*host).to_owned());
         }
     }
     capacity
 }
 
-/// Places the largest first, each on the host with the most free memory. Sizes are MiB of memory, and vCPUs.
+/// Places the largest first, each on the host with the most free memory. Sizes are MiB of memory and vCPUs, or GPUs and zero.
 fn all_fit(mut sizes: Vec<(u64, u64)>, mut free: BinaryHeap<(u64, u64)>) -> bool {
     sizes.sort_unstable();
     sizes.into_iter().rev().all(|(memory_mib, vcpus)| {

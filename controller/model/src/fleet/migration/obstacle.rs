@@ -32,6 +32,8 @@ pub(crate) enum MoveObstacle {
     ImageAwaitsStop(Urn),
     #[error("its guest does not release the detached volume {0}, so it can only move cold")]
     VolumeNotReleased(String),
+    #[error("its guest has a GPU, so it can only move cold")]
+    HasGpus,
     #[error("{noun} {name} {1}", noun = .0.kind().noun(), name = .0.name())]
     Member(Urn, MemberCondition),
     #[error("the resource has changed meanwhile")]

@@ -117,6 +117,9 @@ impl<'a> MigrationPlan<'a> {
         {
             return Err(obstacle_from(state, conflict));
         }
+        if live && subject.gpus().is_some() {
+            return Err(MoveObstacle::HasGpus);
+        }
         let pool_of = |volume: &'a Object| {
             let requested =
                 spec.pool.as_deref().filter(|_| named.uid == subject.uid || named.uid == volume.uid);
@@ -138,7 +141,7 @@ impl<'a> MigrationPlan<'a> {
         MigrationPlan { state, subject, volumes, source, live: false, required_host, cause: None }
     }
 
-    /// Returns the suitable host with the most free memory, or the reasons of all hosts.
+    /// Returns the best of the suitable hosts, or the reasons of all hosts.
     pub(crate) fn choose(&self) -> Result<String, MoveObstacle> {
         self.choose_avoiding(&[])
     }
@@ -152,14 +155,14 @@ impl<'a> MigrationPlan<'a> {
                 .map_err(|why| MoveObstacle::RequiredHost(host.clone(), Box::new(why)));
         }
         let mut refusals: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let mut best: Option<((Reverse<usize>, u64), &str)> = None;
+        let mut best: Option<(_, &str)> = None;
         for host in self.state.of_kind(Kind::Host).filter(|host| host.urn.name() != self.source) {
             let name = host.urn.name();
             match self.check_target(name) {
                 Err(why) => refusals.entry(why.to_string()).or_default().push(name.to_owned()),
                 Ok(()) => {
                     let failures = failed.iter().filter(|target| **target == name).count();
-                    let rank = (Reverse(failures), placement::free_memory_mib(self.state, host));
+                    let rank = (Reverse(failures), placement::rank_as_target(self.state, host));
                     best = best.filter(|(highest, _)| *highest >= rank).or(Some((rank, name)));
                 }
             }

@@ -3,6 +3,7 @@
 mod awaited;
 mod drain;
 mod gather;
+mod gpus;
 mod harm;
 mod overlaps;
 mod phases;

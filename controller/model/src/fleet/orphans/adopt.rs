@@ -210,7 +210,7 @@ impl Tx {
                 orphan_host.host, left.uid
             )));
         };
-        let has_size = |sku: &Spec| matches!(sku, Spec::InstanceSku(sku) if sku.vcpu == instance.vcpus && u64::from(sku.ram) << 10 == instance.memory_mib);
+        let has_size = |sku: &Spec| matches!(sku, Spec::InstanceSku(sku) if sku.vcpu == instance.vcpus && u64::from(sku.ram) << 10 == instance.memory_mib && sku.gpu.as_ref().map(Into::into) == instance.gpus);
         let is_same_tenant = former_urn(last).is_some_and(|former| former.tenant() == urn.tenant());
         let sku_ref = match last.sku_ref.clone().filter(|_| is_same_tenant) {
             Some(known) => known,
@@ -377,5 +377,6 @@ fn hardware(host: &str, uid: Uuid, instance: &LastInstance) -> Result<Hardware, 
         memory_mib: *memory_mib,
         disks,
         nics: ThinVec::new(),
+        gpus: instance.gpus.clone().map(Box::new),
     })
 }

@@ -48,6 +48,7 @@ impl Tx {
         size: InstanceSize,
     ) -> Result<(), Refusal> {
         let base = self.hardware_on(object, host);
+        let gpus = self.state.required_gpus(object).map(Box::new);
         if let Detail::Instance(instance) = &mut object.detail {
             instance.epoch += 1;
             instance.work.bind(self.state.shared_name(host), instance.epoch);
@@ -60,6 +61,7 @@ impl Tx {
                 memory_mib: size.memory_mib,
                 disks: Vec::new(),
                 nics: thin_vec::ThinVec::new(),
+                gpus,
             });
         }
         self.bind_devices(object, host)

@@ -48,6 +48,7 @@ fn host(name: &str, state: HostState) -> Host {
         drain: None,
         failover: None,
         bmc: None,
+        gpu_capacity: Vec::new(),
         host_state: state,
         reachable: state == HostState::Ready,
         since: Some(at(7200)),

@@ -1,0 +1,285 @@
+//! The GPUs that the operator offers on this host: their state, and their assignment to guests.
+//!
+//! ```text
+//!   agent starts ──> unknown ── reset ──> idle ── reset again, a guest starts ──> in use
+//!                       │                  ^                                        │
+//!                       │ the reset fails  └──────────── reset <── its QEMU ends ───┘
+//!                       v                                  │ fails
+//!                  quarantined <───────────────────────────┘      (left by the next reset that succeeds)
+//! ```
+//!
+//! Invariants: a device is reset successfully just before every start that uses it; a device that any process has open is never reset.
+//! The kernel knows both facts, so nothing is persisted, and a crash of the agent or of QEMU loses nothing.
+
+mod pci;
+mod setting;
+#[cfg(test)]
+mod tests;
+
+use crate::desired::GuestGpus;
+use crate::execute::SharedLedger;
+use crate::periodic;
+use crate::vm::definition::passed_through;
+use crate::vm::{GuestGpu, Hypervisor};
+use pci::{PciBus, ResetError};
+use rempart_proto::agent::v1 as wire;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+pub use pci::GpuProblem;
+pub use setting::{OfferedGpu, PciFunction, check_distinct};
+
+const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
+/// Interval between the resets of a quarantined device. A reset of a hung card blocks the starts of other guests with GPUs.
+const QUARANTINE_RETRY: Duration = Duration::from_secs(300);
+
+/// The GPUs of this host. Clones share their state.
+#[derive(Debug, Clone, Default)]
+pub struct Gpus {
+    /// Locked during resets and starts, so that a survey never touches a device that a QEMU is about to open.
+    devices: Arc<Mutex<Vec<Device>>>,
+    /// Locked only briefly, so that reports never wait for a reset.
+    reported: Arc<Mutex<Vec<wire::Gpu>>>,
+}
+
+#[derive(Debug)]
+struct Device {
+    bus: PciBus,
+    offer: OfferedGpu,
+    state: DeviceState,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum DeviceState {
+    /// Not examined since the agent started.
+    Unknown,
+    Idle,
+    /// Open in a process, which may not be identified yet.
+    InUse(Option<DeviceUser>),
+    /// The reset at this time failed.
+    Quarantined(GpuProblem, Instant),
+    Unavailable(GpuProblem),
+}
+
+/// The user of a device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum DeviceUser {
+    Instance(Uuid),
+    /// The description of anything else.
+    Foreign(String),
+}
+
+/// The host has fewer usable GPUs than a guest needs.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error(
+    "the guest needs {needed} GPUs of model {model}, but {free} are free; rempart fleet gpus shows the reason"
+)]
+pub struct GpuShortage {
+    model: String,
+    needed: usize,
+    free: usize,
+}
+
+impl Gpus {
+    /// Creates the list of GPUs. `root` is the directory that contains `sys` and `dev`.
+    pub fn new(offered: Vec<OfferedGpu>, root: PathBuf) -> Self {
+        let bus = PciBus { root };
+        let device = |offer: OfferedGpu| {
+            let state =
+                bus.inspect(offer.address).map_or_else(DeviceState::Unavailable, |_| DeviceState::Unknown);
+            Device { bus: bus.clone(), offer, state }
+        };
+        let devices: Vec<_> = offered.into_iter().map(device).collect();
+        let reported = devices.iter().map(Device::report).collect();
+        Self { devices: Arc::new(Mutex::new(devices)), reported: Arc::new(Mutex::new(reported)) }
+    }
+
+    /// Returns the state of each GPU, as of the last survey or start.
+    pub fn report(&self) -> Vec<wire::Gpu> {
+        lock(&self.reported).clone()
+    }
+
+    /// Surveys the GPUs, if there are any, until the process exits. The reconciler reports a change in its next round.
+    pub fn spawn_monitor(ledger: SharedLedger, hypervisor: Arc<dyn Hypervisor>) -> std::io::Result<()> {
+        if ledger.gpus().report().is_empty() {
+            return Ok(());
+        }
+        periodic::spawn("gpus", SURVEY_INTERVAL, move || {
+            ledger.gpus().survey(Instant::now(), |address, last| {
+                find_user(&ledger, hypervisor.as_ref(), address, last)
+            });
+        })
+    }
+
+    /// Updates the state of every device, and resets those that a guest has left.
+    fn survey(&self, now: Instant, find_user: impl Fn(PciFunction, &DeviceState) -> Option<DeviceUser>) {
+        let mut devices = lock(&self.devices);
+        for device in devices.iter_mut() {
+            let state = match device.examine(now) {
+                DeviceState::InUse(None) => {
+                    DeviceState::InUse(find_user(device.offer.address, &device.state))
+                }
+                state => state,
+            };
+            device.enter(state);
+        }
+        self.publish(&devices);
+    }
+
+    /// Resets as many devices as `needed`, and calls `start`, which must have a QEMU open them. Blocks.
+    ///
+    /// # Errors
+    /// A [`GpuShortage`], or the error of `start`.
+    pub fn assign<E: From<GpuShortage>>(
+        &self,
+        instance: Uuid,
+        needed: &GuestGpus,
+        start: impl FnOnce(Vec<GuestGpu>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut devices, now, count) = (lock(&self.devices), Instant::now(), needed.count as usize);
+        let mut chosen: Vec<(&mut Device, GuestGpu)> = Vec::new();
+        for device in devices.iter_mut().filter(|device| device.offer.model == needed.model) {
+            if chosen.len() < count
+                && let Some(gpu) = device.prepare(now)
+            {
+                chosen.push((device, gpu));
+            }
+        }
+        let outcome = if chosen.len() < count {
+            Err(GpuShortage { model: needed.model.clone(), needed: count, free: chosen.len() }.into())
+        } else {
+            start(chosen.iter().map(|(_, gpu)| gpu.clone()).collect())
+        };
+        if outcome.is_ok() {
+            let in_use = DeviceState::InUse(Some(DeviceUser::Instance(instance)));
+            chosen.into_iter().for_each(|(device, _)| device.enter(in_use.clone()));
+        }
+        self.publish(&devices);
+        outcome
+    }
+
+    fn publish(&self, devices: &[Device]) {
+        let report = devices.iter().map(Device::report).collect();
+        *lock(&self.reported) = report;
+    }
+}
+
+impl Device {
+    /// Returns the device's present state. Resets it, unless it is in use or still idle.
+    fn examine(&self, now: Instant) -> DeviceState {
+        let outcome = self.bus.inspect(self.offer.address).map_err(ResetError::Problem).and_then(|gpu| {
+            match self.state {
+                DeviceState::Idle => self.bus.open_groups(&gpu).map(|_| DeviceState::Idle),
+                _ if self.awaits_retry(now) => Ok(self.state.clone()),
+                _ => self.bus.reset(&gpu).map(|()| DeviceState::Idle),
+            }
+        });
+        outcome.unwrap_or_else(|error| DeviceState::after(error, now))
+    }
+
+    /// Resets the device for a start, and returns it if that has succeeded. An idle device is reset too, because another process may
+    /// have used it between two surveys.
+    fn prepare(&mut self, now: Instant) -> Option<GuestGpu> {
+        if self.awaits_retry(now) {
+            return None;
+        }
+        let gpu = self.bus.inspect(self.offer.address).map_err(ResetError::Problem);
+        let (state, gpu) = match gpu.and_then(|gpu| self.bus.reset(&gpu).map(|()| gpu)) {
+            Ok(gpu) => (DeviceState::Idle, Some(gpu)),
+            // The next survey identifies the user.
+            Err(ResetError::Busy) => return None,
+            Err(error) => (DeviceState::after(error, now), None),
+        };
+        self.enter(state);
+        gpu
+    }
+
+    fn awaits_retry(&self, now: Instant) -> bool {
+        matches!(self.state, DeviceState::Quarantined(_, at) if now.saturating_duration_since(at) < QUARANTINE_RETRY)
+    }
+
+    fn enter(&mut self, state: DeviceState) {
+        let gpu = self.offer.address;
+        match &state {
+            _ if state == self.state => {}
+            DeviceState::Quarantined(problem, _) => tracing::error!(%gpu, %problem, "a GPU is quarantined"),
+            DeviceState::Unavailable(problem) => tracing::warn!(%gpu, %problem, "a GPU is unavailable"),
+            DeviceState::Idle => tracing::info!(%gpu, "a GPU was reset"),
+            DeviceState::InUse(user) => tracing::info!(%gpu, ?user, "a GPU is in use"),
+            DeviceState::Unknown => {}
+        }
+        self.state = state;
+    }
+
+    fn report(&self) -> wire::Gpu {
+        let facts = self.bus.facts(self.offer.address);
+        let (state, problem, instance) = match &self.state {
+            // Counting it keeps the host's capacity steady while its agent restarts. No guest gets it without a reset.
+            DeviceState::Unknown | DeviceState::Idle => (wire::GpuState::Idle, None, None),
+            DeviceState::InUse(None) => (wire::GpuState::InUse, None, None),
+            DeviceState::InUse(Some(DeviceUser::Instance(uid))) => (wire::GpuState::InUse, None, Some(uid)),
+            DeviceState::InUse(Some(DeviceUser::Foreign(user))) => {
+                (wire::GpuState::Unavailable, Some(GpuProblem::ForeignUser(user.clone())), None)
+            }
+            DeviceState::Quarantined(problem, _) => {
+                (wire::GpuState::Quarantined, Some(problem.clone()), None)
+            }
+            DeviceState::Unavailable(problem) => (wire::GpuState::Unavailable, Some(problem.clone()), None),
+        };
+        wire::Gpu {
+            address: self.offer.address.to_string(),
+            model: self.offer.model.clone(),
+            pci_id: facts.pci_id,
+            iommu_group: facts.iommu_group,
+            reset_methods: facts.reset_methods,
+            state: state.into(),
+            problem: problem.map(|problem| problem.to_string()).unwrap_or_default(),
+            instance_uid: instance.map(Uuid::to_string).unwrap_or_default(),
+        }
+    }
+}
+
+impl DeviceState {
+    fn after(error: ResetError, now: Instant) -> Self {
+        match error {
+            ResetError::Busy => Self::InUse(None),
+            ResetError::Problem(problem @ (GpuProblem::NoReset | GpuProblem::ResetFailed(..))) => {
+                Self::Quarantined(problem, now)
+            }
+            ResetError::Problem(problem) => Self::Unavailable(problem),
+        }
+    }
+}
+
+/// Identifies the user of a device that is open; `None` while the hypervisor does not respond.
+fn find_user(
+    ledger: &SharedLedger,
+    hypervisor: &dyn Hypervisor,
+    address: PciFunction,
+    last: &DeviceState,
+) -> Option<DeviceUser> {
+    // A guest becomes an orphan when the control plane is restored, and an instance again when it is adopted.
+    let is_instance = |uid: &Uuid| ledger.lock().snapshot().lists(uid);
+    if let DeviceState::InUse(Some(DeviceUser::Instance(uid))) = last
+        && is_instance(uid)
+    {
+        return Some(DeviceUser::Instance(*uid));
+    }
+    let running = hypervisor.running().ok()?;
+    let Some(domain) =
+        running.into_iter().find(|domain| passed_through(&domain.definition).contains(&address))
+    else {
+        return Some(DeviceUser::Foreign("a process outside libvirt".to_owned()));
+    };
+    Some(if is_instance(&domain.uuid) {
+        DeviceUser::Instance(domain.uuid)
+    } else {
+        DeviceUser::Foreign(format!("the domain {}", domain.name))
+    })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,143 @@
+//! The parts of a domain that pass GPUs through: the devices, and the address space that their BARs need.
+
+use super::pci::{PciAddress, RootPort};
+use crate::gpus::PciFunction;
+use crate::vm::{Firmware, Guest};
+use serde::{Deserialize, Serialize};
+
+const GIB: u64 = 1 << 30;
+/// The size of OVMF's window for 64-bit BARs unless it is told otherwise.
+const DEFAULT_WINDOW_BYTES: u64 = 32 * GIB;
+/// The width of a guest's physical addresses unless QEMU is told otherwise.
+const DEFAULT_ADDRESS_BITS: u32 = 40;
+
+/// A `<hostdev>` element: one function of a device.
+#[derive(Debug, Serialize)]
+pub(super) struct HostDevice {
+    #[serde(rename = "@mode")]
+    mode: &'static str,
+    #[serde(rename = "@type")]
+    kind: &'static str,
+    /// "no": a managed device would return to the host's driver whenever its guest stops.
+    #[serde(rename = "@managed")]
+    managed: &'static str,
+    source: HostDeviceSource,
+    address: PciAddress,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct HostDeviceSource {
+    address: Option<SourceAddress>,
+}
+
+#[derive(Debug, Serialize, Deserialize, Default)]
+#[serde(default)]
+struct SourceAddress {
+    #[serde(rename = "@domain")]
+    domain: String,
+    #[serde(rename = "@bus")]
+    bus: String,
+    #[serde(rename = "@slot")]
+    slot: String,
+    #[serde(rename = "@function")]
+    function: String,
+}
+
+/// A `<maxphysaddr>` element.
+#[derive(Debug, Serialize)]
+pub(super) struct AddressWidth {
+    #[serde(rename = "@mode")]
+    mode: &'static str,
+    #[serde(rename = "@bits")]
+    bits: u32,
+}
+
+/// A `<qemu:commandline>` element. libvirt reserves OVMF's settings, so its own element for firmware settings cannot carry them.
+#[derive(Debug, Serialize)]
+pub(super) struct QemuArguments {
+    #[serde(rename = "@xmlns:qemu")]
+    namespace: &'static str,
+    #[serde(rename = "qemu:arg")]
+    arguments: [QemuArgument; 2],
+}
+
+#[derive(Debug, Serialize)]
+struct QemuArgument {
+    #[serde(rename = "@value")]
+    value: String,
+}
+
+/// Returns the elements of a guest's GPUs. Each is behind one of `ports`, and its functions keep their numbers.
+pub(super) fn host_devices(guest: &Guest, ports: impl Iterator<Item = RootPort>) -> Vec<HostDevice> {
+    let mut devices = Vec::new();
+    for (gpu, port) in guest.gpus.iter().zip(ports) {
+        devices.extend(gpu.functions.iter().map(|function| HostDevice {
+            mode: "subsystem",
+            kind: "pci",
+            managed: "no",
+            source: HostDeviceSource {
+                address: Some(SourceAddress {
+                    domain: format!("{:#06x}", function.domain),
+                    bus: format!("{:#04x}", function.bus),
+                    slot: format!("{:#04x}", function.slot),
+                    function: format!("{:#x}", function.function),
+                }),
+            },
+            address: port.function_behind(function.function.into(), gpu.functions.len() > 1),
+        }));
+    }
+    devices
+}
+
+/// Returns the size of the window that holds the guest's 64-bit BARs; `None` if the default is enough.
+fn window_bytes(guest: &Guest) -> Option<u64> {
+    // A BAR is aligned to its size, and so is the window of its root port. Half of the default is left for the other devices.
+    let gpus: u64 = guest.gpus.iter().map(|gpu| gpu.bar_bytes.next_power_of_two()).sum();
+    Some((gpus + DEFAULT_WINDOW_BYTES / 2).next_power_of_two()).filter(|bytes| *bytes > DEFAULT_WINDOW_BYTES)
+}
+
+/// Returns the arguments that enlarge OVMF's window. SeaBIOS sizes its window by itself.
+pub(super) fn firmware_arguments(guest: &Guest) -> Option<QemuArguments> {
+    let mib = window_bytes(guest).filter(|_| guest.firmware == Firmware::Uefi)? >> 20;
+    let arguments = ["-fw_cfg".to_owned(), format!("name=opt/ovmf/X-PciMmio64Mb,string={mib}")];
+    Some(QemuArguments {
+        namespace: "http://libvirt.org/schemas/domain/qemu/1.0",
+        arguments: arguments.map(|value| QemuArgument { value }),
+    })
+}
+
+/// Returns the width of physical addresses that reaches the end of the window; `None` if the default does.
+pub(super) fn address_width(guest: &Guest) -> Option<AddressWidth> {
+    let window = window_bytes(guest)?;
+    // The window follows the memory, up to 4 GiB of which are moved above the hole for 32-bit BARs.
+    let end = ((guest.memory_mib << 20) + 4 * GIB).next_multiple_of(window) + window;
+    // The spare bit lets the firmware avoid the range below 1 TiB that AMD's CPUs reserve.
+    let bits = end.next_power_of_two().ilog2() + 1;
+    (bits > DEFAULT_ADDRESS_BITS).then_some(AddressWidth { mode: "emulate", bits })
+}
+
+/// Returns the host's PCI functions that libvirt's `document` passes through.
+pub fn passed_through(document: &str) -> Vec<PciFunction> {
+    #[derive(Deserialize)]
+    struct Document {
+        devices: Devices,
+    }
+    #[derive(Deserialize)]
+    struct Devices {
+        #[serde(default)]
+        hostdev: Vec<Device>,
+    }
+    #[derive(Deserialize)]
+    struct Device {
+        source: Option<HostDeviceSource>,
+    }
+    let function = |device: Device| {
+        let SourceAddress { domain, bus, slot, function } = device.source?.address?;
+        PciFunction::parse(&format!("{domain}:{bus}:{slot}.{function}").replace("0x", ""))
+    };
+    let devices = quick_xml::de::from_str::<Document>(document).map(|document| document.devices.hostdev);
+    devices.unwrap_or_default().into_iter().filter_map(function).collect()
+}
+
+#[cfg(test)]
+mod tests;
