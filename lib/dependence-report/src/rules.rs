@@ -55,11 +55,13 @@ const RULES: &[(&str, &str, &str)] = &[
     (
         "class",
         "The portability of a service, as assessed in the facts. Only spending on providers owned outside the European Union is \
-         classified. GPU, Arm and bare-metal instances, NAT gateways, load balancers and VPNs are not offered. The fees of savings \
+         classified. Arm and bare-metal instances, NAT gateways, load balancers and VPNs are not offered. GPU instances count as \
+         not offered too: Rempart can pass your own cards through, but no real card has been tested. The fees of savings \
          plans and reservations, and discounts, take the classes of the usage that they apply to. Tax is shown apart.",
         "La portabilité d'un service, telle que les faits l'évaluent. Seules sont classées les dépenses auprès de fournisseurs \
-         détenus hors de l'Union européenne. Les instances GPU, Arm et physiques, les passerelles NAT, les répartiteurs de \
-         charge et les VPN ne sont pas proposés. Les frais des Savings Plans et des réservations, ainsi que les remises, suivent \
+         détenus hors de l'Union européenne. Les instances Arm et physiques, les passerelles NAT, les répartiteurs de \
+         charge et les VPN ne sont pas proposés. Les instances GPU sont classées de même : Rempart sait attribuer vos propres cartes \
+         à des instances, mais aucune carte réelle n'a été testée. Les frais des Savings Plans et des réservations, ainsi que les remises, suivent \
          la classe des usages concernés. Les taxes figurent à part.",
     ),
     (
