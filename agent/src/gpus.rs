@@ -38,7 +38,7 @@ const QUARANTINE_RETRY: Duration = Duration::from_secs(300);
 /// The GPUs of this host. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Gpus {
-    /// Locked during resets and starts, so that a survey never touches a device that a QEMU is about to open.
+    /// Locked during resets, but not during starts, which can take minutes.
     devices: Arc<Mutex<Vec<Device>>>,
     /// Locked only briefly, so that reports never wait for a reset.
     reported: Arc<Mutex<Vec<wire::Gpu>>>,
@@ -56,6 +56,8 @@ enum DeviceState {
     /// Not examined since the agent started.
     Unknown,
     Idle,
+    /// Reserved for a QEMU that is about to open it, so nothing else may touch it.
+    Starting(Uuid),
     /// Open in a process, which may not be identified yet.
     InUse(Option<DeviceUser>),
     /// The reset at this time failed.
@@ -74,7 +76,7 @@ enum DeviceUser {
 /// The host has fewer usable GPUs than a guest needs.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error(
-    "the guest needs {needed} GPUs of model {model}, but {free} are free; rempart fleet gpus shows the reason"
+    "only {free} of the {needed} × {model} that the guest needs are usable; rempart fleet gpus shows the reason"
 )]
 pub struct GpuShortage {
     model: String,
@@ -116,7 +118,7 @@ impl Gpus {
     /// Updates the state of every device, and resets those that a guest has left.
     fn survey(&self, now: Instant, find_user: impl Fn(PciFunction, &DeviceState) -> Option<DeviceUser>) {
         let mut devices = lock(&self.devices);
-        for device in devices.iter_mut() {
+        for device in devices.iter_mut().filter(|device| !device.is_starting()) {
             let state = match device.examine(now) {
                 DeviceState::InUse(None) => {
                     DeviceState::InUse(find_user(device.offer.address, &device.state))
@@ -138,26 +140,29 @@ impl Gpus {
         needed: &GuestGpus,
         start: impl FnOnce(Vec<GuestGpu>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (mut devices, now, count) = (lock(&self.devices), Instant::now(), needed.count as usize);
-        let mut chosen: Vec<(&mut Device, GuestGpu)> = Vec::new();
-        for device in devices.iter_mut().filter(|device| device.offer.model == needed.model) {
-            if chosen.len() < count
-                && let Some(gpu) = device.prepare(now)
-            {
-                chosen.push((device, gpu));
-            }
-        }
-        let outcome = if chosen.len() < count {
-            Err(GpuShortage { model: needed.model.clone(), needed: count, free: chosen.len() }.into())
-        } else {
-            start(chosen.iter().map(|(_, gpu)| gpu.clone()).collect())
-        };
-        if outcome.is_ok() {
-            let in_use = DeviceState::InUse(Some(DeviceUser::Instance(instance)));
-            chosen.into_iter().for_each(|(device, _)| device.enter(in_use.clone()));
+        let outcome = self.reserve(instance, needed).map_err(E::from).and_then(start);
+        let mut devices = lock(&self.devices);
+        for device in devices.iter_mut().filter(|device| device.state == DeviceState::Starting(instance)) {
+            // A start that has failed may still have left a QEMU, which the next survey finds.
+            device.enter(match outcome {
+                Ok(()) => DeviceState::InUse(Some(DeviceUser::Instance(instance))),
+                Err(_) => DeviceState::Idle,
+            });
         }
         self.publish(&devices);
         outcome
+    }
+
+    /// Resets devices for a guest and marks them as starting, even if they turn out to be too few.
+    fn reserve(&self, instance: Uuid, needed: &GuestGpus) -> Result<Vec<GuestGpu>, GpuShortage> {
+        let (mut devices, now, count) = (lock(&self.devices), Instant::now(), needed.count as usize);
+        let of_model = devices.iter_mut().filter(|device| device.offer.model == needed.model);
+        let chosen: Vec<_> =
+            of_model.filter_map(|device| device.prepare(instance, now)).take(count).collect();
+        if chosen.len() < count {
+            return Err(GpuShortage { model: needed.model.clone(), needed: count, free: chosen.len() });
+        }
+        Ok(chosen)
     }
 
     fn publish(&self, devices: &[Device]) {
@@ -181,19 +186,23 @@ impl Device {
 
     /// Resets the device for a start, and returns it if that has succeeded. An idle device is reset too, because another process may
     /// have used it between two surveys.
-    fn prepare(&mut self, now: Instant) -> Option<GuestGpu> {
-        if self.awaits_retry(now) {
+    fn prepare(&mut self, instance: Uuid, now: Instant) -> Option<GuestGpu> {
+        if self.is_starting() || self.awaits_retry(now) {
             return None;
         }
         let gpu = self.bus.inspect(self.offer.address).map_err(ResetError::Problem);
         let (state, gpu) = match gpu.and_then(|gpu| self.bus.reset(&gpu).map(|()| gpu)) {
-            Ok(gpu) => (DeviceState::Idle, Some(gpu)),
+            Ok(gpu) => (DeviceState::Starting(instance), Some(gpu)),
             // The next survey identifies the user.
             Err(ResetError::Busy) => return None,
             Err(error) => (DeviceState::after(error, now), None),
         };
         self.enter(state);
         gpu
+    }
+
+    fn is_starting(&self) -> bool {
+        matches!(self.state, DeviceState::Starting(_))
     }
 
     fn awaits_retry(&self, now: Instant) -> bool {
@@ -206,9 +215,9 @@ impl Device {
             _ if state == self.state => {}
             DeviceState::Quarantined(problem, _) => tracing::error!(%gpu, %problem, "a GPU is quarantined"),
             DeviceState::Unavailable(problem) => tracing::warn!(%gpu, %problem, "a GPU is unavailable"),
-            DeviceState::Idle => tracing::info!(%gpu, "a GPU was reset"),
+            DeviceState::Idle => tracing::info!(%gpu, "a GPU is idle"),
             DeviceState::InUse(user) => tracing::info!(%gpu, ?user, "a GPU is in use"),
-            DeviceState::Unknown => {}
+            DeviceState::Unknown | DeviceState::Starting(_) => {}
         }
         self.state = state;
     }
@@ -219,7 +228,9 @@ impl Device {
             // Counting it keeps the host's capacity steady while its agent restarts. No guest gets it without a reset.
             DeviceState::Unknown | DeviceState::Idle => (wire::GpuState::Idle, None, None),
             DeviceState::InUse(None) => (wire::GpuState::InUse, None, None),
-            DeviceState::InUse(Some(DeviceUser::Instance(uid))) => (wire::GpuState::InUse, None, Some(uid)),
+            DeviceState::Starting(uid) | DeviceState::InUse(Some(DeviceUser::Instance(uid))) => {
+                (wire::GpuState::InUse, None, Some(uid))
+            }
             DeviceState::InUse(Some(DeviceUser::Foreign(user))) => {
                 (wire::GpuState::Unavailable, Some(GpuProblem::ForeignUser(user.clone())), None)
             }

@@ -22,7 +22,7 @@ pub fn make_sku_mutable(spec: &mut [Attribute]) {
     for sku in spec.iter_mut().filter(|one| one.name == SKU) {
         sku.mutability = Mutability::Mutable;
         sku.description =
-            "Instance SKU. Changing it resizes the instance in place, and restarts a running guest."
+            "Instance SKU. Changing it resizes the instance in place, and restarts a running guest. To change its GPUs, set `power_state` to `off`."
                 .to_owned();
     }
 }

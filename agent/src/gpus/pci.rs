@@ -51,7 +51,7 @@ pub enum GpuProblem {
     ForeignUser(String),
     /// The kernel cannot reset it.
     #[error(
-        "The kernel has no method to reset it, so it cannot pass safely between tenants. Move the card to a PCIe slot of its own."
+        "The kernel has no method to reset it, so it cannot pass safely between tenants. A card with several functions needs a function-level reset (FLR)."
     )]
     NoReset,
     /// A reset returned an error.

@@ -184,7 +184,7 @@ fn device_is_quarantined_until_a_reset_succeeds() {
             .add("02:00.0", Some(2), VFIO)
             .offer(&["l4=01:00.0", "l4=02:00.0"]);
         fault(&host);
-        assert!(start(&gpus, "l4", 2).unwrap_err().to_string().contains("but 1 are free"));
+        assert!(start(&gpus, "l4", 2).unwrap_err().to_string().contains("only 1 of the 2 × l4"));
         assert_eq!(start(&gpus, "l4", 1).unwrap()[0].functions[0].bus, 2);
         assert!(gpus.report()[0].problem.contains(expected), "{:?}", gpus.report());
 
@@ -196,4 +196,20 @@ fn device_is_quarantined_until_a_reset_succeeds() {
         survey(&gpus, QUARANTINE_RETRY);
         assert_eq!(states(&gpus), [wire::GpuState::Idle; 2]);
     }
+}
+
+#[test]
+fn slow_start_keeps_its_device_and_blocks_no_other() {
+    let host = Host::new();
+    let gpus =
+        host.add("01:00.0", Some(1), VFIO).add("02:00.0", Some(2), VFIO).offer(&["l4=01:00.0", "l4=02:00.0"]);
+    let failed = gpus.assign(Uuid::nil(), &GuestGpus { model: "l4".into(), count: 1 }, |_| {
+        assert!(host.take_reset("01:00.0"));
+        survey(&gpus, Duration::ZERO);
+        assert_eq!(start(&gpus, "l4", 1).unwrap()[0].functions[0].bus, 2);
+        assert!(!host.take_reset("01:00.0"));
+        start(&gpus, "absent", 1).map(drop)
+    });
+    assert!(failed.is_err());
+    assert_eq!(states(&gpus), [wire::GpuState::Idle, wire::GpuState::InUse]);
 }

@@ -41,6 +41,9 @@ pub struct Placement {
     /// Memory in MiB.
     #[serde(rename = "memoryMiB", skip_serializing_if = "Option::is_none", default)]
     pub memory_mib: Option<u64>,
+    /// The GPUs that an instance has reserved.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpu: Option<crate::gpu::InstanceGpus>,
     /// Size of a volume in MiB.
     #[serde(rename = "diskMiB", skip_serializing_if = "Option::is_none", default)]
     pub disk_mib: Option<u64>,

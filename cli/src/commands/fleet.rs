@@ -49,7 +49,7 @@ Examples: rempart fleet instances --host host-1
     #[command(after_help = "\
 Example: rempart fleet gpus
 
-To find the instance in the last column: rempart fleet find UID")]
+To see which instances have reserved them: rempart fleet instances")]
     Gpus,
 }
 

@@ -104,6 +104,7 @@ fn placement(state: &State, object: &Object, verdicts: &VerdictCache) -> Placeme
         power: instance.map(|instance| word(serde_json::json!(instance.power_state))),
         vcpus: hardware.map(|hardware| hardware.vcpus.into()),
         memory_mib: hardware.map(|hardware| hardware.memory_mib),
+        gpu: hardware.and_then(|hardware| hardware.gpus.as_deref().cloned()),
         disk_mib: match &object.spec {
             Spec::BlockStorage(spec) => Some(u64::from(spec.size_gb) << 10),
             _ => None,

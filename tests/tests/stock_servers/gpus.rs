@@ -43,7 +43,7 @@ pub(super) async fn check(servers: &StockServers) {
     );
 
     quarantine_card(servers).await;
-    servers.run(&format!("rempart stop web --timeout 900; {MIGRATE}; rempart start web --timeout 900"));
+    servers.run(MIGRATE);
     assert_guest_uses_card(servers, 2).await;
     servers.log_progress("the instance has moved to a working card");
 

@@ -51,6 +51,8 @@ pub(crate) async fn instances(session: &Session<'_>, format: Format, args: &Inst
         vec!["HOST", "TENANT", "WORKSPACE", "NAME", "STATE", "POWER", "VCPUS", "MEMORY", "AGE", "UID"];
     if args.waiting {
         headings.push("WHY");
+    } else {
+        headings.push("GPUS");
     }
     let now = now_ms();
     let rows: Vec<Vec<Cell>> = found.items.iter().map(|one| row(one, now, args.waiting)).collect();
@@ -78,6 +80,8 @@ fn row(one: &Placement, now_ms: i64, with_reason: bool) -> Vec<Cell> {
     ];
     if with_reason {
         cells.push(sanitise(one.message.as_deref().unwrap_or_default()).into());
+    } else {
+        cells.push(one.gpu.as_ref().map(ToString::to_string).unwrap_or_default().into());
     }
     cells
 }

@@ -24,7 +24,7 @@ impl Tx {
             return Ok(false);
         }
         let name = object.urn.name();
-        if is_on(object) {
+        if is_on(object) && !object.awaits_gpus() {
             let why = format!("the GPUs of instance {name} cannot change while it runs; stop it first");
             return Err(Refusal::conflict_at("/skuRef", why));
         }
@@ -40,7 +40,14 @@ impl Tx {
                     "the host of instance {name} does not have {new} free; delete the instance but keep its volumes, and create \
                      it again with the new SKU"
                 );
-                return Err(Refusal::conflict_at("/skuRef", why).with_code(ErrorCode::NoCapacity, []));
+                // Clients retry on this code, which is useless if the host could never have the GPUs.
+                let may_get_free = self.state.usable_gpus(&placement.host, &new.model) >= new.count;
+                let refusal = Refusal::conflict_at("/skuRef", why);
+                return Err(if may_get_free {
+                    refusal.with_code(ErrorCode::NoCapacity, [])
+                } else {
+                    refusal
+                });
             }
         }
         if let Detail::Instance(instance) = &mut object.detail

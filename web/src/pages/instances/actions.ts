@@ -13,11 +13,14 @@ export type PowerAction = "start" | "stop" | "restart";
 
 type HasRef = { metadata: Pick<Instance["metadata"], "ref"> };
 
+/** An instance in error may be retrying a start, which only a stop ends. */
+export const canStop = ({ status }: Instance) => status?.powerState === "on" || status?.state === "error";
+
 export function powerDisabledReason(action: PowerAction, view: Instance): string | undefined {
   if (view.metadata.deletedAt) return t.errors.deleting;
   const on = view.status?.powerState === "on";
   if (action === "start" && on) return t.errors.alreadyRunning;
-  if (action !== "start" && !on) return t.errors.notRunning;
+  if (action === "restart" ? !on : action === "stop" && !canStop(view)) return t.errors.notRunning;
   return managedReason(view);
 }
 

@@ -22,7 +22,7 @@ import { TakeBackup } from "../backups";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { ProtectionButton } from "../protection";
 import { TakeSnapshot } from "../snapshots";
-import { powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
+import { canStop, powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
 import { Delete } from "./delete";
 import { GroupsOf } from "./groups";
 import { launchWarnings } from "./launch";
@@ -90,7 +90,7 @@ export function InstanceDetail({ params }: { params: Params }) {
             <>
               {!on && <Start view={view} />}
               {on && <PowerButton action="restart" view={view} />}
-              {on && <PowerButton action="stop" view={view} />}
+              {canStop(view) && <PowerButton action="stop" view={view} />}
               <Rebuild view={view} />
               <Delete view={view} onDone={() => navigate(inside)} />
             </>

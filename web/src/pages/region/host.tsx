@@ -68,8 +68,10 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
   );
 }
 
-const sizeOf = ({ vcpus, memoryMiB = 0, diskMiB = 0 }: Placement) =>
-  vcpus === undefined ? mebibytes(diskMiB) : `${vcpus} vCPU · ${mebibytes(memoryMiB)}`;
+const sizeOf = ({ vcpus, memoryMiB = 0, diskMiB = 0, gpu }: Placement) =>
+  vcpus === undefined
+    ? mebibytes(diskMiB)
+    : `${vcpus} vCPU · ${mebibytes(memoryMiB)}${gpu ? ` · ${gpu.count} × ${gpu.model}` : ""}`;
 
 const stateOf = ({ state, power }: Placement) =>
   (state === "active" && power ? t.power[power as keyof typeof t.power] : t.states[state as keyof typeof t.states]) ?? state;

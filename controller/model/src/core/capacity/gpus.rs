@@ -6,17 +6,29 @@
 use std::collections::BTreeSet;
 
 use rempart_api::Kind;
+use rempart_api::compute::PowerState;
 use rempart_api::gpu::{GpuCapacity, HostGpu, InstanceGpus};
 
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 
+/// The agent's failure reason for a guest that cannot get its GPUs.
+const GPU_UNAVAILABLE: &str = "GpuUnavailable";
+
 impl Object {
     /// Returns the GPUs in the hardware of an instance.
     pub(crate) fn gpus(&self) -> Option<&InstanceGpus> {
         let Detail::Instance(instance) = &self.detail else { return None };
         instance.hardware.as_ref()?.gpus.as_deref()
+    }
+
+    /// Returns whether this is an instance that is off because its host has no working GPU for it.
+    pub(crate) fn awaits_gpus(&self) -> bool {
+        let Detail::Instance(instance) = &self.detail else { return false };
+        let failure = instance.work.observed().failure.as_ref();
+        instance.power_state == PowerState::Off
+            && failure.is_some_and(|failure| failure.reason == GPU_UNAVAILABLE)
     }
 }
 
@@ -62,7 +74,8 @@ impl State {
         self.on_host(host).chain(self.incoming_to(host)).filter_map(|object| object.gpus())
     }
 
-    fn usable_gpus(&self, host: &str, model: &str) -> u32 {
+    /// Returns the number of GPUs of a model on a host that are neither quarantined nor unavailable.
+    pub(crate) fn usable_gpus(&self, host: &str, model: &str) -> u32 {
         let of_model = self.offered_gpus(host).iter().filter(|gpu| gpu.model == model);
         of_model.map(|gpu| u32::from(gpu.state.is_usable())).sum()
     }

@@ -9,6 +9,7 @@ use rempart_api::migration::{
 use rempart_api::{Kind, Phase, Timestamp};
 
 use super::obstacle::MoveObstacle;
+use super::plan::moves_live;
 use super::waits::STALL_LIMIT_SECONDS;
 use super::{MigrationPlan, awaited_change};
 use crate::core::object::instance::is_on;
@@ -112,7 +113,7 @@ fn next_attempt(
     let cold = fallback_reason.is_some();
     let reason = |detail: &MigrationDetail| detail.progress.failure.clone().unwrap_or_default();
     let alike: Vec<_> =
-        failed.iter().filter(|(_, detail)| detail.progress.live == (is_on(subject) && !cold)).collect();
+        failed.iter().filter(|(_, detail)| detail.progress.live == moves_live(subject, cold)).collect();
     if let Some((name, last)) = alike.first().filter(|_| alike.len() >= MAX_ATTEMPTS) {
         return Err(MoveObstacle::TooManyFailures(MAX_ATTEMPTS, (*name).to_owned(), reason(last)));
     }

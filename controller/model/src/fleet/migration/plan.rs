@@ -107,7 +107,7 @@ impl<'a> MigrationPlan<'a> {
         if is_on(subject) {
             check_unlocked(state, subject)?;
         }
-        let live = is_on(subject) && !spec.cold;
+        let live = moves_live(subject, spec.cold);
         for member in std::iter::once(subject).chain(volumes.iter().copied()) {
             check_member(state, member, live)?;
         }
@@ -320,6 +320,11 @@ pub(super) fn check_unlocked(state: &State, subject: &Object) -> Result<(), Move
     }
 }
 
+/// Returns whether a migration would move a running guest. One that cannot start for lack of a GPU loses nothing by a cold move.
+pub(super) fn moves_live(subject: &Object, cold: bool) -> bool {
+    is_on(subject) && !cold && !subject.awaits_gpus()
+}
+
 pub(super) fn operation_for(member: &Object, live: bool) -> Operation {
     match member.urn.kind() {
         Kind::Instance if live => Operation::MigrateLive,
@@ -352,6 +357,8 @@ fn check_member(state: &State, member: &Object, live: bool) -> Result<(), MoveOb
         (Some(conflict), _) if conflict.activity.is_migration() => {
             return Err(obstacle_from(state, conflict));
         }
+        // A move is the remedy for this failure.
+        (None, _) if member.awaits_gpus() => return Ok(()),
         (_, Some(failure)) if failure.awaits_key() => MemberCondition::Locked,
         (_, Some(failure)) => MemberCondition::Failing(failure.reason.clone()),
         _ if member.status.state == Phase::Error => MemberCondition::Failed,

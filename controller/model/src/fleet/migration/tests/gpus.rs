@@ -118,7 +118,11 @@ fn resize_changes_gpus_only_of_a_stopped_instance_and_on_its_host() {
     let mut world = World::for_gpus();
     assert!(world.resize_to("l4-2").unwrap_err().detail.contains("stop it first"));
     world.stop_gpu();
-    assert_eq!(world.resize_to("h100-1").unwrap_err().code, Some(ErrorCode::NoCapacity));
+    assert_eq!(world.resize_to("h100-1").unwrap_err().code, None);
+    world.request("rival", "l4-1").unwrap();
+    assert_eq!(world.resize_to("l4-2").unwrap_err().code, Some(ErrorCode::NoCapacity));
+    world.deleted(&instance("rival"));
+    world.settle();
     world.resize_to("l4-2").unwrap();
     assert_eq!(world.reserved_gpus("h1"), 2);
 
@@ -182,6 +186,31 @@ fn drain_says_why_a_guest_stays_and_follows_its_fallback() {
     world.offer("h2", &[Idle]);
     world.settle();
     assert_eq!((world.host_of(&gpu()), world.power_state(&gpu()).as_str()), ("h2", "on"));
+}
+
+#[test]
+fn guest_that_cannot_start_on_a_failed_card_can_be_moved_drained_or_resized() {
+    let remedies: [fn(&mut World); 3] = [
+        |world| _ = world.migrate("m", &gpu(), json!({})).unwrap(),
+        |world| world.drain(DrainFallback::None),
+        |world| world.resize_to("seca.dxs").unwrap(),
+    ];
+    for remedy in remedies {
+        let mut world = World::for_gpus();
+        world.stop_gpu();
+        world.offer("h1", &[Quarantined]);
+        world.offer("h2", &[Idle]);
+        world.start(&gpu()).unwrap();
+        world.report_instance(&gpu(), |report| {
+            (report.running, report.failure) = (false, failure("GpuUnavailable"));
+            report.power_generation -= 1;
+        });
+        assert_eq!(world.get(&gpu()).status.state, Phase::Error);
+        remedy(&mut world);
+        world.lead();
+        world.settle();
+        assert_eq!((world.reserved_gpus("h1"), world.power_state(&gpu()).as_str()), (0, "on"));
+    }
 }
 
 #[test]
