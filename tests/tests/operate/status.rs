@@ -34,9 +34,9 @@ pub(crate) fn symptoms(status: &Value) -> Vec<&str> {
     findings.filter(|one| one["urgency"] != "note").filter_map(|one| one["symptom"].as_str()).collect()
 }
 
-/// Filters out symptoms caused by the test machine's disk, and by the second zone having no host.
+/// Filters out symptoms caused by the test machine's disk.
 fn unexpected(mut symptoms: Vec<&str>) -> Vec<&str> {
-    symptoms.retain(|symptom| !["controller-disk", "no-room"].contains(symptom));
+    symptoms.retain(|symptom| *symptom != "controller-disk");
     symptoms
 }
 

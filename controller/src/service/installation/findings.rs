@@ -327,6 +327,18 @@ fn check_hosts(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
 fn check_zones(facts: &FindingInputs<'_>, findings: &mut Vec<Finding>) {
     for zone in facts.zones {
         let name = &zone.zone;
+        // A zone that was never equipped is no fault, as long as another one has hosts. Instances that wait for it have their own finding.
+        if zone.hosts == 0 && facts.zones.iter().any(|other| other.hosts > 0) {
+            let next = "Join a host to it, or remove the zone from the region";
+            add_finding(
+                findings,
+                Urgency::Note,
+                Finding::NO_CAPACITY,
+                format!("Zone {name} has no hosts yet."),
+                next,
+            );
+            continue;
+        }
         if zone.ready == 0 {
             let message = format!("Zone {name} has no host that accepts instances.");
             let next = match zone.hosts {

@@ -72,6 +72,7 @@ struct Fixture {
     failover: FailoverCapacity,
     waiting: usize,
     without_backup: usize,
+    has_empty_zone: bool,
 }
 
 impl Fixture {
@@ -87,6 +88,7 @@ impl Fixture {
             failover: FailoverCapacity::default(),
             waiting: 0,
             without_backup: 0,
+            has_empty_zone: false,
         }
     }
 
@@ -98,6 +100,12 @@ impl Fixture {
             allocatable: HostResources { vcpus: 4, memory_mib: 1000, disk_mib: None },
             allocated: HostResources { vcpus: 1, memory_mib: 100, disk_mib: None },
         };
+        let empty_zone = self.has_empty_zone.then(|| ZoneStatus {
+            zone: "b".to_owned(),
+            hosts: 0,
+            ready: 0,
+            ..zone.clone()
+        });
         collect(&FindingInputs {
             network: &Default::default(),
             pools: &self.pools,
@@ -106,7 +114,7 @@ impl Fixture {
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
-            zones: &[zone],
+            zones: &[zone].into_iter().chain(empty_zone).collect::<Vec<_>>(),
             overdue: &self.overdue,
             waiting_long: self.waiting,
             without_backup: self.without_backup,
@@ -361,4 +369,14 @@ fn outage_of_libvirt_counts_from_its_own_start() {
     fixture.hosts.last_mut().unwrap().2.host.hypervisor.since = Some(at(300));
     let message = fixture.findings().remove(0).message;
     assert!(message.contains("h2 for 5 min"), "{message}");
+}
+
+#[test]
+fn empty_zone_is_only_a_note_unless_the_region_has_no_host() {
+    let mut fixture = Fixture { has_empty_zone: true, ..Fixture::healthy() };
+    let urgencies =
+        |fixture: &Fixture| fixture.findings().iter().map(|finding| finding.urgency).collect::<Vec<_>>();
+    assert_eq!(urgencies(&fixture), [Urgency::Note]);
+    fixture.hosts.clear();
+    assert_eq!(urgencies(&fixture), [Urgency::Now; 2]);
 }
