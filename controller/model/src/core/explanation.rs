@@ -27,8 +27,10 @@ impl Explanation {
     }
 }
 
+/// Returns the start of a condition, to the second, as the end of a sentence.
 pub(crate) fn since(at: Option<Timestamp>) -> String {
-    at.map(|at| format!(" since {at}")).unwrap_or_default()
+    let text = at.map(|at| at.to_string()).unwrap_or_default();
+    text.split_once('.').map(|(seconds, _)| format!(" since {seconds}Z")).unwrap_or_default()
 }
 
 /// Explains a failure that a host reported.
@@ -36,11 +38,12 @@ pub(crate) fn explain_failure(host: &str, failure: &Failure, suffix: &str) -> Ex
     // Some host messages already mention the retry.
     let mentions_retry = ["retrying.", "again."].iter().any(|end| failure.message.ends_with(end));
     let suffix = if mentions_retry || failure.awaits_key() { "" } else { suffix };
-    Explanation::new(
-        &failure.reason,
-        format!("{}.{suffix}", failure.message.trim_end_matches('.')),
-        format!("on host {host}: {} {}", failure.message, failure.detail),
-    )
+    let message = failure.message.trim_end_matches('.');
+    let operator = match failure.detail.as_str() {
+        "" => format!("{message}. On host {host}."),
+        detail => format!("{message}. Details on host {host}: {detail}"),
+    };
+    Explanation::new(&failure.reason, format!("{message}.{suffix}"), operator)
 }
 
 /// Explains a host problem for an object bound to that host.

@@ -162,7 +162,10 @@ fn guest_paused_for_disk_space_is_on_and_explained() {
     let (reason, tenant, operator) = explained(&world);
     assert_eq!(reason, "PausedForDiskSpace");
     assert_eq!(tenant, "Paused: its machine has run out of disk space. It goes on by itself.");
-    assert!(operator.starts_with("on host h1: Paused") && operator.ends_with("Disk vda."), "{operator}");
+    assert!(
+        operator.starts_with("Paused") && operator.ends_with(". Details on host h1: Disk vda."),
+        "{operator}"
+    );
     let status = world.status(&instance("vm"));
     assert_eq!((&status["state"], &status["powerState"]), (&json!("active"), &json!("on")));
     world.report("h1");

@@ -17,11 +17,8 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
     }
     let verdict = verdicts.of(state, object);
     if verdict.host.is_some() {
-        return Explanation::new(
-            "NoHost",
-            "A suitable host was found; the instance will be placed shortly.",
-            "about to be placed",
-        );
+        let message = "A suitable host was found; the instance will be placed shortly.";
+        return Explanation::new("NoHost", message, message);
     }
     if let Spec::Instance(spec) = &object.spec
         && verdict.refusals.contains_key(&PlacementRule::InstanceSize)
@@ -38,7 +35,7 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
         return Explanation::new(
             "NoHost",
             "No host has joined this region yet. The instance will be placed as soon as one does.",
-            "no host has joined; enrol one and start its agent",
+            "No host has joined this region yet. Enrol one, and start its agent.",
         );
     }
     let tenant = format!(
