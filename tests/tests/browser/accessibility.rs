@@ -29,8 +29,10 @@ pub(super) const TENANT_PAGES: &[&str] = &[
 pub(super) const OPERATOR_PAGES: &[&str] = &[
     "/region",
     "/region/hosts",
+    "/region/hosts/h1",
     "/region/migrations",
     "/region/tenants",
+    "/region/tenants/acme",
     "/region/catalogue",
     "/region/pools",
     "/region/backups",

@@ -17,7 +17,7 @@ pub(super) async fn instance_is_restored_into_another_workspace(fixture: &Fixtur
     fixture.status(&backup, "to be verified", |status| status["verifiedAt"].is_string()).await;
     fixture.go("/t/acme/w/w/backups").await;
     browser.click("Restore instance").await;
-    browser.sees("already exists").await;
+    browser.sees("instance web-1-restored Will be created").await;
     let offered =
         "return [...document.querySelectorAll('dialog option')].some((one) => one.value === 'late')";
     browser.wait_until("the workspaces", offered).await;

@@ -210,7 +210,7 @@ async fn api_errors_are_translated(fixture: &Fixture) {
     browser.click("Créer une sauvegarde").await;
     browser.fill("Volume", "absent").await;
     browser.click("Sauvegarder").await;
-    browser.sees("n’existe pas").await;
+    browser.sees("olume absent n’existe pas").await;
 }
 
 async fn instance_is_created_and_serial_console_works(fixture: &Fixture) {
@@ -268,6 +268,7 @@ async fn a_volume_is_backed_up(fixture: &Fixture) {
     browser.click("Back up").await;
     browser.sees("Backup of web-1-boot").await;
     browser.click("Back up").await;
+    browser.sees("Creating backup ").await;
     // The time appears once the whole backup has been read back.
     let since = "return [...document.querySelectorAll('tr')].some((row) => row.querySelector('time'))";
     browser.wait_until("when a volume was backed up", since).await;

@@ -108,6 +108,7 @@ export function Bulk<R>({ rows, nameOf, actions }: Props<R>) {
           danger={Boolean(chosen.action.danger) && !results.size}
           typed={chosen.action.danger && !results.size ? chosen.action.label.toLowerCase() : undefined}
           staysOpen={!results.size}
+          isSilent
           disabledReason={prepared ? undefined : t.loading}
           snippets={
             prepared && mergeSnippets([...prepared.values()].flatMap((item) => (typeof item === "string" ? [] : item.snippets)))

@@ -9,6 +9,7 @@ import { tick } from "../api/tick";
 import { t } from "../locales";
 import { Button, ErrorNotice, type ButtonProps } from "./button";
 import { Commands, type Snippets } from "./commands";
+import { confirmRequest } from "./confirmation";
 import { DraftViews, type Draft } from "./draft";
 
 export function errorMessage(error: unknown): string {
@@ -53,6 +54,8 @@ interface DialogProps {
   disabledReason?: string | undefined;
   /** Keeps the dialog open after success, to show the results. */
   staysOpen?: boolean;
+  /** Omits the confirmation, because the dialog has shown the results itself. */
+  isSilent?: boolean;
   task: () => Promise<unknown>;
   onClose: (done: boolean) => void;
 }
@@ -68,6 +71,7 @@ export function Dialog({
   typed,
   disabledReason,
   staysOpen,
+  isSilent,
   task,
   onClose,
 }: DialogProps) {
@@ -92,7 +96,11 @@ export function Dialog({
     if (!(await run(async () => (await draft?.check(), task())))) return;
     draft?.forget();
     tick();
-    if (!staysOpen) onClose(true);
+    if (staysOpen) return;
+    // An action with several requests is named after its last, for which the others prepare.
+    const request = snippets?.requests.at(-1);
+    if (request && !isSilent) confirmRequest(request);
+    onClose(true);
   };
   const submitDisabledReason =
     draft?.syntaxError ?? disabledReason ?? (typed && text !== typed ? t.confirmationRequired(typed) : undefined);

@@ -9,48 +9,14 @@ import { signOut, type Session } from "../api/session";
 import { useTick } from "../api/tick";
 import { useConnectionLost } from "../api/watch";
 import { languages, setLanguage, t } from "../locales";
+import { Confirmation } from "./confirmation";
 import { Logo } from "./logo";
+import { Navigation, operatorMenu, pagesOf, tenantMenu } from "./navigation";
 import { Palette } from "./palette";
 import { navigate, type Params } from "./router";
 
 export const SessionContext = createContext<Session>({ subject: "", operator: false, expiresAt: "" });
 export const useSession = () => useContext(SessionContext);
-
-type Entry = readonly [address: string, label: string];
-
-export function tenantEntries(tenant: string, workspace: string): Entry[] {
-  const at = `/t/${tenant}`;
-  const inside = `${at}/w/${workspace}`;
-  return [
-    [at, t.nav.overview],
-    [`${inside}/instances`, t.nav.instances],
-    [`${inside}/volumes`, t.nav.volumes],
-    [`${inside}/snapshots`, t.nav.snapshots],
-    [`${inside}/backups`, t.nav.backups],
-    [`${inside}/networks`, t.nav.networks],
-    [`${inside}/groups`, t.nav.securityGroups],
-    [`${inside}/addresses`, t.nav.publicIps],
-    [`${inside}/endpoints`, t.nav.modelEndpoints],
-    [`${at}/images`, t.nav.images],
-    [`${at}/ssh-keys`, t.sshKeys],
-    [`${at}/members`, t.nav.members],
-    [`${at}/activity`, t.nav.activity],
-    [`${inside}/resources`, t.nav.resources],
-  ];
-}
-
-export const operatorEntries = (): Entry[] => [
-  ["/region", t.nav.status],
-  ["/region/hosts", t.nav.hosts],
-  ["/region/migrations", t.nav.migrations],
-  ["/region/tenants", t.nav.tenants],
-  ["/region/catalogue", t.nav.catalogue],
-  ["/region/pools", t.nav.addressPools],
-  ["/region/backups", t.nav.backupTargets],
-  ["/region/controllers", t.nav.controllers],
-  ["/region/audit", t.nav.audit],
-  ["/region/resources", t.nav.resources],
-];
 
 /** The workspace used for a tenant that has none yet. */
 export const DEFAULT_WORKSPACE = "default";
@@ -151,20 +117,13 @@ export function Frame({
   const entered = params.workspace ?? ofWorkspace;
   useEffect(() => void (entered && localStorage.setItem(lastWorkspaceKey(tenant), entered)), [tenant, entered]);
   const workspace = entered ?? lastWorkspace(tenant, workspaces);
-  const entries = isOperatorPage || !tenant ? (session.operator ? operatorEntries() : []) : tenantEntries(tenant, workspace);
-  const at = path.replace("/new-instance", "/instances");
-  const here = entries
-    .map(([address]) => address)
-    .filter((address) => at === address || at.startsWith(`${address}/`))
-    .sort((a, b) => b.length - a.length)[0];
+  const menu = isOperatorPage || !tenant ? (session.operator ? operatorMenu() : []) : tenantMenu(tenant, workspace);
   const tenants = [...new Set([...(session.tenants ?? []), ...(params.tenant ? [params.tenant] : [])])];
   const contexts = [
     ...tenants.map((name) => [`/t/${name}`, name] as const),
     ...(session.operator ? [["/region", t.region] as const] : []),
   ];
   const moveTo = (name: string) => navigate(`/t/${tenant}/w/${name}/${path.split("/")[5] ?? "instances"}`);
-  // On a phone, the navigation is a horizontal strip that is wider than the screen.
-  useEffect(() => document.querySelector(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }), [here]);
   return (
     <>
       <a class="skip" href="#main">
@@ -197,23 +156,14 @@ export function Frame({
           </select>
         )}
         <Palette
-          entries={[...entries, ...(session.operator && !isOperatorPage ? operatorEntries() : [])]}
+          entries={pagesOf([...menu, ...(session.operator && !isOperatorPage ? operatorMenu() : [])])}
           tenant={tenant}
           workspaces={[...new Set([workspace, ...workspaces])]}
         />
         <Settings onLanguage={onLanguage} />
       </header>
       <div class="below">
-        <nav class="side" aria-label={t.mainNavigation}>
-          {entries.map(([address, label]) => (
-            <a key={address} href={address} aria-current={address === here ? "page" : undefined}>
-              {label}
-            </a>
-          ))}
-          <a class="manual" href="/manual/">
-            {t.documentation}
-          </a>
-        </nav>
+        <Navigation menu={menu} path={path} />
         <main id="main" tabIndex={-1}>
           {connectionLost && (
             <p class="notice busy" role="alert">
@@ -223,6 +173,7 @@ export function Frame({
           {children}
         </main>
       </div>
+      <Confirmation />
     </>
   );
 }

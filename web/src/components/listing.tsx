@@ -1,6 +1,6 @@
 // Resource lists of any length. The server filters and paginates them, and only visible rows are watched.
 
-import type { ComponentChildren } from "preact";
+import { Fragment, type ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Problem, get } from "../api/call";
 import { apiPath } from "../api/path";
@@ -12,6 +12,7 @@ import { errorMessage } from "./dialog";
 import { ErrorNotice } from "./button";
 import { setQuery, useUrl } from "./router";
 import { Search } from "./search";
+import { Explanation, isSettled } from "./state";
 
 /** Rows per page, few enough to watch each row and its related resources individually. */
 const ROWS = 30;
@@ -32,11 +33,13 @@ interface TableProps<R> {
   keyOf: (row: R) => string;
   caption: string;
   related?: ReadonlyMap<string, Resource>;
+  /** Returns a remark that spans the table below a row, if that has one. */
+  remark?: (row: R) => ComponentChildren;
 }
 
 const EMPTY: ReadonlyMap<string, Resource> = new Map();
 
-export function Table<R>({ columns, rows, keyOf, caption, related = EMPTY }: TableProps<R>) {
+export function Table<R>({ columns, rows, keyOf, caption, related = EMPTY, remark }: TableProps<R>) {
   const kind = (column: Column<R>) => {
     const { title, wide, number } = column;
     return [wide && "wide", (number || (!title && column !== columns[0])) && "number"].filter(Boolean).join(" ") || undefined;
@@ -55,15 +58,25 @@ export function Table<R>({ columns, rows, keyOf, caption, related = EMPTY }: Tab
           </tr>
         </thead>
         <tbody>
-          {rows.map((row) => (
-            <tr key={keyOf(row)}>
-              {columns.map((column) => (
-                <td key={column.title} class={kind(column)} data-title={column.title || undefined}>
-                  {column.cell(row, related)}
-                </td>
-              ))}
-            </tr>
-          ))}
+          {rows.map((row) => {
+            const text = remark?.(row);
+            return (
+              <Fragment key={keyOf(row)}>
+                <tr>
+                  {columns.map((column) => (
+                    <td key={column.title} class={kind(column)} data-title={column.title || undefined}>
+                      {column.cell(row, related)}
+                    </td>
+                  ))}
+                </tr>
+                {text && (
+                  <tr class="remark">
+                    <td colSpan={columns.length}>{text}</td>
+                  </tr>
+                )}
+              </Fragment>
+            );
+          })}
         </tbody>
       </table>
     </div>
@@ -131,6 +144,8 @@ function useListed<R extends Any>(
   return { items, rows, next: page?.metadata.skipToken, problem };
 }
 
+const explain = (view: Resource<unknown, Status>) => !isSettled(view) && <Explanation view={view} />;
+
 interface Props<R> {
   collection: string;
   caption: string;
@@ -140,6 +155,8 @@ interface Props<R> {
   related?: RelatedRefs<R>;
   /** Renders the bulk actions for the selected rows. */
   actions?: (rows: R[]) => ComponentChildren;
+  /** Replaces the explanation below a row whose resource is not ready. */
+  remark?: (view: R) => ComponentChildren;
   /** Omits search and pagination, for a secondary list on a page. */
   short?: boolean;
   /** Content shown next to the search field. */
@@ -153,6 +170,7 @@ export function Listing<R extends Any = Resource<unknown, Status>>({
   empty,
   related,
   actions,
+  remark = (view) => explain(view as Resource<unknown, Status>),
   short,
   children,
 }: Props<R>) {
@@ -202,6 +220,7 @@ export function Listing<R extends Any = Resource<unknown, Status>>({
           keyOf={(view) => view.metadata.ref}
           caption={caption}
           related={items}
+          remark={remark}
         />
       ) : (
         <div class="empty">{search || after ? t.noResults : empty}</div>

@@ -5,11 +5,10 @@ import { remove } from "../api/call";
 import { managedReason } from "../api/managed";
 import { apiPath } from "../api/path";
 import { isProtected } from "../api/protection";
-import type { Resource, Status } from "../api/resource";
+import type { Resource } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton } from "./dialog";
 import { command, terraformDestroy } from "./commands";
-import { Explanation } from "./state";
 
 interface ResourceLinkProps {
   view: { metadata: Pick<Resource["metadata"], "name" | "ref"> };
@@ -19,16 +18,6 @@ interface ResourceLinkProps {
 
 export function ResourceLink({ view: { metadata }, children }: ResourceLinkProps) {
   return <a href={`/document?ref=${encodeURIComponent(metadata.ref)}`}>{children ?? metadata.name}</a>;
-}
-
-/** Shows a resource's name and, if it is not ready, the reason. */
-export function NameWithExplanation({ view }: { view: Resource<unknown, Status> }) {
-  return (
-    <>
-      <ResourceLink view={view} />
-      <Explanation view={view} />
-    </>
-  );
 }
 
 /** Returns the reason why a resource of any kind cannot be deleted. */

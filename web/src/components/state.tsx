@@ -51,11 +51,15 @@ export function State({ view }: { view: Any }) {
   );
 }
 
+/** Returns whether there is nothing to explain about a resource. SKUs have no state. */
+export const isSettled = ({ metadata, status }: Any) =>
+  (status?.state ?? "active") === "active" && !status?.conditions?.[0]?.reason && !metadata.deletedAt;
+
 /** Shows the result of `explain` for a resource that has not reached its desired state. */
 export function Explanation({ view }: { view: Any }) {
   const { ref, resourceVersion } = view.metadata;
   const condition = view.status?.conditions?.[0];
-  const settled = view.status?.state === "active" && !condition?.reason && !view.metadata.deletedAt;
+  const settled = isSettled(view);
   const [standing, setStanding] = useState<Standing>();
   useEffect(() => {
     setStanding(undefined);

@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { language, t } from "../locales";
 import { fields } from "./fields";
+import { asSentence, forPeople } from "./present";
 import { translator, type Catalogue, type Translate } from "./translate";
 
 /** The translations by language, loaded when the first API message is shown. */
@@ -21,12 +22,9 @@ async function load(): Promise<void> {
 const untranslated = new Set<string>();
 export const languageOf = (text: string | undefined) => (text && untranslated.has(text) ? "en" : undefined);
 
-/** Removes the provider and tenant from resource refs, since the context makes them obvious. */
-const shortenRefs = (text: string) => text.replace(/\b[a-z]+\.[a-z]+\/v\d+\/(tenants\/[a-z0-9.-]+\/)?(?=[a-z-]+\/)/g, "");
-
 function localise(text: string): string {
   const translated = loaded.get(language)?.(text);
-  const shown = shortenRefs(translated ?? text);
+  const shown = asSentence(translated ?? text);
   if (translated === undefined && language !== "en") untranslated.add(shown);
   return shown;
 }
@@ -74,17 +72,14 @@ export async function localiseProblem(
     const message = localise(detail);
     if (untranslated.has(message)) return { message, fieldErrors: [] };
     // Do not capitalise a message that starts with a resource name.
-    return {
-      message: message.split(" ")[0] === shortenRefs(detail).split(" ")[0] ? message : capitalise(message),
-      fieldErrors: [],
-    };
+    return { message: message.split(" ")[0] === detail.split(" ")[0] ? message : capitalise(message), fieldErrors: [] };
   }
   const fieldErrors = found.map(({ pointer, reason }) => ({ pointer, reason: localise(reason) }));
   const message = fieldErrors
     .map(({ pointer, reason }) => t.labelled(fieldLabel(pointer), reason))
     .join(language === "fr" ? "\u00a0; " : "; ");
   if (!fieldErrors.some(({ reason }) => untranslated.has(reason))) return { message, fieldErrors };
-  const inEnglish = shortenRefs(detail);
+  const inEnglish = forPeople(detail);
   untranslated.add(inEnglish);
   return { message: inEnglish, fieldErrors: found };
 }

@@ -12,13 +12,13 @@ import { setQuery, useUrl, type Params } from "../components/router";
 import { Search } from "../components/search";
 import { Badge } from "../components/state";
 import { ApiMessage } from "../messages";
+import { forPeople } from "../messages/present";
 import { t } from "../locales/tenant";
 
 const SCOPE = "rempart.audit/v1";
 
-/** A table of audit entries. If `tenant` is set, it is omitted from the resource paths. */
-function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant: string | undefined }) {
-  const short = (subject: string) => subject.replace(/^.*?\/v1\//, "").replace(tenant ? `tenants/${tenant}/` : "", "");
+/** A table of audit entries. */
+function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
   return (
     <Table
       caption={of}
@@ -39,7 +39,7 @@ function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant:
           cell: ({ action, subject }) => (
             <>
               <b title={action}>{t.labelled(t.auditActions[action] ?? action, "")}</b>
-              <span title={subject}>{short(subject)}</span>
+              <span title={subject}>{forPeople(subject)}</span>
             </>
           ),
         },
@@ -94,7 +94,7 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
       {page?.incomplete && <p class="notice busy">{t.auditIncomplete}</p>}
       {page ? (
         page.items.length ? (
-          <Entries rows={page.items} of={title} tenant={tenant} />
+          <Entries rows={page.items} of={title} />
         ) : (
           <div class="empty">{t.noResults}</div>
         )
@@ -136,7 +136,7 @@ export function RecentActivity({ tenant, about, version }: { tenant: string; abo
   return (
     <section>
       <h2>{t.nav.activity}</h2>
-      <Entries rows={rows} of={t.nav.activity} tenant={tenant} />
+      <Entries rows={rows} of={t.nav.activity} />
     </section>
   );
 }

@@ -11,7 +11,7 @@ import { Select, NameField, TextField } from "../components/field";
 import { ago, gigabytes, mebibytes, dateTime } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { ResourcePicker } from "../components/resource-picker";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
 import { t } from "../locales/tenant";
@@ -28,7 +28,7 @@ const restoreBlocker = ({ metadata, status }: Backup) =>
   metadata.deletedAt ? t.errors.deleting : status.storedMB === undefined && t.errors.notReady;
 
 const columns: () => Column<Backup>[] = () => [
-  { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
   { title: t.state, cell: (view) => <State view={view} /> },
   { title: t.source, cell: ({ spec }) => nameOf((spec.instanceRef ?? spec.blockStorageRef)?.resource ?? "") },
   { title: t.date, cell: ({ status }) => <RelativeTime at={status?.takenAt} />, wide: true },

@@ -2,10 +2,11 @@
 // before overwriting them.
 
 import { useEffect, useState } from "preact/hooks";
-import { Problem, create, get, put } from "../api/call";
+import { Problem, create, createRequest, get, put } from "../api/call";
 import { checkFields } from "../api/dry-run";
 import { apiPath, nameOf } from "../api/path";
 import type { Resource, Status } from "../api/resource";
+import { confirmRequest } from "../components/confirmation";
 import { useTask, errorMessage } from "../components/dialog";
 import { Button, ErrorNotice } from "../components/button";
 import { Commands, CopyButton, CodeDisclosure, createSnippets, writeSnippets, type Snippets } from "../components/commands";
@@ -52,8 +53,12 @@ export function Document() {
         const change = await planRetentionChange({ ref, body: written.body }, version);
         if (change) return setUnconfirmed(change);
       }
-      if (current) return show(await put(ref, written.body, version));
+      if (current) {
+        show(await put(ref, written.body, version));
+        return confirmRequest({ method: "PUT", path: apiPath(ref) });
+      }
       await create(ref, written.body);
+      confirmRequest(createRequest(ref, written.body));
       show(await get<Resource>(apiPath(ref)));
     } catch (error) {
       if (error instanceof LineError) return setMarks([{ line: error.line, reason: error.message }]);

@@ -14,11 +14,11 @@ import { DEFAULT_WORKSPACE } from "../components/frame";
 import { Listing, type Column } from "../components/listing";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales";
 
 const columns = (own: boolean): Column<Image>[] => [
-  { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
   { title: t.state, cell: (view) => <State view={view} /> },
   { title: t.size, cell: ({ status }) => mebibytes(status?.sizeMB ?? 0), number: true },
   { title: t.architecture, cell: ({ spec }) => `${spec.cpuArchitecture} · ${spec.boot ?? "UEFI"}`, wide: true },

@@ -12,7 +12,7 @@ import { ago } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import { ResourceLink } from "../components/resource";
 import { navigate, setQuery, useUrl, type Params } from "../components/router";
-import { Explanation, State } from "../components/state";
+import { State } from "../components/state";
 import { t } from "../locales";
 import { LABELLED_KINDS, kindTitle } from "../locales/kinds";
 
@@ -20,15 +20,7 @@ type Any = Resource<unknown, Status>;
 type Option = readonly [collection: string, label: string];
 
 const columns: () => Column<Any>[] = () => [
-  {
-    title: t.name,
-    cell: (view) => (
-      <>
-        <ResourceLink view={view} />
-        {view.status && <Explanation view={view} />}
-      </>
-    ),
-  },
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
   { title: t.state, cell: (view) => (view.status ? <State view={view} /> : "–") },
   { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
 ];

@@ -41,6 +41,7 @@ export const routes: readonly Route[] = [
   ["/region/hosts/:name", () => region().then((file) => file.HostDetail)],
   ["/region/migrations", () => region().then((file) => file.Migrations)],
   ["/region/tenants", () => region().then((file) => file.Tenants)],
+  ["/region/tenants/:name", () => region().then((file) => file.TenantDetail)],
   ["/region/catalogue", () => region().then((file) => file.Catalogue)],
   ["/region/pools", () => region().then((file) => file.Pools)],
   ["/region/backups", () => region().then((file) => file.BackupTargets)],

@@ -9,7 +9,7 @@ import { asList, asTarget, asText } from "../components/draft";
 import { Select, NameField, TextField } from "../components/field";
 import { dateTime, duration, formatList, number } from "../components/format";
 import { Listing, type Column } from "../components/listing";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales/tenant";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
 
@@ -45,7 +45,7 @@ function ReleasedBackups({ status: { releasedBackups, gracePeriodEndsAt } }: Pic
 }
 
 const columns: () => Column<BackupSchedule>[] = () => [
-  { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
   { title: t.interval, cell: ({ spec }) => timingOf(spec) },
   { title: t.nextRun, cell: ({ status: { nextRunAt: at } }) => (at ? <time dateTime={at}>{dateTime(at)}</time> : "–") },
   {

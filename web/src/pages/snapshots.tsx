@@ -14,7 +14,7 @@ import { ago, gigabytes } from "../components/format";
 import { Listing, type Column } from "../components/listing";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales/tenant";
 import { Quiesce, optionsOf } from "./backup-options";
 import { RemainingQuota } from "./quota";
@@ -23,7 +23,7 @@ import { StorageClass } from "./storage-class";
 export function Snapshots({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<Snapshot>[] = [
-    { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
+    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
     { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.source, cell: ({ spec }) => nameOf((spec.instanceRef ?? spec.blockStorageRef)?.resource ?? "") },
     { title: t.size, cell: ({ status }) => gigabytes(status?.sizeGB ?? 0), number: true, wide: true },

@@ -14,7 +14,7 @@ import { RowActions } from "../components/managed";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
-import { DeleteButton, NameWithExplanation } from "../components/resource";
+import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { TakeBackup, RelativeTime } from "./backups";
@@ -26,7 +26,7 @@ import { StorageClass, VolumeCost, speed } from "./storage-class";
 export function Volumes({ params }: { params: Params }) {
   const { tenant = "", workspace = "" } = params;
   const columns: Column<Volume>[] = [
-    { title: t.name, cell: (view) => <NameWithExplanation view={view} /> },
+    { title: t.name, cell: (view) => <ResourceLink view={view} /> },
     { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.size, cell: ({ status, spec }) => gigabytes(status?.sizeGB ?? spec.sizeGB), number: true },
     { title: t.attachedTo, cell: ({ status }) => <AttachedInstance reference={status?.attachedTo?.resource} /> },

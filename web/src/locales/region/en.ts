@@ -27,7 +27,7 @@ export const region = {
     uncordon: "New instances can be placed on this host again.",
   },
   noHosts: "No hosts yet. Create a token with rempart-controller token join, then use it to add a host.",
-  noTenants: "No tenants yet.",
+  noTenants: "No tenants yet. Create one for each customer or team, with its owners and its quota.",
   createTenant: "Create tenant",
   quota: "Quota",
   unlimited: "unlimited",
@@ -89,6 +89,13 @@ export const region = {
 
   // Drains
   hostedResources: "Instances and volumes",
+  connectedSince: "Connected since",
+  unreachableSince: "Unreachable since",
+  virtualisation: "Virtualisation",
+  accelerations: { kvm: "KVM", emulation: "Software emulation (slow)" },
+  freeDiskSpace: "Free disk space",
+  storagePools: "Storage pools",
+  tunnelAddress: "Tunnel address",
   noHostedResources: "This host has no instances or volumes.",
   inMaintenance: "in maintenance",
   drain: "Drain",
@@ -204,4 +211,8 @@ export const region = {
   },
   cancelMigration: "Cancel migration",
   cancelMigrationHint: "The resource stays on its source host, unless the target host has already taken over.",
+  instanceSizes: "Instance sizes",
+  storageClasses: "Storage classes",
+  networkClasses: "Network classes",
+  resource: "Resource",
 };

@@ -29,7 +29,7 @@ export const region: typeof en = {
     uncordon: "Cet hôte pourra de nouveau accueillir des instances.",
   },
   noHosts: "Aucun hôte pour le moment. Créez un jeton avec rempart-controller token join, puis utilisez-le pour ajouter un hôte.",
-  noTenants: "Aucune organisation pour le moment.",
+  noTenants: "Aucune organisation pour le moment. Créez-en une par client ou par équipe, avec ses propriétaires et son quota.",
   createTenant: "Créer une organisation",
   quota: "Quota",
   unlimited: "illimité",
@@ -96,6 +96,13 @@ export const region: typeof en = {
 
   // Drains
   hostedResources: "Instances et volumes",
+  connectedSince: "Connecté depuis le",
+  unreachableSince: "Injoignable depuis le",
+  virtualisation: "Virtualisation",
+  accelerations: { kvm: "KVM", emulation: "Émulation logicielle (lente)" },
+  freeDiskSpace: "Espace disque libre",
+  storagePools: "Pools de stockage",
+  tunnelAddress: "Adresse de tunnel",
   noHostedResources: "Cet hôte n’héberge ni instance ni volume.",
   inMaintenance: "en maintenance",
   drain: "Évacuer",
@@ -223,4 +230,8 @@ export const region: typeof en = {
   },
   cancelMigration: "Annuler la migration",
   cancelMigrationHint: "La ressource reste sur son hôte source, sauf si l’hôte cible a déjà pris le relais.",
+  instanceSizes: "Tailles d’instance",
+  storageClasses: "Classes de stockage",
+  networkClasses: "Classes de réseau",
+  resource: "Ressource",
 };

@@ -13,7 +13,7 @@ import { ago } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Listing, type Column } from "../../components/listing";
 import { navigate, type Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
+import { State } from "../../components/state";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
 import { flag } from "../instances/launch";
@@ -25,15 +25,7 @@ const FIRST_KEY = "default";
 
 const columns = (): Column<ModelEndpoint>[] => [
   { title: t.name, cell: ({ metadata }) => <a href={endpointUrl(metadata.ref)}>{metadata.name}</a> },
-  {
-    title: t.state,
-    cell: (view) => (
-      <>
-        <State view={view} />
-        <Explanation view={view} />
-      </>
-    ),
-  },
+  { title: t.state, cell: (view) => <State view={view} /> },
   { title: t.model, cell: ({ spec }) => nameOf(spec.modelRef.resource) },
   { title: t.baseUrl, cell: ({ status }) => <code>{status.url}</code>, wide: true },
   { title: t.access, cell: ({ spec }) => (spec.publicIp ? t.publicAccess : t.internalAccess), wide: true },

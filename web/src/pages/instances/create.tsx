@@ -5,6 +5,7 @@ import { collection } from "../../api/path";
 import type { Image } from "../../api/resource";
 import { defaultOf } from "../../api/skus";
 import { DEFAULT_NETWORK, runWorkflow, workflowRequest } from "../../api/workflow";
+import { confirmRequest } from "../../components/confirmation";
 import { useTask, errorMessage } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
@@ -107,6 +108,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     if (busy || submitDisabledReason) return;
     void run(async () => {
       launchWarnings.set(ref, (await runWorkflow(request)).warnings ?? []);
+      confirmRequest(request);
       // Store the keys only after the server has accepted them: users sometimes paste a private key by mistake.
       localStorage.setItem(KEYS, fields.keys.pasted);
       navigate(`/t/${tenant}/w/${workspace}/instances/${name}`);

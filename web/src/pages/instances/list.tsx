@@ -10,7 +10,7 @@ import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { deletionBlocker } from "../../components/resource";
 import type { Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
+import { State } from "../../components/state";
 import { t } from "../../locales";
 import {
   deleteEquivalents,
@@ -88,15 +88,7 @@ export function Instances({ params }: { params: Params }) {
   const scope = { tenant, workspace };
   const columns: Column<Instance>[] = [
     { title: t.name, cell: ({ metadata }) => <a href={`${inside}/instances/${metadata.name}`}>{metadata.name}</a> },
-    {
-      title: t.state,
-      cell: (view) => (
-        <>
-          <State view={view} />
-          <Explanation view={view} />
-        </>
-      ),
-    },
+    { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.ipAddresses, cell: (view, known) => <Addresses view={view} known={known} scope={scope} />, wide: true },
     { title: t.size, cell: ({ spec }) => nameOf(spec.skuRef.resource).replace(/^seca\./, ""), wide: true },
     { title: t.zone, cell: ({ spec }) => spec.zone, wide: true },

@@ -3,6 +3,7 @@
 import type { Instance } from "../../api/resource";
 import { DialogButton, useTask } from "../../components/dialog";
 import { Button, ErrorNotice } from "../../components/button";
+import { confirmRequest } from "../../components/confirmation";
 import { t } from "../../locales";
 import { powerSnippets, runPowerAction, powerPermission, powerDisabledReason } from "./actions";
 
@@ -14,7 +15,7 @@ export function Start({ view }: { view: Instance }) {
         busy={busy}
         requires={powerPermission("start", view)}
         disabledReason={powerDisabledReason("start", view)}
-        onClick={() => void run(() => runPowerAction("start", view))}
+        onClick={() => void run(() => runPowerAction("start", view).then(() => confirmRequest(powerPermission("start", view))))}
       >
         {t.powerActions.start}
       </Button>

@@ -1,6 +1,7 @@
 // Restores a whole instance from a backup, with its settings and identity, into any workspace of the tenant.
 
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
+import { find } from "../../api/call";
 import { collection, skusOf } from "../../api/path";
 import type { Backup, Restore } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
@@ -15,8 +16,11 @@ import { flag, networkFlags } from "./launch";
 
 export function RestoreInstance({ view, blocked }: { view: Backup; blocked: string | false }) {
   const { name: backup, tenant = "", workspace: origin = "" } = view.metadata;
-  const [name, setName] = useState("");
+  const [typed, setName] = useState<string>();
   const [workspace, setWorkspace] = useState(origin);
+  const [openings, setOpenings] = useState(0);
+  const proposed = useFreeName(collection("instances", { tenant, workspace }), view.status.instance?.name ?? "", openings);
+  const name = typed ?? proposed;
   const [sku, setSku] = useState("");
   const [network, setNetwork] = useState("");
   const [group, setGroup] = useState("");
@@ -49,7 +53,7 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
       equivalents={() => ({
         rempart: command("rempart", "backup", "restore", backup, name, ...flags, ...scopeFlags(view.metadata)),
       })}
-      onOpen={() => setName(view.status.instance?.name ?? "")}
+      onOpen={() => (setName(undefined), setOpenings(openings + 1))}
       onDone={() => navigate(`/t/${tenant}/w/${workspace}/instances/${name}`)}
     >
       <p>{t.restoreInstanceHint}</p>
@@ -84,6 +88,26 @@ export function RestoreInstance({ view, blocked }: { view: Backup; blocked: stri
       </details>
     </WorkflowButton>
   );
+}
+
+/** Returns `original`, or a variant of it if an instance has that name. It is looked up at each opening, and is empty meanwhile. */
+function useFreeName(instances: string, original: string, openings: number): string {
+  const key = `${instances} ${openings}`;
+  const [found, setFound] = useState({ key: "", name: "" });
+  useEffect(() => {
+    if (!openings) return;
+    let stale = false;
+    const search = async () => {
+      const names = [original, `${original}-restored`, ...[2, 3, 4, 5].map((count) => `${original}-restored-${count}`)];
+      for (const name of names) if (!(await find(`${instances}/${name}`))) return name;
+      return "";
+    };
+    void search()
+      .catch(() => original)
+      .then((name) => stale || setFound({ key, name }));
+    return () => void (stale = true);
+  }, [key]);
+  return found.key === key ? found.name : "";
 }
 
 function WorkspaceSelect({ tenant, ...field }: { tenant: string; value: string; onValue: (name: string) => void }) {

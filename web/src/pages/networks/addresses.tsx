@@ -14,7 +14,7 @@ import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
+import { State } from "../../components/state";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { ResourcePicker } from "../../components/resource-picker";
 import { t } from "../../locales/tenant";
@@ -25,15 +25,7 @@ import { AttachedInstance } from "../volumes";
 export function Addresses({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<PublicIp>[] = [
-    {
-      title: t.address,
-      cell: (view) => (
-        <>
-          <code>{view.status?.ipAddress}</code>
-          <Explanation view={view} />
-        </>
-      ),
-    },
+    { title: t.address, cell: (view) => <code>{view.status?.ipAddress}</code> },
     { title: t.name, cell: (view) => <ResourceLink view={view} /> },
     { title: t.attachedTo, cell: ({ status }) => <AttachedInstance reference={status?.attachedTo?.resource} /> },
     { title: t.state, cell: (view) => <State view={view} /> },

@@ -29,7 +29,15 @@ interface HostStatus extends Status {
   allocatable: HostResources;
   allocated: HostResources;
   instances: number;
-  host: { agentVersion: string; virtualization: { hypervisorVersion: string }; gpus?: { address: string; problem?: string }[] };
+  since?: string;
+  host: {
+    agentVersion: string;
+    virtualization: { acceleration: "kvm" | "emulation"; hypervisorVersion: string; libvirtVersion: string };
+    disk?: { freeMiB: number; sizeMiB: number };
+    network?: { tunnelAddress: string };
+    pools?: { name: string }[];
+    gpus?: { address: string; problem?: string }[];
+  };
   gpuCapacity?: { model: string; usable: number; allocated: number }[];
   drain?: DrainStatus;
   drainEvents?: DrainEvent[];

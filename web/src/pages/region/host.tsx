@@ -5,7 +5,7 @@ import { usePolled } from "../../api/poll";
 import type { Placement, Placements } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
 import { errorMessage } from "../../components/dialog";
-import { mebibytes } from "../../components/format";
+import { dateTime, formatList, mebibytes } from "../../components/format";
 import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
@@ -43,6 +43,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
         <>
           <HostExplanation view={view} />
           {view.status && <Capacity status={view.status} />}
+          <HostFacts view={view} />
           {view.status?.bmc?.trouble && (
             <p class="notice bad">
               <ApiMessage>{view.status.bmc.trouble}</ApiMessage>
@@ -65,6 +66,34 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
         </>
       )}
     </>
+  );
+}
+
+/** Shows what the host has reported about itself, once it has connected. */
+function HostFacts({ view: { spec, status } }: { view: Host }) {
+  if (!status?.since) return null;
+  const { agentVersion, virtualization, disk, network, pools = [] } = status.host;
+  const facts = [
+    [t.zone, spec.zone],
+    [status.hostState === "unreachable" ? t.unreachableSince : t.connectedSince, status.hostState !== "revoked" && dateTime(status.since)],
+    [t.virtualisation, t.accelerations[virtualization.acceleration]],
+    [t.version, `Rempart ${agentVersion}, ${virtualization.hypervisorVersion}, libvirt ${virtualization.libvirtVersion}`],
+    [t.freeDiskSpace, disk && t.countOfTotal(mebibytes(disk.freeMiB), mebibytes(disk.sizeMiB))],
+    [t.storagePools, pools.length > 0 && formatList(pools.map((pool) => pool.name))],
+    [t.tunnelAddress, network?.tunnelAddress],
+  ] as const;
+  return (
+    <dl class="facts">
+      {facts.map(
+        ([label, value]) =>
+          value && (
+            <div key={label}>
+              <dt>{label}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
   );
 }
 

@@ -3,20 +3,13 @@
 import { number } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { navigate } from "../../components/router";
+import { isSettled } from "../../components/state";
 import { t } from "../../locales/region";
 import { DrainButton } from "./drain";
 import { Capacity, Cordon, HOSTS, HostExplanation, HostLink, HostState, hostPage, type Host } from "./host-status";
 
 const columns: () => Column<Host>[] = () => [
-  {
-    title: t.name,
-    cell: (view) => (
-      <>
-        <HostLink name={view.metadata.name} />
-        <HostExplanation view={view} />
-      </>
-    ),
-  },
+  { title: t.name, cell: (view) => <HostLink name={view.metadata.name} /> },
   {
     title: t.state,
     // Only the host's page shows the progress of a drain, which changes without an event for the host.
@@ -54,7 +47,13 @@ export function Hosts() {
   return (
     <>
       <h1>{t.nav.hosts}</h1>
-      <Listing<Host> collection={HOSTS} caption={t.nav.hosts} columns={columns()} empty={<p>{t.noHosts}</p>} />
+      <Listing<Host>
+        collection={HOSTS}
+        caption={t.nav.hosts}
+        columns={columns()}
+        remark={(view) => !isSettled(view) && <HostExplanation view={view} />}
+        empty={<p>{t.noHosts}</p>}
+      />
     </>
   );
 }

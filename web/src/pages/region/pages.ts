@@ -8,4 +8,5 @@ export { Hosts } from "./hosts";
 export { Migrations } from "./migrations";
 export { Pools } from "./pools";
 export { Status } from "./status";
+export { TenantDetail } from "./tenant";
 export { Tenants } from "./tenants";

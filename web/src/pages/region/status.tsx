@@ -11,6 +11,7 @@ import { Meter } from "../../components/meter";
 import { Badge } from "../../components/state";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/region";
+import { TenantResource } from "./tenant-resource";
 
 export const STATUS_PATH = "/providers/rempart.cluster/v1/status";
 /** The polling interval. The status is aggregated from all controllers and has no events. */
@@ -25,6 +26,7 @@ const TONES = { now: "bad", soon: "busy", note: "off" } as const;
 
 export function Status() {
   const { now, problem } = useInstallation();
+  const zones = now?.zones.filter(({ hosts }) => hosts > 0) ?? [];
   return (
     <>
       <div class="row title">
@@ -59,7 +61,7 @@ export function Status() {
               whole
             />
           </section>
-          {now.zones.map(({ zone, hosts, ready, allocatable, allocated }) => (
+          {zones.map(({ zone, hosts, ready, allocatable, allocated }) => (
             <section key={zone}>
               <h2>
                 {t.zone} {zone}
@@ -82,7 +84,7 @@ export function Status() {
                 rows={now.overdue}
                 keyOf={(item) => item.ref}
                 columns={[
-                  { title: t.resource, cell: (item) => <code>{item.ref}</code> },
+                  { title: t.resource, cell: (item) => <TenantResource of={item.ref} /> },
                   { title: t.step, cell: (item) => item.step },
                   { title: t.progress, cell: (item) => t.actors[item.owner as keyof typeof t.actors] ?? item.owner },
                   { title: t.started, cell: (item) => ago(item.since) },

@@ -11,11 +11,10 @@ import { Checkbox, NameField, TextField } from "../../components/field";
 import { formatList, number } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { Badge, State } from "../../components/state";
-import { ResourceLink } from "../../components/resource";
 import { t } from "../../locales/region";
 import { bodyOf, change } from "../../api/change";
 
-const COUNTED: Countable[] = [
+export const COUNTED: Countable[] = [
   "instances",
   "vCPU",
   "ramGB",
@@ -37,10 +36,13 @@ function Amount({ view, what }: { view: Tenant; what: Countable }) {
   );
 }
 
+export const TenantState = ({ view }: { view: Tenant }) =>
+  view.spec.suspended ? <Badge tone="off">{t.suspended}</Badge> : <State view={view} />;
+
 const columns: () => Column<Tenant>[] = () => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  { title: t.name, cell: ({ metadata }) => <a href={`/region/tenants/${metadata.name}`}>{metadata.name}</a> },
   { title: t.owners, cell: ({ spec }) => formatList(spec.owners), wide: true },
-  { title: t.state, cell: (view) => (view.spec.suspended ? <Badge tone="off">{t.suspended}</Badge> : <State view={view} />) },
+  { title: t.state, cell: (view) => <TenantState view={view} /> },
   ...(["instances", "vCPU", "ramGB", "storageGB"] as const).map((what) => ({
     title: t.quotas[what],
     cell: (view: Tenant) => <Amount view={view} what={what} />,
@@ -51,8 +53,8 @@ const columns: () => Column<Tenant>[] = () => [
     title: "",
     cell: (view) => (
       <div class="row end">
-        <Quota view={view} />
-        <Suspend view={view} />
+        <Quota view={view} kind="quiet" />
+        <Suspend view={view} kind="quiet" />
       </div>
     ),
   },
@@ -146,7 +148,7 @@ function NewTenant() {
   );
 }
 
-function Quota({ view }: { view: Tenant }) {
+export function Quota({ view, kind }: { view: Tenant; kind?: "quiet" }) {
   const { name, ref } = view.metadata;
   // Write only the edited fields, so that another operator's concurrent changes are preserved.
   const [typed, setTyped] = useState<Record<string, string>>({});
@@ -158,7 +160,7 @@ function Quota({ view }: { view: Tenant }) {
   return (
     <DialogButton
       label={t.quota}
-      kind="quiet"
+      kind={kind}
       title={t.labelled(t.quota, name)}
       confirm={t.save}
       onOpen={() => setTyped({})}
@@ -170,7 +172,7 @@ function Quota({ view }: { view: Tenant }) {
   );
 }
 
-function Suspend({ view }: { view: Tenant }) {
+export function Suspend({ view, kind }: { view: Tenant; kind?: "quiet" }) {
   const { name, ref } = view.metadata;
   const [sure, setSure] = useState(false);
   const suspended = !view.spec.suspended;
@@ -179,7 +181,7 @@ function Suspend({ view }: { view: Tenant }) {
   return (
     <DialogButton
       label={label}
-      kind="quiet"
+      kind={kind}
       danger={suspended}
       title={t.labelled(label, name)}
       confirm={label}

@@ -1,0 +1,48 @@
+// The short message that confirms an action. Its text follows from the request, so no form has to provide one.
+
+import { useEffect, useState } from "preact/hooks";
+import type { Request } from "../api/call";
+import { t } from "../locales";
+import { describeRef } from "../messages/present";
+
+const SHOWN_MS = 6000;
+
+type Verb = keyof typeof t.confirmations;
+
+/** The actions and workflows that share the wording of another verb. */
+const SYNONYMS: Record<string, Verb> = { launch: "create", serve: "create", "create-network": "create" };
+
+function describe({ method, path, headers }: Request): string {
+  const [address = ""] = path.replace("/providers/", "").split("?");
+  if (method !== "POST") {
+    const verb = method === "DELETE" ? "delete" : headers?.["if-none-match"] ? "create" : "save";
+    return t.confirmations[verb](describeRef(address));
+  }
+  // The path of an action or a workflow is a ref and one more segment.
+  const segments = address.split("/");
+  const action = segments.pop()!;
+  if (segments.length < 4) return t.requestAccepted;
+  const wording = t.confirmations[SYNONYMS[action] ?? (action as Verb)] ?? t.confirmations.change;
+  return wording(describeRef(segments.join("/")));
+}
+
+let show: (text: string) => void = () => {};
+
+/** Tells the user that the server has accepted `request`. */
+export const confirmRequest = (request: Request) => show(describe(request));
+
+/** The place of the confirmations. It always exists, because screen readers announce only changes to an existing status. */
+export function Confirmation() {
+  // An object, so that the same text again restarts the timer.
+  const [current, setCurrent] = useState<{ text: string }>();
+  useEffect(() => {
+    show = (text) => setCurrent({ text });
+    const timer = setTimeout(() => setCurrent(undefined), SHOWN_MS);
+    return () => clearTimeout(timer);
+  }, [current]);
+  return (
+    <div class="confirmation" role="status">
+      {current && <p>{current.text}</p>}
+    </div>
+  );
+}

@@ -1,0 +1,110 @@
+// The main menu: the pages of a tenant or of the region, in groups.
+
+import { useEffect } from "preact/hooks";
+import { t } from "../locales";
+import { Icon, type IconName } from "./icon";
+
+type Entry = readonly [address: string, label: string, icon: IconName];
+
+/** The first group has no title. */
+export type Menu = readonly { title?: string; entries: readonly Entry[] }[];
+
+export function tenantMenu(tenant: string, workspace: string): Menu {
+  const at = `/t/${tenant}`;
+  const inside = `${at}/w/${workspace}`;
+  return [
+    { entries: [[at, t.nav.overview, "overview"]] },
+    {
+      title: t.navGroups.compute,
+      entries: [
+        [`${inside}/instances`, t.nav.instances, "instance"],
+        [`${inside}/endpoints`, t.nav.modelEndpoints, "model"],
+        [`${at}/images`, t.nav.images, "image"],
+      ],
+    },
+    {
+      title: t.navGroups.storage,
+      entries: [
+        [`${inside}/volumes`, t.nav.volumes, "volume"],
+        [`${inside}/snapshots`, t.nav.snapshots, "snapshot"],
+        [`${inside}/backups`, t.nav.backups, "backup"],
+      ],
+    },
+    {
+      title: t.navGroups.networking,
+      entries: [
+        [`${inside}/networks`, t.nav.networks, "network"],
+        [`${inside}/groups`, t.nav.securityGroups, "shield"],
+        [`${inside}/addresses`, t.nav.publicIps, "globe"],
+      ],
+    },
+    {
+      title: t.navGroups.administration,
+      entries: [
+        [`${at}/ssh-keys`, t.sshKeys, "key"],
+        [`${at}/members`, t.nav.members, "people"],
+        [`${at}/activity`, t.nav.activity, "clock"],
+        [`${inside}/resources`, t.nav.resources, "code"],
+      ],
+    },
+  ];
+}
+
+export const operatorMenu = (): Menu => [
+  { entries: [["/region", t.nav.status, "pulse"]] },
+  {
+    title: t.navGroups.infrastructure,
+    entries: [
+      ["/region/hosts", t.nav.hosts, "instance"],
+      ["/region/migrations", t.nav.migrations, "move"],
+      ["/region/controllers", t.nav.controllers, "chip"],
+    ],
+  },
+  {
+    title: t.navGroups.services,
+    entries: [
+      ["/region/catalogue", t.nav.catalogue, "tag"],
+      ["/region/pools", t.nav.addressPools, "globe"],
+      ["/region/backups", t.nav.backupTargets, "backup"],
+    ],
+  },
+  {
+    title: t.navGroups.administration,
+    entries: [
+      ["/region/tenants", t.nav.tenants, "people"],
+      ["/region/audit", t.nav.audit, "clock"],
+      ["/region/resources", t.nav.resources, "code"],
+    ],
+  },
+];
+
+export const pagesOf = (menu: Menu) => menu.flatMap(({ entries }) => entries.map(([address, label]) => [address, label] as const));
+
+export function Navigation({ menu, path }: { menu: Menu; path: string }) {
+  const at = path.replace("/new-instance", "/instances");
+  const here = pagesOf(menu)
+    .map(([address]) => address)
+    .filter((address) => at === address || at.startsWith(`${address}/`))
+    .sort((a, b) => b.length - a.length)[0];
+  // On a phone, the navigation is a horizontal strip that is wider than the screen.
+  useEffect(() => document.querySelector(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }), [here]);
+  return (
+    <nav class="side" aria-label={t.mainNavigation}>
+      {menu.map(({ title, entries }) => (
+        <div key={title} role={title ? "group" : undefined} aria-label={title}>
+          {title && <span aria-hidden="true">{title}</span>}
+          {entries.map(([address, label, icon]) => (
+            <a key={address} href={address} aria-current={address === here ? "page" : undefined}>
+              <Icon name={icon} />
+              {label}
+            </a>
+          ))}
+        </div>
+      ))}
+      <a class="manual" href="/manual/">
+        <Icon name="book" />
+        {t.documentation}
+      </a>
+    </nav>
+  );
+}
