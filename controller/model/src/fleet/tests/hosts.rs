@@ -129,7 +129,7 @@ fn place_refuses_other_kinds() {
 fn unreachable_host_is_explained_until_it_returns() {
     let mut world = World::with_running_instance();
     world.disconnect("h1");
-    let since = world.state.core().clock.to_string();
+    let since = world.state.core().clock.to_string().replace(".000Z", "Z");
     let why = world.explanation(&VM()).unwrap();
     assert_eq!(why.reason, "HostUnreachable");
     assert!(!why.tenant.contains("h1") && why.tenant.contains(&since), "{}", why.tenant);
