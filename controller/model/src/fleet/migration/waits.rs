@@ -115,10 +115,10 @@ impl State {
         {
             return Some(TransferBlocker::BusyHost(host));
         }
-        // The shutdown for a cold migration completes a detachment, even if the guest hangs.
+        // The shutdown for a cold migration completes a detachment, even if the guest hangs, and ends a start that lacks a GPU.
         let will_stop = detail.guest.is_some() && !progress.live && progress.phase < MigrationPhase::Stopping;
-        let mut members =
-            self.members_of(detail).filter(|member| !will_stop || self.held_volume(member).is_none());
+        let needs_stop = |member: &Object| self.held_volume(member).is_some() || member.awaits_gpus();
+        let mut members = self.members_of(detail).filter(|member| !(will_stop && needs_stop(member)));
         members.find_map(|member| self.work_on(member, detail)).map(TransferBlocker::Work)
     }
 

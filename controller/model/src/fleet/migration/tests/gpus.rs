@@ -208,6 +208,13 @@ fn guest_that_cannot_start_on_a_failed_card_can_be_moved_drained_or_resized() {
         assert_eq!(world.get(&gpu()).status.state, Phase::Error);
         remedy(&mut world);
         world.lead();
+        // The host keeps failing until it is told to stop the guest.
+        if let Some(migration) = world.get(&gpu()).incoming().map(|incoming| incoming.migration) {
+            let name = world.state.by_uid(migration).unwrap().urn.name().to_owned();
+            world.migration_event("h2", &name, MigrationEvent::Ready("10.0.0.2:7090".into()));
+            world.migration_event("h1", &name, MigrationEvent::PreflightPassed);
+        }
+        assert!(!world.detail(&gpu()).power.on);
         world.settle();
         assert_eq!((world.reserved_gpus("h1"), world.power_state(&gpu()).as_str()), (0, "on"));
     }
