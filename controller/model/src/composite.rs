@@ -64,7 +64,8 @@ pub fn reconcile(
     owner: &Object,
     context: PlanContext<'_>,
 ) -> Result<Option<BatchCommand>, Refusal> {
-    if state.is_suspended(owner.urn.tenant()) || state.read_only().is_some() {
+    // A deletion that was accepted before a suspension still finishes, as for any other resource.
+    if state.is_suspended(owner.urn.tenant()) && !owner.is_deleting() || state.read_only().is_some() {
         return Ok(None);
     }
     let mut desired = desired_parts(state, owner).filter(|_| !owner.is_deleting()).unwrap_or_default();

@@ -271,6 +271,15 @@ fn an_endpoint_whose_host_is_recovered_is_rebuilt_elsewhere() {
 }
 
 #[test]
+fn a_deletion_finishes_although_the_tenant_is_then_suspended() {
+    let mut world = World::with_endpoint();
+    world.deleted(&endpoint());
+    world.updated(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "suspended": true}));
+    world.reconcile_parts();
+    assert!(world.state.objects().all(|object| !object.urn.name().contains("chat")));
+}
+
+#[test]
 fn a_suspension_stops_the_endpoint_until_it_is_lifted_and_a_deletion_leaves_no_part() {
     let (mut world, tenant) = (World::with_endpoint(), Urn::global(Kind::Tenant, "t1"));
     world.updated(&tenant, json!({"owners": ["alice"], "suspended": true}));
