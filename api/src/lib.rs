@@ -27,6 +27,7 @@ pub mod fleet;
 pub mod fleet_network;
 pub mod gpu;
 pub mod identity;
+pub mod image;
 pub mod inference;
 pub mod installation;
 pub mod json;

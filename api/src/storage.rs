@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::image::{DownloadStatus, ImageSource};
 use crate::{Reference, Status, Timestamp};
 
 /// Extension of a storage SKU: `on` throttles each volume to the SKU's `iops` and [`BANDWIDTH`].
@@ -135,8 +136,9 @@ pub struct VolumeLimits {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSpec {
-    /// Source volume; immutable.
-    #[schemars(extend("x-reference" = ["block-storage"], "x-immutable" = true))]
+    /// Source volume; immutable. Omit it if the image has a `source`; it then reads `block-storages/-`.
+    #[serde(default = "crate::image::no_volume")]
+    #[schemars(!default, extend("x-reference" = ["block-storage"], "x-immutable" = true))]
     pub block_storage_ref: Reference,
     /// CPU architecture of the image.
     pub cpu_architecture: CpuArchitecture,
@@ -146,6 +148,9 @@ pub struct ImageSpec {
     /// The tool that configures the guest at first boot; defaults to none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub initializer: Option<Initializer>,
+    /// The file to download, instead of a source volume. An update that omits it keeps it. Not part of SECA.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub source: Option<ImageSource>,
 }
 
 /// Status of an image.
@@ -158,6 +163,9 @@ pub struct ImageStatus {
     /// Size of the image's disk in MB.
     #[serde(rename = "sizeMB")]
     pub size_mb: u64,
+    /// The download of an image that has a `source`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub download: Option<DownloadStatus>,
 }
 
 /// A CPU architecture.

@@ -179,11 +179,12 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Volume(command) => volume::run(&open()?, format, command).await,
         Command::Backup(command) => backup::run(&open()?, format, command).await,
         Command::Snapshot(command) => snapshot::run(&open()?, format, command).await,
-        Command::Image(command) => {
-            let image::Command::Upload(upload) = command;
+        Command::Image(image::Command::Upload(upload)) => {
             let disk = image::open(screen, upload)?;
-            image::run(&open()?, format, command, &disk).await
+            image::run(&open()?, format, upload, &disk).await
         }
+        Command::Image(image::Command::Pull(pull)) => image::pull::run(&open()?, format, pull).await,
+        Command::Image(image::Command::Catalogue) => image::pull::print_catalogue(&open()?, format).await,
         Command::Mcp(command_args) => {
             // One process serves one assistant, for as long as it runs.
             let screen: &'static Screen = Box::leak(Box::new(Screen::new()));

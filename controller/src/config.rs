@@ -209,15 +209,21 @@ pub struct RunArgs {
 /// The image storage settings of [`Run`].
 #[derive(Debug, Clone, Args)]
 pub struct BlobOptions {
-    /// Maximum size of an upload or of a downloaded model, in bytes.
+    /// Maximum size of an upload or of a downloaded image or model, in bytes.
     #[arg(long, env = "REMPART_UPLOAD_MAX_BYTES", default_value_t = 1 << 40)]
     pub upload_max_bytes: u64,
     /// Idle timeout of an upload, in seconds.
     #[arg(long, env = "REMPART_UPLOAD_IDLE_SECONDS", default_value_t = 30)]
     pub upload_idle_seconds: u64,
-    /// Comma-separated networks from which models may be downloaded, with or without TLS, in addition to public addresses.
+    /// Comma-separated networks from which shared images and models may be downloaded, with or without TLS, in addition to public addresses.
     #[arg(long, env = "REMPART_DOWNLOAD_NETWORKS", value_delimiter = ',')]
     pub download_networks: Vec<ipnet::IpNet>,
+    /// The same for the images of tenants. Every tenant can make a controller send GET requests to these networks.
+    #[arg(long, env = "REMPART_TENANT_DOWNLOAD_NETWORKS", value_delimiter = ',')]
+    pub tenant_download_networks: Vec<ipnet::IpNet>,
+    /// TOML file that replaces the built-in catalogue of distributions.
+    #[arg(long, env = "REMPART_IMAGE_CATALOGUE")]
+    pub image_catalogue: Option<PathBuf>,
     /// Free space that uploads must leave on the data directory's file system, in bytes; defaults to 5 % or 2 GiB, whichever is less.
     #[arg(long, env = "REMPART_BLOB_FLOOR_BYTES")]
     pub blob_floor_bytes: Option<u64>,

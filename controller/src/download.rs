@@ -10,13 +10,18 @@ use ipnet::IpNet;
 use reqwest::header::{LOCATION, RANGE};
 use reqwest::{Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 const MAX_REDIRECTS: usize = 5;
 const MAX_DOCUMENT_BYTES: usize = 8 << 20;
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pauses, in seconds, before each further attempt. They start again whenever new data has arrived.
 const RETRY_PAUSES: [u64; 4] = [1, 2, 4, 8];
+/// Each report of progress is a log entry, so reports are limited both in time and in number.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+const REPORT_STEP_PERCENT: u8 = 5;
 const REFUSED: &str = "it must use https:// and resolve to a public address, or be in the controllers' setting download-networks";
+const REFUSED_TO_TENANTS: &str = "it must use https:// and resolve to a public address";
 
 /// A failed download. Messages name only the host, because the rest of a redirected URL can hold a credential.
 #[derive(Debug, thiserror::Error)]
@@ -32,15 +37,15 @@ pub(crate) enum DownloadError {
     #[error("{0} did not answer with the expected document. Check its URL.")]
     UnexpectedDocument(String),
     #[error(
-        "The download was interrupted after {received} of {size} bytes, and could not be resumed. Nothing was stored; try again."
+        "The download was interrupted after {0} bytes, and could not be resumed. Nothing was stored; try again."
     )]
-    Interrupted { received: u64, size: u64 },
+    Interrupted(u64),
 }
 
 impl DownloadError {
     fn is_transient(&self) -> bool {
         match self {
-            Self::Unreachable { why, .. } => why != REFUSED,
+            Self::Unreachable { why, .. } => !why.starts_with(REFUSED_TO_TENANTS),
             Self::Status { status, .. } => {
                 status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
             }
@@ -64,10 +69,19 @@ fn failed(url: &Url, error: reqwest::Error) -> DownloadError {
 
 pub(crate) struct Downloader {
     /// The networks that may be reached in addition to public addresses.
-    pub(crate) allowed: Vec<IpNet>,
+    allowed: Vec<IpNet>,
+    refusal: &'static str,
 }
 
 impl Downloader {
+    pub(crate) fn for_operators(allowed: &[IpNet]) -> Downloader {
+        Downloader { allowed: allowed.into(), refusal: REFUSED }
+    }
+
+    pub(crate) fn for_tenants(allowed: &[IpNet]) -> Downloader {
+        Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS }
+    }
+
     /// Starts a download, and repeats the request after a transient failure.
     async fn get_with_retries(&self, url: &Url) -> Result<Response, DownloadError> {
         for pause in RETRY_PAUSES {
@@ -81,7 +95,7 @@ impl Downloader {
 
     async fn get(&self, mut url: Url, offset: u64) -> Result<Response, DownloadError> {
         for _ in 0..=MAX_REDIRECTS {
-            let client = rempart_outbound::client_for(&url, &self.allowed, REFUSED)
+            let client = rempart_outbound::client_for(&url, &self.allowed, self.refusal)
                 .map_err(|why| DownloadError::Unreachable { host: host_of(&url), why: why.to_owned() })?;
             let client =
                 client.user_agent("rempart").connect_timeout(SILENCE_TIMEOUT).read_timeout(SILENCE_TIMEOUT);
@@ -101,20 +115,36 @@ impl Downloader {
         Err(DownloadError::TooManyRedirects(host_of(&url)))
     }
 
-    pub(crate) async fn json<T: DeserializeOwned>(&self, url: Url) -> Result<T, DownloadError> {
-        let (mut response, mut body) = (self.get_with_retries(&url).await?, Vec::new());
-        while body.len() <= MAX_DOCUMENT_BYTES
-            && let Some(chunk) = response.chunk().await.map_err(|error| failed(&url, error))?
-        {
+    /// Downloads a small file into memory.
+    pub(crate) async fn document(&self, url: &Url) -> Result<Vec<u8>, DownloadError> {
+        let (mut response, mut body) = (self.get_with_retries(url).await?, Vec::new());
+        while let Some(chunk) = response.chunk().await.map_err(|error| failed(url, error))? {
             body.extend_from_slice(&chunk);
+            if body.len() > MAX_DOCUMENT_BYTES {
+                return Err(DownloadError::UnexpectedDocument(host_of(url)));
+            }
         }
-        serde_json::from_slice(&body).map_err(|_| DownloadError::UnexpectedDocument(host_of(&url)))
+        Ok(body)
     }
 
-    /// Starts to download a file of `size` bytes. The caller must verify the content, which may come from several responses.
-    pub(crate) async fn file(&self, url: Url, size: u64) -> Result<FileDownload<'_>, DownloadError> {
-        let response = Some(self.get_with_retries(&url).await?);
-        Ok(FileDownload { downloader: self, url, response, size, received: 0, repeated: 0 })
+    pub(crate) async fn json<T: DeserializeOwned>(&self, url: Url) -> Result<T, DownloadError> {
+        serde_json::from_slice(&self.document(&url).await?)
+            .map_err(|_| DownloadError::UnexpectedDocument(host_of(&url)))
+    }
+
+    /// Starts to download a file, whose size defaults to the one that the server states. The caller must verify the content, which may
+    /// come from several responses.
+    pub(crate) async fn file(&self, url: Url, size: Option<u64>) -> Result<FileDownload<'_>, DownloadError> {
+        let response = self.get_with_retries(&url).await?;
+        Ok(FileDownload {
+            downloader: self,
+            url,
+            size: size.or(response.content_length()),
+            response: Some(response),
+            received: 0,
+            repeated: 0,
+            reported: (0, Instant::now()),
+        })
     }
 }
 
@@ -123,28 +153,44 @@ pub(crate) struct FileDownload<'a> {
     downloader: &'a Downloader,
     url: Url,
     response: Option<Response>,
-    size: u64,
-    received: u64,
+    /// `None` until the end of a response that does not state its length.
+    pub(crate) size: Option<u64>,
+    pub(crate) received: u64,
     /// The bytes to skip, because a server without ranges has started again from the beginning.
     repeated: u64,
+    /// The percentage and the time of the last report.
+    reported: (u8, Instant),
 }
 
 impl FileDownload<'_> {
-    pub(crate) fn percent(&self) -> u8 {
-        u8::try_from(self.received * 100 / self.size.max(1)).unwrap_or(100)
+    /// Returns the percentage that has been received, if it is time to report it.
+    pub(crate) fn progress_to_report(&mut self) -> Option<u8> {
+        let percent = u8::try_from(self.received * 100 / self.size?.max(1)).unwrap_or(100);
+        let (reported, at) = self.reported;
+        (percent.saturating_sub(reported) >= REPORT_STEP_PERCENT && at.elapsed() >= REPORT_INTERVAL).then(
+            || {
+                self.reported = (percent, Instant::now());
+                percent
+            },
+        )
+    }
+
+    fn is_complete(&self) -> bool {
+        self.size.is_some_and(|size| self.received >= size)
     }
 
     /// Returns the next bytes; `None` once the file is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, DownloadError> {
         let mut pauses = RETRY_PAUSES.into_iter();
-        while self.received < self.size {
+        while !self.is_complete() {
             if let Some(bytes) = self.read().await {
                 self.received += bytes.len() as u64;
                 return Ok(Some(bytes));
             }
-            let pause = pauses
-                .next()
-                .ok_or(DownloadError::Interrupted { received: self.received, size: self.size })?;
+            if self.is_complete() {
+                break;
+            }
+            let pause = pauses.next().ok_or(DownloadError::Interrupted(self.received))?;
             tokio::time::sleep(Duration::from_secs(pause)).await;
             // The original URL is used, because the target of its redirect may have expired.
             self.response = self.downloader.get(self.url.clone(), self.received).await.ok();
@@ -160,7 +206,10 @@ impl FileDownload<'_> {
     /// Returns new bytes of the current response; `None` if it has ended or failed.
     async fn read(&mut self) -> Option<Bytes> {
         loop {
-            let bytes = self.response.as_mut()?.chunk().await.ok()??;
+            let Some(bytes) = self.response.as_mut()?.chunk().await.ok()? else {
+                self.size.get_or_insert(self.received);
+                return None;
+            };
             let skipped = bytes.len().min(usize::try_from(self.repeated).unwrap_or(usize::MAX));
             self.repeated -= skipped as u64;
             if skipped < bytes.len() {

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use rempart_api::inference::ModelSpec;
 use rempart_model::{Command, ModelCommand, ModelDetail, Object, Spec, State, StoredModel};
-use tokio::time::Instant;
 
 use crate::blob::{BlobError, Blobs};
 use crate::download::{DownloadError, Downloader};
@@ -20,9 +19,6 @@ use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
 use hub::HubError;
 
-/// Each report of progress is a log entry, so reports are limited both in time and in number.
-const REPORT_INTERVAL: Duration = Duration::from_secs(2);
-const REPORT_STEP_PERCENT: u8 = 5;
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, thiserror::Error)]
@@ -116,18 +112,13 @@ impl ModelDownloads {
         let mut incoming = self.blobs.begin_model(&published.sha256, Some(size), size).await?;
         let mut download = self
             .downloader
-            .file(published.url, size)
+            .file(published.url, Some(size))
             .await
             .map_err(|error| HubError::of_request(&published.path, error))?;
-        let (mut reported, mut reported_at) = (0, Instant::now());
         while let Some(bytes) = download.next().await? {
             incoming.push(bytes).await?;
-            let percent = download.percent();
-            if percent.saturating_sub(reported) >= REPORT_STEP_PERCENT
-                && reported_at.elapsed() >= REPORT_INTERVAL
-            {
+            if let Some(percent) = download.progress_to_report() {
                 self.record(model, ModelDetail::Awaited { percent }).await;
-                (reported, reported_at) = (percent, Instant::now());
             }
         }
         let (content, mut file) = incoming.finish_model().await?;

@@ -135,11 +135,13 @@ pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) 
             ));
         }
     }
-    if resource.kind == Kind::Image && is_set(config, "source_file") == is_set(config, "block_storage_ref") {
-        let detail = "Set either source_file or block_storage_ref.";
+    let sources =
+        ["source", "source_file", "block_storage_ref"].into_iter().filter(|name| is_set(config, name));
+    if resource.kind == Kind::Image && sources.count() != 1 {
+        let detail = "Set one of source, source_file and block_storage_ref.";
         faults.push(at(
             "source_file",
-            error("An image requires exactly one source: a file or a volume", detail),
+            error("An image requires exactly one source: a file or a volume, or a URL", detail),
         ));
     }
     faults.extend(first_boot::validate(config));

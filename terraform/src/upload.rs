@@ -39,6 +39,13 @@ pub async fn add_source(
             config.insert("block_storage_ref".to_owned(), Value::Unknown);
             return Ok(());
         }
+        _ if config.get("source").is_some_and(|source| *source != Value::Null) => {
+            config.insert(
+                "block_storage_ref".to_owned(),
+                Value::Text(rempart_api::image::no_volume().resource.into()),
+            );
+            return Ok(());
+        }
         _ => return Ok(()),
     };
     let opened = path.clone();
@@ -55,8 +62,9 @@ pub async fn add_source(
         )
     })?;
     config.insert("source_sha256".to_owned(), Value::Text(digest));
+    let of_volume = prior.filter(|prior| prior.get("source").is_none_or(|source| *source == Value::Null));
     let before =
-        prior.and_then(|prior| prior.get("block_storage_ref")).filter(|before| **before != Value::Null);
+        of_volume.and_then(|prior| prior.get("block_storage_ref")).filter(|before| **before != Value::Null);
     let volume = match (before, config.get("upload_workspace"), &session.workspace, config.get("name")) {
         (Some(before), ..) => before.clone(),
         (_, Some(Value::Unknown), ..) | (.., Some(Value::Unknown)) => Value::Unknown,

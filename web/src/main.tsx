@@ -9,6 +9,7 @@ import "./style/frame.css";
 import "./style/components.css";
 import "./style/diagram.css";
 import "./style/endpoints.css";
+import "./style/images.css";
 import "./style/phone.css";
 import { whenSignedOut } from "./api/call";
 import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type SessionState } from "./api/session";

@@ -22,6 +22,11 @@ impl Client {
         self.get_with_query(&format!("{}/status", cluster::BASE), &()).await
     }
 
+    /// Returns the distributions whose images the controllers can download.
+    pub async fn distributions(&self) -> Result<crate::image::DistributionList, ClientError> {
+        self.get_with_query(crate::image::DISTRIBUTIONS, &()).await
+    }
+
     /// Returns the network policy and its effect on the hosts. For operators.
     pub async fn fleet_network(&self) -> Result<FleetNetwork, ClientError> {
         self.get_with_query(fleet_network::PATH, &()).await

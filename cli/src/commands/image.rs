@@ -1,11 +1,12 @@
-//! `rempart image upload`: creates an image from a file, through a temporary volume.
+//! `rempart image`, and its `upload`, which creates an image from a file through a temporary volume.
 //!
-//! The command resumes after an interruption: it accepts an existing image with the same digest, and reuses a volume that is waiting
+//! An upload resumes after an interruption: it accepts an existing image with the same digest, and reuses a volume that is waiting
 //! for data. A refused upload leaves nothing behind.
 
 mod content;
 mod convert;
 mod file;
+pub(crate) mod pull;
 mod unpack;
 
 pub(crate) use file::sha256;
@@ -38,6 +39,11 @@ pub(crate) use file::{DiskFile, SourceFile};
 pub(crate) enum Command {
     /// Create an image from a disk file
     Upload(Upload),
+    /// Download an image from a distribution or a URL, or refresh one
+    Pull(pull::Pull),
+    /// List the distributions that can be pulled
+    #[command(alias = "catalog")]
+    Catalogue,
 }
 
 /// Arguments of `image upload`.
@@ -103,6 +109,11 @@ enum Initializer {
     None,
 }
 
+/// Returns an option's value as the command line spells it.
+fn word(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
 /// The annotation that holds the SHA-256 of an image's source file.
 const DIGEST_ANNOTATION: &str = "rempart.image.sha256";
 
@@ -137,10 +148,9 @@ pub(crate) fn open(screen: &Screen, upload: &Upload) -> Result<SourceFile> {
 pub(crate) async fn run(
     session: &Session<'_>,
     format: Format,
-    command: &Command,
+    upload: &Upload,
     source: &SourceFile,
 ) -> Result<()> {
-    let Command::Upload(upload) = command;
     session
         .screen
         .if_interrupted("Interrupted. Repeat the command to continue; a partial upload is sent again.");
@@ -233,15 +243,12 @@ async fn create_image(
             _ => failure,
         });
     }
-    let word = |value: &dyn Fn() -> Option<clap::builder::PossibleValue>| {
-        value().map(|value| value.get_name().to_owned()).unwrap_or_default()
-    };
     let source = format!("workspaces/{}/block-storages/{}", volume.workspace(), volume.name());
     let spec = json!({
         "blockStorageRef": { "resource": source },
-        "cpuArchitecture": word(&|| upload.arch.to_possible_value()),
-        "boot": word(&|| upload.boot.to_possible_value()).to_uppercase(),
-        "initializer": word(&|| upload.initializer.to_possible_value()),
+        "cpuArchitecture": word(&upload.arch),
+        "boot": word(&upload.boot).to_uppercase(),
+        "initializer": word(&upload.initializer),
     });
     let mut body = json!({ "annotations": { DIGEST_ANNOTATION: digest }, "spec": spec });
     if let Some(name) = &upload.login_name {

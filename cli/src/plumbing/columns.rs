@@ -272,7 +272,10 @@ fn columns(kind: Kind) -> &'static [Column] {
                     .map_or("UEFI".into(), Cell::from)
             }),
             ("INITIALIZER", |row| format_value(row.spec("/initializer")).into()),
-            ("FROM", |row| target(row.spec("/blockStorageRef"))),
+            ("FROM", |row| match row.spec("/source/url").as_str() {
+                Some(url) => url.split(['/', '?']).nth(2).unwrap_or_default().into(),
+                None => target(row.spec("/blockStorageRef")),
+            }),
             AGE,
         ],
         Kind::InstanceSku => &[

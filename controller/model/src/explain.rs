@@ -21,6 +21,7 @@ use crate::inference::catalogue::explain_model;
 use crate::network;
 use crate::network::overlap::explain_overlap;
 use crate::storage::images::capture::explain_image;
+use crate::storage::images::download::explain_download;
 use crate::storage::volumes::explain::explain_volume;
 use crate::storage::volumes::locked;
 use crate::storage::{backups, snapshots};
@@ -71,6 +72,7 @@ fn explain_by_kind(state: &State, object: &Object, verdicts: &VerdictCache) -> O
         Detail::Backup(detail) => backups::explain::explain(state, object, detail),
         Detail::BackupTarget(detail) if !object.is_deleting() => backups::explain::explain_target(detail),
         Detail::Image(image) if image.source.is_some() => explain_image(state, object.uid, image),
+        Detail::Image(image) if image.download.is_some() => explain_download(object, image),
         Detail::PublicIp(public) if !object.is_deleting() && state.is_infrastructure(public.address) => {
             let message = "This address is reserved for the provider network and may not work. Replace it with a new public IP.";
             Some(Explanation::new("AddressConflict", message, message))

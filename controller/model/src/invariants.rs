@@ -126,10 +126,13 @@ impl State {
                 "{urn}: {migration:?}"
             );
         }
-        // A target that fails its probe, or a model whose download has failed, waits for its owner without a deadline.
+        // A target that fails its probe, or a model or image whose download has failed, waits for its owner without a deadline.
         let has_failed = match &object.detail {
             Detail::BackupTarget(target) => target.failure.is_some(),
             Detail::Model(model) => matches!(**model, crate::ModelDetail::Failed(_)),
+            Detail::Image(image) => {
+                image.download.is_some() && image.is_incomplete() && !object.is_deleting()
+            }
             _ => false,
         };
         if has_failed && step.is_none() {
@@ -261,10 +264,14 @@ impl State {
             }
             Detail::Image(image) => {
                 let creating = matches!(object.status.state, Phase::Creating | Phase::Error);
-                assert_eq!(creating, image.source.is_some(), "{urn}: creating is waiting for a copy");
+                assert_eq!(
+                    creating,
+                    image.is_incomplete() && !object.is_deleting(),
+                    "{urn}: creating is waiting for content"
+                );
                 // An image whose source volume was lost no longer waits.
                 let copied = self.copied_to(object.uid, image).is_some();
-                let is_waiting = object.status.state == Phase::Creating;
+                let is_waiting = object.status.state == Phase::Creating && image.download.is_none();
                 assert!(copied || !is_waiting, "{urn} waits for a copy that is not in progress");
             }
             _ => {}

@@ -34,6 +34,7 @@ pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;
 pub use self::core::capacity::requirements::PlacementRule;
 pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
+pub use self::core::command::images::{DownloadCommand, DownloadEvent};
 pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::network::{
     CheckResult, CheckRound, FleetNetworkState, HostUplink, NetworkCommand, ServerAddresses,
@@ -53,15 +54,15 @@ pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
 pub use self::core::object::{
     AbortRequest, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BlocklistEntry, BlocksDetail,
-    CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DrainDetail,
-    EncryptedUpload, Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic,
-    HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImportedIdentity,
-    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, Layout, Mac, MachineType,
-    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail, Object, ObservedState,
-    OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight,
-    PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp,
-    ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail, SnapshotGuest, SnapshotState,
-    SnapshotVolume, SparseMap, StoredModel, TargetDetail, VolumeBackups, VolumeDetail,
+    CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail, DownloadProgress,
+    DrainDetail, EncryptedUpload, Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk,
+    HardwareNic, HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail,
+    ImageDownload, ImportedIdentity, IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess,
+    Layout, Mac, MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail,
+    Object, ObservedState, OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
+    Placement, Preflight, PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic,
+    SavedPublicIp, ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail, SnapshotGuest,
+    SnapshotState, SnapshotVolume, SparseMap, StoredModel, TargetDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

@@ -232,6 +232,9 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
             let bytes =
                 image.content.as_ref().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
             set("sizeMB", json!(bytes.div_ceil(1 << 20).max(1)));
+            if let Some(download) = object.download_status() {
+                set("download", json!(download));
+            }
         }
         (Spec::Model(spec), Detail::Model(detail)) => add_model_status(spec, detail, set),
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),

@@ -48,8 +48,19 @@ pub struct ExpectedBlob {
     pub virtual_limit_bytes: u64,
     /// The uid of the volume whose key encrypts the bytes before they are stored.
     pub encrypt_for: Option<Uuid>,
-    /// Whether the data is a language model. It is then validated as one, and stored as a raw disk under the digest of that disk.
-    pub is_model: bool,
+    /// The kind of data.
+    pub content: BlobContent,
+}
+
+/// The kind of incoming data, which decides how it is validated and named.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BlobContent {
+    /// A disk with the declared digest.
+    Disk,
+    /// A disk that the caller verifies against another checksum. The declared digest is ignored.
+    VerifiedDisk,
+    /// A language model. It is validated as one, and stored as a raw disk under the digest of that disk.
+    Model,
 }
 
 impl ExpectedBlob {
@@ -62,7 +73,7 @@ impl ExpectedBlob {
             virtual_size_bytes: Some(blob.virtual_size_bytes),
             virtual_limit_bytes: blob.virtual_size_bytes,
             encrypt_for: None,
-            is_model: false,
+            content: BlobContent::Disk,
         }
     }
 }
@@ -185,7 +196,7 @@ fn write(
             let more = bytes.len().min(HEADER_WINDOW_BYTES - window.len());
             window.extend_from_slice(&bytes[..more]);
             if window.len() == HEADER_WINDOW_BYTES {
-                if expected.is_model {
+                if expected.content == BlobContent::Model {
                     gguf::check_signature(window)?;
                 }
                 validate_header(format, window).map_err(image_error)?;
@@ -219,7 +230,7 @@ fn write(
         return Err(BlobError::CutShort);
     }
     let actual = hasher.clone().finish();
-    if !expected.name.is_digest(actual.as_ref()) {
+    if expected.content != BlobContent::VerifiedDisk && !expected.name.is_digest(actual.as_ref()) {
         let actual: String = actual.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         let why = format!(
             "the {size_bytes} bytes received have the digest {actual}, not the declared one; the file may have been modified or \
@@ -227,8 +238,8 @@ fn write(
         );
         return Err(BlobError::Refused { parameter: "sha256", why });
     }
-    let (mut name, mut model) = (expected.name, None);
-    if expected.is_model {
+    let (mut name, mut model) = (expected.name.with_digest(&actual), None);
+    if expected.content == BlobContent::Model {
         file.rewind().map_err(GgufError::Io)?;
         model.insert(gguf::read(&file, size_bytes)?).sha256 = name.sha256();
         // With whole sectors, the blob can be the content of a volume. Engines ignore what follows the last tensor.
@@ -237,7 +248,7 @@ fn write(
             size_bytes += 1;
         }
         file.set_len(size_bytes).map_err(|error| store.write_error(error))?;
-        name = BlobName::raw(&hasher.finish());
+        name = name.with_digest(&hasher.finish());
     }
     let encrypted = encryptor.map(|encryptor| encryptor.finish(&file)).transpose();
     let (container, ciphertext) = encrypted.map_err(|error| store.write_error(error))?.unzip();

@@ -33,7 +33,7 @@ use rempart_model::State;
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
 use tokio::time::Instant;
 
-pub use incoming::{ExpectedBlob, IncomingBlob};
+pub use incoming::{BlobContent, ExpectedBlob, IncomingBlob};
 pub use name::BlobName;
 pub use outgoing::{ExportError, OutgoingBlob};
 
@@ -205,9 +205,28 @@ impl Blobs {
             virtual_size_bytes: None,
             virtual_limit_bytes: u64::MAX,
             encrypt_for: None,
-            is_model: true,
+            content: BlobContent::Model,
         })
         .await
+    }
+
+    /// Starts receiving a disk whose SHA-256 is not known. The caller must verify the data before it finishes the transfer.
+    pub(crate) async fn begin_download(
+        &self,
+        format: BlobFormat,
+        size_bytes: Option<u64>,
+        limit_bytes: u64,
+    ) -> Result<IncomingBlob, BlobError> {
+        let expected = ExpectedBlob {
+            name: BlobName::unknown(format),
+            size_bytes,
+            limit_bytes,
+            virtual_size_bytes: None,
+            virtual_limit_bytes: u64::MAX,
+            encrypt_for: None,
+            content: BlobContent::VerifiedDisk,
+        };
+        IncomingBlob::begin(self.inner.store.clone(), expected, None).await
     }
 
     /// Protects a blob from removal for another grace period.

@@ -27,9 +27,14 @@ impl BlobName {
         Some(BlobName { sha256: bytes, qcow2: format == BlobFormat::Qcow2 })
     }
 
-    /// Returns the name of the raw disk with this SHA-256.
-    pub(super) fn raw(sha256: &aws_lc_rs::digest::Digest) -> BlobName {
-        BlobName { sha256: std::array::from_fn(|index| sha256.as_ref()[index]), qcow2: false }
+    /// Returns a placeholder for a blob whose digest is not known yet.
+    pub(super) fn unknown(format: BlobFormat) -> BlobName {
+        BlobName { sha256: [0; 32], qcow2: format == BlobFormat::Qcow2 }
+    }
+
+    /// Returns the name of the blob with this SHA-256 and the same format.
+    pub(super) fn with_digest(self, sha256: &aws_lc_rs::digest::Digest) -> BlobName {
+        BlobName { sha256: std::array::from_fn(|index| sha256.as_ref()[index]), ..self }
     }
 
     /// Returns the name of `blob`.

@@ -60,7 +60,7 @@ impl Blobs {
         let state = self.inner.replica.state();
         let detail = state.get(urn).map(|object| &object.detail);
         let content = match detail {
-            Some(Detail::Image(image)) if image.source.is_some() => return Err(ExportError::Incomplete),
+            Some(Detail::Image(image)) if image.is_incomplete() => return Err(ExportError::Incomplete),
             Some(Detail::Image(image)) => &image.content,
             Some(Detail::Volume(volume))
                 if volume.work.placement().is_some() || volume.work.is_provisioned() =>

@@ -10,6 +10,7 @@ mod body;
 mod cluster;
 mod console;
 mod credential;
+mod distributions;
 mod docs;
 mod download;
 mod dry_run;
@@ -105,6 +106,8 @@ pub struct HttpSettings {
     pub public_url: String,
     /// Directory with the web console's files.
     pub web_dir: PathBuf,
+    /// The catalogue of distributions.
+    pub distributions: rempart_api::image::DistributionList,
     /// Lifetime of a browser session.
     pub session_lifetime: Duration,
     /// Policy for creating tenants at sign-in.

@@ -139,6 +139,11 @@ pub(super) const TABLE: &[StaticRoute] = &[
     StaticRoute { path: download::IMAGE, methods: &[("get", Access::Copy)], handler: download::file },
     StaticRoute { path: download::VOLUME, methods: &[("get", Access::Copy)], handler: download::file },
     StaticRoute {
+        path: rempart_api::image::DISTRIBUTIONS,
+        methods: &[("get", Access::Authenticated)],
+        handler: super::distributions::route,
+    },
+    StaticRoute {
         path: rempart_api::events::PATH,
         methods: &[("get", Access::Readers)],
         handler: events::events,

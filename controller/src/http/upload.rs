@@ -154,7 +154,7 @@ async fn receive(
         virtual_size_bytes: declared.virtual_size_bytes,
         virtual_limit_bytes: target.size_bytes,
         encrypt_for: target.encrypt_for,
-        is_model: false,
+        content: crate::blob::BlobContent::Disk,
     };
     let _turn = uploads.acquire_slot(urn.tenant())?;
     let start = Instant::now();

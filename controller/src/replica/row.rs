@@ -77,6 +77,11 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::ModelDetail::Stored(_) => ("fill", command.urn.to_string()),
             rempart_model::ModelDetail::Failed(_) => ("download-failed", command.urn.to_string()),
         },
+        Command::Download(command) => match command.event {
+            rempart_model::DownloadEvent::Due | rempart_model::DownloadEvent::Received(_) => return None,
+            rempart_model::DownloadEvent::Stored { .. } => ("download", command.urn.to_string()),
+            rempart_model::DownloadEvent::Failed(_) => ("download-failed", command.urn.to_string()),
+        },
         Command::Fill(fill) => ("fill", fill.urn.to_string()),
         Command::Enrol(enrol) => ("enrol", enrol.host.clone()),
         Command::Redeem(redeem) => {

@@ -149,6 +149,7 @@ impl Services {
             statuses: settings.status_table,
             public_url,
             web_dir: settings.web_dir.clone(),
+            distributions: crate::distributions::load(settings.blobs.image_catalogue.as_deref())?,
             self_service: http::SelfService {
                 quota: settings.self_service_quota.iter().copied().collect(),
                 except: settings.self_service_except.clone(),

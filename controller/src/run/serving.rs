@@ -23,6 +23,7 @@ use crate::config::RunArgs;
 use crate::download::Downloader;
 use crate::history;
 use crate::http::{self, Interface};
+use crate::image_downloads::ImageDownloads;
 use crate::model_downloads::ModelDownloads;
 use crate::pki::{self, ClusterDir, Peers, RollbackGuard};
 use crate::raft::Node;
@@ -85,10 +86,19 @@ impl RunningController {
             node: node.clone(),
             replica: replica.clone(),
             blobs: services.blobs.clone(),
-            downloader: Downloader { allowed: settings.blobs.download_networks.clone() },
+            downloader: Downloader::for_operators(&settings.blobs.download_networks),
             max_bytes: settings.blobs.upload_max_bytes,
         };
         background.spawn("model downloads", downloads.run());
+        let downloads = ImageDownloads {
+            node: node.clone(),
+            replica: replica.clone(),
+            blobs: services.blobs.clone(),
+            for_operators: Downloader::for_operators(&settings.blobs.download_networks),
+            for_tenants: Downloader::for_tenants(&settings.blobs.tenant_download_networks),
+            max_bytes: settings.blobs.upload_max_bytes,
+        };
+        background.spawn("image downloads", downloads.run());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
         background.spawn("server monitor", telemetry::server::watch(machine, services.server_report.clone()));

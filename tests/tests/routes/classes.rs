@@ -105,6 +105,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ) => AccessClass::Power,
         ("rempart.catalogue", false, "models", "") if operation.method == "get" => AccessClass::Authenticated,
         ("rempart.catalogue", false, "models", "" | "/content") => AccessClass::Operators,
+        ("rempart.catalogue", false, "distributions", "") => AccessClass::Authenticated,
         ("seca.region", false, "regions", "") => AccessClass::Authenticated,
         // Without a query it names nothing that could be refused.
         ("rempart.events", false, "events", "") => AccessClass::Authenticated,

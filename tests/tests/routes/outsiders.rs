@@ -21,7 +21,8 @@ const PAIRS: usize = 14;
 /// Returns the operations restricted to tenants or operators. Watches are excluded because they name resources in the query
 /// (`tests/events.rs`), batches because they name them in the body, and sign-in because it is open to everyone.
 fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Operation> {
-    const OTHERS: [&str; 7] = [
+    const OTHERS: [&str; 8] = [
+        "/distributions",
         "/seca.region/",
         "/rempart.events/",
         "/rempart.assistant/",

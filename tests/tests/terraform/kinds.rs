@@ -116,6 +116,10 @@ fn samples() -> Vec<Sample> {
             json!({
                 "blockStorageRef": "workspaces/w/block-storages/item", "cpuArchitecture": "arm64", "boot": "BIOS",
                 "initializer": "cloudinit-22",
+                "source": {
+                    "url": "https://example.org/a", "checksum": "https://example.org/SUMS", "format": "raw", "refresh": "daily",
+                    "trigger": "1",
+                },
             }),
         ),
         sample(

@@ -151,6 +151,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("telemetry", &["raft", "replica", "store", "fleet"]),
     ("volume_backups", &["pki", "raft", "replica"]),
     ("model_downloads", &["blob", "download", "raft", "replica"]),
+    ("image_downloads", &["blob", "download", "raft", "replica"]),
+    ("distributions", &[]),
     ("download", &[]),
     ("auth", &[]),
 ];

@@ -6,6 +6,8 @@
 mod fairness;
 mod faults;
 mod hosts;
+pub(crate) mod mirror;
+mod pull;
 mod refusals;
 mod replacement;
 

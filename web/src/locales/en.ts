@@ -261,7 +261,6 @@ export const en = {
   createFirstInstance: "Create your first instance",
   noInstances: "No instances yet. Create one from an image; it gets a disk, a network and a public IP.",
   nameRule: "Lowercase letters, digits, hyphens and dots. Must start and end with a letter or digit.",
-  noImages: "No images yet. Upload one on the Images page, or ask your operator to share some.",
   remainingQuota: (amounts: string) => `Remaining quota: ${amounts}.`,
   ofMemory: (size: string) => `${size} of memory`,
   overQuota: (what: string) => `exceeds quota: ${what}`,
@@ -298,14 +297,8 @@ export const en = {
   alsoDeleteVolumes: "Also delete their other volumes",
 
   // Images
-  customImages: "Custom images",
   sharedImages: "Shared images",
-  noCustomImages: "No custom images yet. Upload a disk image, such as a distribution’s cloud image.",
   architecture: "Architecture",
-  uploadImage: "Upload image",
-  imageFile: "Image file",
-  imageFileHint: "qcow2 or raw format",
-  deleteImageHint: "Instances created from this image are not affected.",
 
   // Members
   owners: "Owners",

@@ -272,7 +272,6 @@ export const fr: typeof en = {
   noInstances:
     "Vous n’avez pas encore d’instance. Créez-en une à partir d’une image : elle recevra un disque, un réseau et une IP publique.",
   nameRule: "Minuscules, chiffres, tirets et points. Doit commencer et se terminer par une lettre ou un chiffre.",
-  noImages: "Aucune image pour le moment. Importez-en une depuis la page Images, ou demandez à votre opérateur d’en partager.",
   remainingQuota: (amounts) => `Quota restant : ${amounts}.`,
   ofMemory: (size) => `${size} de mémoire`,
   overQuota: (what) => `quota dépassé : ${what}`,
@@ -310,15 +309,8 @@ export const fr: typeof en = {
   alsoDeleteVolumes: "Supprimer également leurs autres volumes",
 
   // Images
-  customImages: "Images personnalisées",
   sharedImages: "Images partagées",
-  noCustomImages:
-    "Vous n’avez pas encore d’image personnalisée. Importez une image disque, par exemple l’image cloud d’une distribution.",
   architecture: "Architecture",
-  uploadImage: "Importer une image",
-  imageFile: "Fichier image",
-  imageFileHint: "Format qcow2 ou raw",
-  deleteImageHint: "Les instances créées à partir de cette image sont conservées.",
 
   // Members
   owners: "Propriétaires",

@@ -2,7 +2,7 @@
 
 export { Activity, Audit } from "./activity";
 export { Backups } from "./backups";
-export { Images } from "./images";
+export { Images } from "./images/list";
 export { CreateInstance } from "./instances/create";
 export { InstanceDetail } from "./instances/detail";
 export { Members } from "./members";

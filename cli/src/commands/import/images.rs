@@ -58,6 +58,10 @@ pub(super) async fn plan(
     let parts = image.definition.as_object().into_iter().flatten().filter(|(part, _)| *part != "metadata");
     let mut body: Value = parts.map(|(part, value)| (part.clone(), value.clone())).collect();
     body["spec"]["blockStorageRef"] = json!(Reference::to_urn(&staging));
+    // An import restores the exported file, which the source of a downloaded image may no longer offer.
+    if body["spec"].as_object_mut().and_then(|spec| spec.remove("source")).is_some() {
+        print_line(session, format, &format!("{} will not be refreshed from its URL", full_name(&urn)))?;
+    }
     preflight::check(session, vec![(staging.clone(), volume.clone()), (urn.clone(), body.clone())]).await?;
     Ok(PlannedImage { urn, staging, new: Some((content, volume, body)) })
 }

@@ -86,5 +86,8 @@ pub(crate) async fn not_in_catalogue(session: &Session<'_>, missing: &Urn) -> Fa
         Exit::NotFound,
         format!("image {name:?} not found in tenant {tenant} or among the shared images"),
     )
-    .next(format!("Images: {}. To add one: rempart image upload FILE --name NAME", joined(&names)))
+    .next(format!(
+        "Images: {}. To add one: rempart image pull debian-13, or rempart image upload FILE --name NAME",
+        joined(&names)
+    ))
 }

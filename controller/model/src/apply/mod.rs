@@ -141,6 +141,7 @@ impl Tx {
         let usage_before = match &envelope.command {
             Command::Put(put) | Command::Create(put) => state.sums_of_owners(&put.urn),
             Command::Instance(command) => state.sums_of_owners(&command.urn),
+            Command::Download(command) => state.sums_of_owners(&command.urn),
             Command::Batch(batch) => state.sums_of_steps(&batch.steps),
             _ => Vec::new(),
         };
@@ -177,6 +178,7 @@ impl Tx {
             Command::Unlock(command) => self.unlock(command),
             Command::Fill(fill) => self.fill(fill),
             Command::Model(command) => self.record_model_file(command),
+            Command::Download(command) => self.record_download(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),

@@ -208,6 +208,9 @@ impl Tx {
                     return Ok(self.write(object));
                 }
             }
+            (Spec::Image(image), old) if image.block_storage_ref == rempart_api::image::no_volume() => {
+                return self.admit_downloaded_image(object, old);
+            }
             (Spec::Image(image), old) => {
                 let source = self.state.resolve(&image.block_storage_ref, Kind::BlockStorage, &object.urn);
                 let source = source.ok().filter(|_| old.is_none());

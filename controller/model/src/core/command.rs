@@ -4,6 +4,7 @@ mod addresses;
 pub(crate) mod backups;
 mod batch;
 mod failover;
+pub(crate) mod images;
 pub(crate) mod inference;
 mod migration;
 pub(crate) mod network;
@@ -106,6 +107,8 @@ pub enum Command {
     Network(Box<network::NetworkCommand>),
     /// Record the progress or the result of a language model's download or upload.
     Model(Box<inference::ModelCommand>),
+    /// Record the start, the progress or the result of an image's download.
+    Download(Box<images::DownloadCommand>),
 }
 
 /// See [`Command::Found`].

@@ -4,6 +4,7 @@ mod backup;
 mod cpu;
 mod fence;
 mod hardware;
+mod image;
 mod inference;
 pub(crate) mod instance;
 mod layout;
@@ -16,11 +17,9 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use rempart_api::fleet::HostReport;
 use rempart_api::network::Cidr;
-use rempart_api::storage::BlobSpec;
 use rempart_api::{Status, StringMap, Timestamp, Urn};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -33,6 +32,7 @@ pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, Sched
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
+pub use image::{DownloadProgress, ImageDetail, ImageDownload};
 pub use inference::{ModelDetail, StoredModel};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
@@ -287,21 +287,6 @@ impl Detail {
     fn is_none(&self) -> bool {
         matches!(self, Detail::None)
     }
-}
-
-/// Internal state of an image.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Default)]
-#[serde(rename_all = "camelCase")]
-pub struct ImageDetail {
-    /// The image's own copy of the source volume's content. `None` means a blank disk.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub content: Option<Arc<BlobSpec>>,
-    /// Disk size of the source in GB.
-    #[serde(rename = "sizeGB")]
-    pub size_gb: u32,
-    /// Uid of the source volume while its copy is pending, or if it was lost first. `None` once the image is complete.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub source: Option<Uuid>,
 }
 
 /// The resolved CIDR blocks of a network or subnet. Not stored if the spec fully determines them.

@@ -66,6 +66,7 @@ pub enum Step {
     FinishingMigration,
     DownloadingModel,
     UploadingModel,
+    DownloadingImage,
 }
 
 /// The party that must act for a step to end.
@@ -180,7 +181,7 @@ const MIGRATION: &[Kind] = &[Kind::Migration];
 const HOST: &[Kind] = &[Kind::Host];
 
 /// One row per step, in the order of [`Step`]. `docs/operating/deadlines.md` shows it.
-pub static STEPS: [StepInfo; 38] = [
+pub static STEPS: [StepInfo; 39] = [
     row(Step::AwaitingHost, "awaiting-host", INSTANCE, Placement, 10 * MINUTE, Report).described(
         "A host that can run the instance.",
         "The instance is placed automatically as soon as a host can run it, even after the deadline.",
@@ -374,6 +375,11 @@ pub static STEPS: [StepInfo; 38] = [
     row(Step::UploadingModel, "uploading-model", &[Kind::Model], Operator, 6 * HOUR, Report).described(
         "Upload of the model's file by an operator.",
         "The model becomes active once a majority of controllers have stored it.",
+        "Same as downloading-model",
+    ),
+    row(Step::DownloadingImage, "downloading-image", IMAGE, Controllers, 6 * HOUR, Report).described(
+        "Download of the image's file, after any earlier downloads of its tenant.",
+        "The image gets that content once a majority of controllers have stored it.",
         "Same as downloading-model",
     ),
 ];

@@ -181,6 +181,8 @@ impl ClusterVersion {
 
     /// The first version with GPUs in SKUs, quotas, hosts' reports and guests' hardware.
     pub const WITH_GPUS: ClusterVersion = ClusterVersion(5);
+    /// Images with a source file, and `Command::Download`.
+    pub const WITH_IMAGE_DOWNLOADS: ClusterVersion = ClusterVersion(5);
 
     /// Returns the next version.
     #[must_use]
@@ -247,6 +249,7 @@ impl Command {
                 batch.steps.iter().filter_map(since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }
             Self::Migration(command) => command.since(),
+            Self::Download(_) => ClusterVersion::WITH_IMAGE_DOWNLOADS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
@@ -319,6 +322,7 @@ impl Spec {
     pub fn since(&self) -> ClusterVersion {
         match self {
             Spec::Region(_) => ClusterVersion(2),
+            Spec::Image(image) if image.source.is_some() => ClusterVersion::WITH_IMAGE_DOWNLOADS,
             Spec::InstanceSku(sku) if sku.gpu.is_some() => ClusterVersion::WITH_GPUS,
             Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::Gpus) => ClusterVersion::WITH_GPUS,
             Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::Gpus) => {

@@ -204,59 +204,64 @@ impl Planner<'_> {
         let sku = request.volume_sku.as_deref();
         let sku =
             sku.map(|name| self.sku(instance, Kind::StorageSku, "/volumeSku", Some(name))).transpose()?;
-        let (mut puts, login_name) = match (
-            &request.image,
-            &request.boot_volume,
-            &request.snapshot,
-            &request.backup,
-        ) {
-            (Some(name), None, None, None) => {
-                let image = self.image(instance, name)?;
-                let sku =
-                    self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
-                let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
-                let source = Reference::new(image.urn.path());
-                let spec = json!({ "sizeGB": image.image_size_gb(), "skuRef": relative(&sku), "sourceImageRef": source });
-                (vec![self.put(&boot, &spec)?], Some(login_name_of(&image)))
-            }
-            (None, Some(name), None, None) => {
-                if request.size_gb.is_some() {
+        let (mut puts, login_name) =
+            match (&request.image, &request.boot_volume, &request.snapshot, &request.backup) {
+                (Some(name), None, None, None) => {
+                    let image = self.image(instance, name)?;
+                    let sku =
+                        self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
+                    let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
+                    let source = Reference::new(image.urn.path());
+                    // A requested size may be below the default, and is checked against the image's own size below.
+                    let size_gb = if request.size_gb.is_some() {
+                        image.image_size_gb()
+                    } else {
+                        image.default_disk_size_gb()
+                    };
+                    let spec =
+                        json!({ "sizeGB": size_gb, "skuRef": relative(&sku), "sourceImageRef": source });
+                    (vec![self.put(&boot, &spec)?], Some(login_name_of(&image)))
+                }
+                (None, Some(name), None, None) => {
+                    if request.size_gb.is_some() {
+                        return Err(invalid(
+                            "/sizeGB",
+                            "does not apply to an existing boot volume; grow that volume instead",
+                        ));
+                    }
+                    let volume = self.read(&named(instance, Kind::BlockStorage, "/bootVolume", name)?)?;
+                    self.reuse(&volume);
+                    return Ok(BootSource {
+                        volumes: vec![volume.urn.clone()],
+                        login_name: self.login_name_in(&volume),
+                    });
+                }
+                (None, None, Some(name), None) => {
+                    let snapshot = self.read(&named(instance, Kind::Snapshot, "/snapshot", name)?)?;
+                    let boot = snapshot
+                        .snapshot_volumes()
+                        .first()
+                        .and_then(|member| self.state().by_uid(member.uid));
+                    let login_name = boot.and_then(|boot| self.login_name_in(boot));
+                    (self.snapshot_source(&snapshot).copies(self, instance, sku.as_ref())?, login_name)
+                }
+                (None, None, None, Some(name)) => {
+                    let backup = self.read(&named(instance, Kind::Backup, "/backup", name)?)?;
+                    let Detail::Backup(detail) = &backup.detail else {
+                        return Err(Refusal::not_found(&backup.urn));
+                    };
+                    let login_name =
+                        detail.instance.as_ref().and_then(|original| login::annotated(&original.annotations));
+                    let source = CopySource::of_backup(&backup.urn, detail, instance);
+                    (source.copies(self, instance, sku.as_ref())?, login_name.map(str::to_owned))
+                }
+                _ => {
                     return Err(invalid(
-                        "/sizeGB",
-                        "does not apply to an existing boot volume; grow that volume instead",
+                        "/image",
+                        "exactly one of image, bootVolume, snapshot and backup is required",
                     ));
                 }
-                let volume = self.read(&named(instance, Kind::BlockStorage, "/bootVolume", name)?)?;
-                self.reuse(&volume);
-                return Ok(BootSource {
-                    volumes: vec![volume.urn.clone()],
-                    login_name: self.login_name_in(&volume),
-                });
-            }
-            (None, None, Some(name), None) => {
-                let snapshot = self.read(&named(instance, Kind::Snapshot, "/snapshot", name)?)?;
-                let boot =
-                    snapshot.snapshot_volumes().first().and_then(|member| self.state().by_uid(member.uid));
-                let login_name = boot.and_then(|boot| self.login_name_in(boot));
-                (self.snapshot_source(&snapshot).copies(self, instance, sku.as_ref())?, login_name)
-            }
-            (None, None, None, Some(name)) => {
-                let backup = self.read(&named(instance, Kind::Backup, "/backup", name)?)?;
-                let Detail::Backup(detail) = &backup.detail else {
-                    return Err(Refusal::not_found(&backup.urn));
-                };
-                let login_name =
-                    detail.instance.as_ref().and_then(|original| login::annotated(&original.annotations));
-                let source = CopySource::of_backup(&backup.urn, detail, instance);
-                (source.copies(self, instance, sku.as_ref())?, login_name.map(str::to_owned))
-            }
-            _ => {
-                return Err(invalid(
-                    "/image",
-                    "exactly one of image, bootVolume, snapshot and backup is required",
-                ));
-            }
-        };
+            };
         if let (Some(size_gb), Some(Spec::BlockStorage(boot))) =
             (request.size_gb, puts.first_mut().map(|put| &mut put.spec))
         {

@@ -71,6 +71,7 @@ labels!(command_label, COMMANDS, Command {
     Unlock => "unlock",
     Backup => "backup",
     Failover => "failover", Migration => "migration",
+    Download => "download",
     Model => "model",
 });
 
@@ -397,6 +398,7 @@ fn samples() -> Vec<Envelope> {
         .chain([crate::inference::report()])
         .chain(crate::fleet_network::commands())
         .chain(crate::gpus::commands())
+        .chain(crate::images::commands())
         .chain([crate::workflows::restore_in_place()])
         .map(envelope)
         .collect()
@@ -703,6 +705,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         Spec::from(ImageSpec {
             block_storage_ref: reference("workspaces/w1/block-storages/v"),
             cpu_architecture,
+            source: None,
             boot: Some(boot),
             initializer: Some(initializer),
         })

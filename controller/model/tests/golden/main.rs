@@ -11,6 +11,7 @@ mod failover;
 mod fleet_network;
 mod gpus;
 mod history;
+mod images;
 mod inference;
 mod migrations;
 mod rows;

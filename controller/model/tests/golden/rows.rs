@@ -213,6 +213,7 @@ fn objects() -> Vec<Object> {
                     locked: false,
                 })),
                 Kind::Image => Detail::Image(Box::new(ImageDetail {
+                    download: None,
                     content: Some(Arc::new(blob(BlobFormat::Raw))),
                     size_gb: 10,
                     source: None,
@@ -432,6 +433,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::workflows::rows_of_restores(&objects));
     objects.push(crate::fleet_network::host_row(&objects));
     objects.push(crate::gpus::instance(&objects));
+    objects.extend(crate::images::rows(&objects));
     objects
 }
 

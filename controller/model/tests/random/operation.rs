@@ -75,7 +75,7 @@ pub(crate) enum Operation {
         resource: ResourceId,
         content: u8,
     },
-    /// PUT of an image of a volume that is placed on a host.
+    /// PUT of an image of a volume that is placed on a host, or of a downloaded image.
     Image {
         pick: u8,
     },

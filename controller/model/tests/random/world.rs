@@ -8,12 +8,12 @@ use rempart_api::migration::MigrationSupport;
 use rempart_api::{Kind, Reference, StringMap, Timestamp, Urn};
 use rempart_model::{
     BackupCommand, BackupEvent, BackupTask, CaptureCommand, ClusterVersion, Command, DeleteCommand,
-    DigestCommand, DueMigration, EnrolCommand, ExpireCommand, ExpiredObject, Failure, FillCommand,
-    FoundCommand, HostAction, HostCommand, HostName, HostSeen, InstanceCommand, InstanceReport, Object,
-    ObjectReport, OffCause, OrphanAction, OrphanCommand, Outcome, PlaceCommand, PowerAction, PowerCommand,
-    PutCommand, RedeemCommand, ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, Spec,
-    TimeoutPolicy, TokenUse, UpgradeCommand, VolumeReport, WindDownCommand, backup_task, current_step,
-    placement,
+    DigestCommand, DownloadCommand, DownloadEvent, DownloadProgress, DueMigration, EnrolCommand,
+    ExpireCommand, ExpiredObject, Failure, FillCommand, FoundCommand, HostAction, HostCommand, HostName,
+    HostSeen, InstanceCommand, InstanceReport, Object, ObjectReport, OffCause, OrphanAction, OrphanCommand,
+    Outcome, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand,
+    ReplicaCommand, ReplicaIntent, ReportCommand, Spec, TimeoutPolicy, TokenUse, UpgradeCommand,
+    VolumeReport, WindDownCommand, backup_task, current_step, placement,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -440,6 +440,14 @@ impl World {
     }
 
     fn image(&mut self, pick: u8) {
+        if pick >= 192 && self.log.state.core().version >= rempart_model::ClusterVersion::WITH_IMAGE_DOWNLOADS
+        {
+            let source = json!({"url": "https://example.org/a", "checksum": "a".repeat(64), "trigger": pick.to_string()});
+            let spec = json!({"cpuArchitecture": "amd64", "boot": "BIOS", "source": source});
+            let put = self.put_command(Urn::in_tenant(Kind::Image, "t1", &format!("m{}", pick % 2)), spec);
+            let _ = self.propose(Command::Put(Box::new(put)));
+            return;
+        }
         let volumes =
             self.log.state.of_kind(Kind::BlockStorage).filter(|volume| volume.placement().is_some());
         let volumes: Vec<Urn> = volumes.map(|volume| volume.urn.clone()).collect();
@@ -454,8 +462,25 @@ impl World {
         let _ = self.propose(Command::Put(Box::new(put)));
     }
 
-    /// Uploads a host's requested captures to a controller. The requests may be outdated.
+    /// Uploads a host's requested captures to a controller, and ends all downloads. The requests may be outdated.
     fn deposit(&mut self, host: u8) {
+        let downloads: Vec<_> = self.log.state.of_kind(Kind::Image).cloned().collect();
+        for image in downloads {
+            let Some((_, download)) = image.image_download() else { continue };
+            let event = match download.progress {
+                DownloadProgress::Running(_) if download.stored.is_some() && download.attempt % 3 == 0 => {
+                    DownloadEvent::Failed("f".into())
+                }
+                DownloadProgress::Running(_) => DownloadEvent::Stored {
+                    content: blob(u8::from(download.attempt % 2 == 0)),
+                    checksum: "a".repeat(64),
+                },
+                _ => continue,
+            };
+            let command =
+                DownloadCommand { urn: image.urn.clone(), uid: image.uid, attempt: download.attempt, event };
+            let _ = self.propose(Command::Download(Box::new(command)));
+        }
         for (volume, epoch, image) in self.host(host).copies() {
             let content = blob(0);
             let host = name_of_host(host);

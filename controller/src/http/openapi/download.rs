@@ -1,5 +1,6 @@
-//! OpenAPI paths of disk exports.
+//! OpenAPI paths of disk exports, and of the catalogue of distributions.
 
+use rempart_api::image::{DISTRIBUTIONS, DistributionList};
 use rempart_api::portability::GuestIdentity;
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
@@ -58,4 +59,15 @@ pub(super) fn add_identity(paths: &mut Map<String, Value>, schemas: &mut SchemaG
     let parameters =
         [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("instance", 128)];
     paths.insert(IDENTITY.to_owned(), json!({ "parameters": parameters, "get": get }));
+}
+
+pub(super) fn add_distributions(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
+    let _ = schemas.subschema_for::<DistributionList>();
+    let get = json!({
+        "operationId": "listDistributions",
+        "tags": ["rempart.catalogue"],
+        "summary": "List the distributions whose images the controllers can download",
+        "responses": super::responses(&[("200", "The catalogue", Some("DistributionList".to_owned()))]),
+    });
+    paths.insert(DISTRIBUTIONS.to_owned(), json!({ "get": get }));
 }

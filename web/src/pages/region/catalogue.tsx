@@ -1,15 +1,14 @@
 // The catalogue offered to all tenants: instance sizes, storage and network classes, and images.
 
-import { collection, skusOf } from "../../api/path";
-import type { Image, NetworkSku, Sku, StorageSku } from "../../api/resource";
+import { skusOf } from "../../api/path";
+import type { NetworkSku, Sku, StorageSku } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
-import { mebibytes, number, plainSize } from "../../components/format";
+import { number, plainSize } from "../../components/format";
 import { Table } from "../../components/listing";
-import { State } from "../../components/state";
 import { ResourceLink } from "../../components/resource";
 import { t } from "../../locales/region";
-import { Upload } from "../images";
+import { OwnImages } from "../images/list";
 import { defaultColumn } from "./default-sku";
 import { priceColumns } from "./prices";
 
@@ -22,7 +21,7 @@ const [INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS] = [
 ] as const;
 
 export function Catalogue() {
-  const { items, problem } = useWatch([INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS, collection("images", SHARED)]);
+  const { items, problem } = useWatch([INSTANCE_SKUS, STORAGE_SKUS, NETWORK_SKUS]);
   const below = <R,>(prefix: string) =>
     [...items].filter(([ref]) => ref.startsWith(`${prefix}/`)).map(([, view]) => view as unknown as R);
   const named = {
@@ -69,22 +68,8 @@ export function Catalogue() {
         keyOf={keyOf}
         columns={[named, { title: "Mbit/s", cell: ({ spec }) => number(spec.bandwidth), number: true }, defaultColumn()]}
       />
-      <div class="row">
-        <h2>{t.sharedImages}</h2>
-        <span class="end">
-          <Upload tenant={SHARED.tenant} />
-        </span>
-      </div>
-      <Table
-        caption={t.sharedImages}
-        rows={below<Image>(collection("images", SHARED))}
-        keyOf={keyOf}
-        columns={[
-          named,
-          { title: t.state, cell: (view) => <State view={view} /> },
-          { title: t.size, cell: ({ status }) => mebibytes(status?.sizeMB ?? 0), number: true },
-        ]}
-      />
+      <h2>{t.sharedImages}</h2>
+      <OwnImages tenant={SHARED.tenant} caption={t.sharedImages} />
     </>
   );
 }

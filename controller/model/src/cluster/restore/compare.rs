@@ -52,6 +52,7 @@ impl Tx {
             | Command::Backup(_)
             | Command::Fill(_)
             | Command::Model(_)
+            | Command::Download(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

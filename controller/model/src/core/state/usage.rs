@@ -61,6 +61,11 @@ impl UsageSums {
                 let stored_gb = backup.stored_bytes.map(|bytes| bytes.div_ceil(1 << 30).max(1));
                 count(Countable::StorageGb, stored_gb.unwrap_or(backup.size_gb()));
             }
+            // No volume has held the file of a downloaded image, so nothing else limits it.
+            (_, Detail::Image(image)) if image.download.is_some() => {
+                let bytes = image.content.as_ref().map_or(1, |content| content.size_bytes);
+                count(Countable::StorageGb, bytes.div_ceil(1 << 30));
+            }
             (Spec::PublicIp(_), _) => count(Countable::PublicIps, 1),
             (_, Detail::Nic(nic)) => count(Countable::Addresses, nic.addresses.len() as u64),
             _ => {}
@@ -170,6 +175,17 @@ impl State {
             *countable != Countable::Gpus || usage.used > 0 || usage.limit.is_some()
         };
         Countable::ALL.into_iter().map(usage).filter(is_shown).collect()
+    }
+
+    /// Returns the size in bytes up to which a new file of this downloaded image fits its tenant's quota.
+    pub fn download_allowance(&self, image: &Object) -> u64 {
+        let tenant = owner(image.urn.tenant(), "");
+        let limit = self.quota_of(&tenant).and_then(|quota| quota.get(&Countable::StorageGb));
+        let Some(limit) = limit.filter(|_| image.urn.tenant() != SHARED_TENANT) else { return u64::MAX };
+        let free_gb = limit.saturating_sub(self.sums_of(&tenant).amount(Countable::StorageGb));
+        free_gb
+            .saturating_add(UsageSums::of(self, image).amount(Countable::StorageGb))
+            .saturating_mul(1 << 30)
     }
 
     /// Returns the usage of the tenant and workspace that `urn` counts towards. The shared tenant has no quota and is skipped.

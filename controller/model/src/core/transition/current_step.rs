@@ -64,7 +64,7 @@ pub(crate) fn may_be_in_flight(object: &Object) -> bool {
             instance.work.observed().failure.is_some() || !is_converged(instance)
         }
         (_, Detail::Volume(volume)) => of_volume(object, volume, || false).is_some(),
-        (_, Detail::Image(image)) => image.source.is_some(),
+        (_, Detail::Image(image)) => image.source.is_some() || image.running_download().is_some(),
         (_, Detail::Model(model)) => of_model(object, model).is_some(),
         (_, Detail::Snapshot(snapshot)) => of_snapshot(object, snapshot).is_some(),
         (_, Detail::Backup(backup)) => of_backup(object, backup).is_some(),
@@ -212,6 +212,9 @@ fn of_volume(object: &Object, volume: &VolumeDetail, is_used: impl Fn() -> bool)
 
 fn of_image(state: &State, object: &Object, image: &ImageDetail) -> Option<CurrentStep> {
     let at = |step| Some(CurrentStep { step, since: entered(object) });
+    if let Some(download) = image.running_download() {
+        return Some(CurrentStep { step: Step::DownloadingImage, since: download.since });
+    }
     image.source?;
     let Some((volume, capture)) = state.copied_to(object.uid, image) else { return at(Step::Lost) };
     let in_use = state.referrers(&volume.urn).any(|user| is_on(user));

@@ -49,6 +49,13 @@ fn world_in_step(step: Step) -> (World, Urn) {
             vm
         }
         Step::PreparingVolumes => vm,
+        Step::DownloadingImage => {
+            let source = json!({"url": "https://example.org/disk.qcow2", "checksum": "a".repeat(64)});
+            let image = Urn::in_tenant(Kind::Image, "t1", "downloaded");
+            world.upgrade(5);
+            world.created(&image, json!({"cpuArchitecture": "amd64", "source": source}));
+            image
+        }
         Step::DownloadingModel | Step::UploadingModel => {
             let (model, in_hub) =
                 (Urn::global(Kind::Model, "m"), json!({"hub": "https://hub.example", "repository": "lab/m"}));

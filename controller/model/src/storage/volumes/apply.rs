@@ -44,7 +44,7 @@ impl Tx {
         if let Some(image) = image
             && let (Spec::Image(spec), Detail::Image(image_detail)) = (&image.spec, &image.detail)
         {
-            if image_detail.source.is_some() {
+            if image_detail.is_incomplete() {
                 let why = format!("{} is not ready; try again when it is active", image.urn);
                 return Err(Refusal::conflict_at("/spec/sourceImageRef", why));
             }

@@ -1,56 +1,16 @@
-// Lists the tenant's images and the shared ones, and uploads disk files as new images.
+// Uploads a disk file as a new image, through a temporary volume.
 
 import { useState } from "preact/hooks";
-import { create, createRequest, find, problemOf, remove, listFirst } from "../api/call";
-import { createPermission } from "../api/dry-run";
-import { apiPath, asName, collection } from "../api/path";
-import type { Body, Image, Workspace, ResourceWrite } from "../api/resource";
-import { defaultOf, listSkus } from "../api/skus";
-import { DialogButton } from "../components/dialog";
-import { command, createSnippets, terraform, type Snippets } from "../components/commands";
-import { Select, NameField } from "../components/field";
-import { ago, mebibytes } from "../components/format";
-import { DEFAULT_WORKSPACE } from "../components/frame";
-import { Listing, type Column } from "../components/listing";
-import type { Params } from "../components/router";
-import { State } from "../components/state";
-import { DeleteButton, ResourceLink } from "../components/resource";
-import { t } from "../locales";
-
-const columns = (own: boolean): Column<Image>[] => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-  { title: t.state, cell: (view) => <State view={view} /> },
-  { title: t.size, cell: ({ status }) => mebibytes(status?.sizeMB ?? 0), number: true },
-  { title: t.architecture, cell: ({ spec }) => `${spec.cpuArchitecture} · ${spec.boot ?? "UEFI"}`, wide: true },
-  { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
-  ...(own ? [{ title: "", cell: (view: Image) => <Delete view={view} /> }] : []),
-];
-
-export function Images({ params }: { params: Params }) {
-  const { tenant = "" } = params;
-  return (
-    <>
-      <h1>{t.nav.images}</h1>
-      <h2>{t.customImages}</h2>
-      <Listing<Image>
-        collection={collection("images", { tenant })}
-        caption={t.customImages}
-        columns={columns(true)}
-        empty={<p>{t.noCustomImages}</p>}
-      >
-        <Upload tenant={tenant} />
-      </Listing>
-      <h2>{t.sharedImages}</h2>
-      <Listing<Image>
-        collection={collection("images", { tenant: "public" })}
-        caption={t.sharedImages}
-        columns={columns(false)}
-        short
-        empty={<p>{t.noImages}</p>}
-      />
-    </>
-  );
-}
+import { create, createRequest, find, problemOf, remove, listFirst } from "../../api/call";
+import { createPermission } from "../../api/dry-run";
+import { apiPath, asName, collection } from "../../api/path";
+import type { Body, Workspace, ResourceWrite } from "../../api/resource";
+import { defaultOf, listSkus } from "../../api/skus";
+import { DialogButton } from "../../components/dialog";
+import { command, createSnippets, terraform, type Snippets } from "../../components/commands";
+import { Select, NameField } from "../../components/field";
+import { DEFAULT_WORKSPACE } from "../../components/frame";
+import { t } from "../../locales/images";
 
 const FORMATS: Record<string, string> = { raw: "raw", img: "raw", qcow2: "qcow2" };
 const QCOW = "QFI\xfb";
@@ -158,7 +118,6 @@ export function Upload({ tenant }: { tenant: string }) {
   return (
     <DialogButton
       label={t.uploadImage}
-      kind="main"
       title={t.uploadImage}
       confirm={t.uploadImage}
       disabledReason={disabledReason}
@@ -201,13 +160,5 @@ export function Upload({ tenant }: { tenant: string }) {
       />
       {progress !== undefined && <progress value={progress} max={1} aria-label={t.uploadImage} />}
     </DialogButton>
-  );
-}
-
-function Delete({ view }: { view: Image }) {
-  return (
-    <DeleteButton view={view} kind="image">
-      {t.deleteImageHint}
-    </DeleteButton>
   );
 }

@@ -1,0 +1,42 @@
+//! Samples of downloaded images.
+
+use rempart_api::{Kind, Urn};
+use rempart_model::{Command, Detail, DownloadCommand, Object, Spec};
+use serde_json::json;
+
+fn spec(refresh: &str) -> Spec {
+    let source = json!({
+        "url": "https://example.org/a", "checksum": "https://example.org/SUMS", "format": "raw", "refresh": refresh, "trigger": "1",
+    });
+    Spec::parse(Kind::Image, &json!({"cpuArchitecture": "amd64", "source": source})).unwrap()
+}
+
+pub(crate) fn commands() -> Vec<Command> {
+    let urn = Urn::in_tenant(Kind::Image, "t", "i");
+    let content =
+        json!({"sha256": "b".repeat(64), "format": "raw", "sizeBytes": 512, "virtualSizeBytes": 512});
+    let events = json!(["due", {"received": 40}, {"stored": {"content": content, "checksum": "c".repeat(128)}}, {"failed": "f"}]);
+    let downloads = serde_json::from_value::<Vec<_>>(events).unwrap().into_iter().map(|event| {
+        Command::Download(Box::new(DownloadCommand {
+            urn: urn.clone(),
+            uid: crate::uuid(2),
+            attempt: 1,
+            event,
+        }))
+    });
+    let puts = ["daily", "weekly", "monthly"]
+        .map(|refresh| Command::Put(Box::new(crate::entries::put(urn.clone(), spec(refresh)))));
+    let commands: Vec<Command> = downloads.chain(puts).collect();
+    assert!(commands.iter().all(|command| command.since().0 == 5));
+    commands
+}
+
+pub(crate) fn rows(objects: &[Object]) -> [Object; 3] {
+    let image = objects.iter().find(|object| object.urn.kind() == Kind::Image).unwrap();
+    [json!({"running": 40}), json!("succeeded"), json!({"failed": "f"})].map(|progress| {
+        let download =
+            json!({"attempt": 2, "progress": progress, "since": image.created_at, "stored": ["c".repeat(128), image.created_at]});
+        let detail = serde_json::from_value(json!({"sizeGB": 0, "download": download})).unwrap();
+        Object { spec: spec("daily"), detail: Detail::Image(detail), ..image.clone() }
+    })
+}

@@ -1,0 +1,27 @@
+// English text of the pages for images.
+
+export const images = {
+  customImages: "Custom images",
+  noOwnImages: "No images yet. Add a distribution such as Debian or Ubuntu, or upload a disk file.",
+  noSharedImages: "Your operator does not share any images yet.",
+  system: "System",
+  updated: "Updated",
+  uploadImage: "Upload image",
+  imageFile: "Image file",
+  imageFileHint: "qcow2 or raw format",
+  deleteImageHint: "Instances created from this image are not affected.",
+  pullImage: "Add a distribution",
+  pull: "Download",
+  distribution: "Distribution",
+  otherImage: "Another image",
+  imageUrl: "URL of the disk file",
+  imageUrlHint: "qcow2, or raw if the URL ends in .raw. The file must not be compressed.",
+  checksum: "Checksum",
+  checksumHint: "The file’s SHA-256 or SHA-512, or the URL of a checksum file such as SHA256SUMS.",
+  refresh: "Automatic updates",
+  refreshHint: "New instances start from the latest version. Existing instances do not change.",
+  intervals: { never: "Never", daily: "Daily", weekly: "Weekly", monthly: "Monthly" },
+  refreshNow: "Update",
+  retryDownload: "Try again",
+  refreshNowHint: (host: string) => `Downloads the image from ${host} if a new version has been published.`,
+};

@@ -1,0 +1,30 @@
+// French text of the pages for images.
+
+import type { images as en } from "./en";
+
+export const images: typeof en = {
+  customImages: "Images personnalisées",
+  noOwnImages:
+    "Aucune image pour le moment. Ajoutez une distribution comme Debian ou Ubuntu, ou importez un fichier de disque.",
+  noSharedImages: "Votre opérateur ne partage pas encore d’image.",
+  system: "Système",
+  updated: "Dernière version",
+  uploadImage: "Importer une image",
+  imageFile: "Fichier image",
+  imageFileHint: "Format qcow2 ou raw",
+  deleteImageHint: "Les instances créées à partir de cette image sont conservées.",
+  pullImage: "Ajouter une distribution",
+  pull: "Télécharger",
+  distribution: "Distribution",
+  otherImage: "Autre image",
+  imageUrl: "URL du fichier de disque",
+  imageUrlHint: "Format qcow2, ou raw si l’URL se termine par .raw. Le fichier ne doit pas être compressé.",
+  checksum: "Somme de contrôle",
+  checksumHint: "L’empreinte SHA-256 ou SHA-512 du fichier, ou l’URL d’un fichier de sommes de contrôle comme SHA256SUMS.",
+  refresh: "Mises à jour automatiques",
+  refreshHint: "Les nouvelles instances utilisent la dernière version. Les instances existantes ne changent pas.",
+  intervals: { never: "Jamais", daily: "Chaque jour", weekly: "Chaque semaine", monthly: "Chaque mois" },
+  refreshNow: "Mettre à jour",
+  retryDownload: "Réessayer",
+  refreshNowHint: (host: string) => `Télécharge l’image depuis ${host} si une nouvelle version a été publiée.`,
+};

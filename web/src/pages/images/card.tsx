@@ -1,0 +1,30 @@
+// A card that offers an image or a distribution, with the initial of its operating system.
+
+import type { Image } from "../../api/resource";
+
+type Described = Pick<Image, "annotations">;
+
+export const OS = "rempart.image.os";
+
+export const osOf = ({ annotations }: Described) => annotations?.[OS];
+
+/** Returns the default size of a boot volume that the image proposes; 0 if it proposes none. */
+export const proposedGigabytes = ({ annotations }: Described) => Math.trunc(Number(annotations?.["rempart.image.disk-size-gb"])) || 0;
+
+interface Props {
+  title: string;
+  detail: string;
+  checked: boolean;
+  onChange: () => void;
+}
+
+export function ImageCard({ title, detail, checked, onChange }: Props) {
+  return (
+    <label class="image">
+      <input type="radio" name="image" checked={checked} onChange={onChange} />
+      <span class="initial" data-os={title.toLowerCase()} data-initial={[...title][0]?.toUpperCase()} aria-hidden="true" />
+      <b>{title}</b>
+      <small>{detail}</small>
+    </label>
+  );
+}

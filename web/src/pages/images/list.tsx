@@ -1,0 +1,67 @@
+// Lists the tenant's images and the shared ones.
+
+import { collection } from "../../api/path";
+import type { Image } from "../../api/resource";
+import { ago, mebibytes } from "../../components/format";
+import { Listing, type Column } from "../../components/listing";
+import { DeleteButton, ResourceLink } from "../../components/resource";
+import type { Params } from "../../components/router";
+import { State } from "../../components/state";
+import { t } from "../../locales/images";
+import { osOf } from "./card";
+import { Pull, Refresh } from "./pull";
+import { Upload } from "./upload";
+
+const COLUMNS: Column<Image>[] = [
+  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  { title: t.state, cell: (view) => <State view={view} /> },
+  { title: t.system, cell: (view) => [osOf(view), view.spec.cpuArchitecture].filter(Boolean).join(" · "), wide: true },
+  { title: t.size, cell: ({ status }) => (status.state === "active" ? mebibytes(status.sizeMB) : ""), number: true },
+  { title: t.updated, cell: ({ metadata, status }) => ago(status.download ? status.download.updatedAt : metadata.createdAt), wide: true },
+  { title: t.refresh, cell: ({ spec }) => spec.source && t.intervals[spec.source.refresh ?? "never"], wide: true },
+];
+
+const ACTIONS: Column<Image> = {
+  title: "",
+  cell: (view) => (
+    <>
+      {view.spec.source && view.status.download?.state !== "running" && <Refresh view={view} />}{" "}
+      <DeleteButton view={view} kind="image">
+        {t.deleteImageHint}
+      </DeleteButton>
+    </>
+  ),
+};
+
+/** The images of a tenant, with the actions of their owner. */
+export function OwnImages({ tenant, caption }: { tenant: string; caption: string }) {
+  return (
+    <Listing<Image>
+      collection={collection("images", { tenant })}
+      caption={caption}
+      columns={[...COLUMNS, ACTIONS]}
+      empty={<p>{t.noOwnImages}</p>}
+    >
+      <Upload tenant={tenant} />
+      <Pull tenant={tenant} />
+    </Listing>
+  );
+}
+
+export function Images({ params }: { params: Params }) {
+  return (
+    <>
+      <h1>{t.nav.images}</h1>
+      <h2>{t.customImages}</h2>
+      <OwnImages tenant={params.tenant ?? ""} caption={t.customImages} />
+      <h2>{t.sharedImages}</h2>
+      <Listing<Image>
+        collection={collection("images", { tenant: "public" })}
+        caption={t.sharedImages}
+        columns={COLUMNS}
+        short
+        empty={<p>{t.noSharedImages}</p>}
+      />
+    </>
+  );
+}

@@ -1,0 +1,126 @@
+// Asks the controllers to download an image from the catalogue of distributions or from a URL, and to refresh one.
+
+import { useState } from "preact/hooks";
+import { create, createRequest, get } from "../../api/call";
+import { bodyOf, change } from "../../api/change";
+import { createPermission } from "../../api/dry-run";
+import { asName, collection } from "../../api/path";
+import type { Body, Distribution, DistributionList, Image } from "../../api/resource";
+import { ErrorNotice } from "../../components/button";
+import { command, terraform, writeSnippets } from "../../components/commands";
+import { DialogButton, errorMessage } from "../../components/dialog";
+import { NameField, Select, TextField } from "../../components/field";
+import { t } from "../../locales/images";
+import { ImageCard, osOf } from "./card";
+
+const INTERVALS = ["never", "daily", "weekly", "monthly"] as const;
+
+function RefreshField(field: { value: string; onValue: (value: string) => void }) {
+  return <Select label={t.refresh} hint={t.refreshHint} options={INTERVALS.map((item) => [item, t.intervals[item]])} {...field} />;
+}
+
+const refreshOf = (interval: string) => (interval === "never" ? undefined : interval);
+const pathOf = (url: string) => url.split("?")[0] ?? "";
+const hostOf = (url = "") => url.split("/")[2] ?? "";
+
+export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }) {
+  const [offered, setOffered] = useState<Distribution[]>([]);
+  const [problem, setProblem] = useState<string>();
+  /** The chosen distribution, or none for a URL. */
+  const [chosen, setChosen] = useState<Distribution>();
+  const [typedName, setName] = useState<string>();
+  const [url, setUrl] = useState("");
+  const [checksum, setChecksum] = useState("");
+  const [interval, chooseInterval] = useState("weekly");
+  const load = () => {
+    setName(undefined);
+    void get<DistributionList>("/providers/rempart.catalogue/v1/distributions").then(
+      ({ items }) => (setOffered(items), setChosen(items[0])),
+      (error: unknown) => setProblem(errorMessage(error)),
+    );
+  };
+  const name = typedName ?? chosen?.name ?? asName(pathOf(url).replace(/^.*\/|\.(qcow2|raw|img)$/gi, ""));
+  const source = chosen?.spec.source ?? {
+    url: url.trim(),
+    checksum: checksum.trim(),
+    format: /\.raw$/i.test(pathOf(url.trim())) ? "raw" : "qcow2",
+  };
+  const canRefresh = source.checksum.includes("://");
+  const refresh = canRefresh ? refreshOf(interval) : undefined;
+  const spec = chosen?.spec ?? { cpuArchitecture: "amd64", initializer: "cloudinit-22" };
+  const body: Body = {
+    ...(chosen && { annotations: chosen.annotations }),
+    spec: { ...spec, blockStorageRef: undefined, source: { ...source, refresh } },
+  };
+  const images = collection("images", { tenant });
+  const ref = `${images}/${name || "debian"}`;
+  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`];
+  return (
+    <DialogButton
+      label={t.pullImage}
+      kind="main"
+      title={t.pullImage}
+      confirm={t.pull}
+      requires={createPermission(images)}
+      onOpen={load}
+      onDone={onDone}
+      snippets={{
+        rempart: command("rempart", "image", "pull", ...origin, `--name=${name}`, refresh && `--refresh=${refresh}`, "-t", tenant),
+        requests: [createRequest(ref, body)],
+        terraform: terraform("image", ref, body),
+      }}
+      task={() => create(ref, body)}
+    >
+      <ErrorNotice>{problem}</ErrorNotice>
+      <fieldset class="cards">
+        <legend>{t.distribution}</legend>
+        {offered.map((item) => (
+          <ImageCard
+            key={item.name}
+            title={osOf(item) ?? item.name}
+            detail={hostOf(item.spec.source?.url)}
+            checked={item === chosen}
+            onChange={() => setChosen(item)}
+          />
+        ))}
+        <ImageCard title="URL" detail={t.otherImage} checked={!chosen} onChange={() => setChosen(undefined)} />
+      </fieldset>
+      {!chosen && (
+        <>
+          <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
+          <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
+        </>
+      )}
+      <NameField label={t.name} value={name} onValue={setName} />
+      {canRefresh && <RefreshField value={interval} onValue={chooseInterval} />}
+    </DialogButton>
+  );
+}
+
+/** Looks for a new version of a downloaded image now, and changes its schedule. */
+export function Refresh({ view }: { view: Image }) {
+  const { ref, name, tenant = "" } = view.metadata;
+  const [interval, chooseInterval] = useState("never");
+  const edit = (image: Image) => {
+    const source = { ...image.spec.source, refresh: refreshOf(interval), trigger: `after version ${image.metadata.resourceVersion}` };
+    return bodyOf({ ...image, spec: { ...image.spec, source } });
+  };
+  const label = view.status.state === "error" ? t.retryDownload : t.refreshNow;
+  return (
+    <DialogButton
+      label={label}
+      kind="quiet"
+      title={`${label} · ${name}`}
+      confirm={label}
+      onOpen={() => chooseInterval(view.spec.source?.refresh ?? "never")}
+      snippets={{
+        requests: writeSnippets("image", ref, edit(view)).requests,
+        rempart: command("rempart", "image", "pull", name, `--refresh=${interval}`, "-t", tenant),
+      }}
+      task={() => change<Image>(ref, edit)}
+    >
+      <p>{t.refreshNowHint(hostOf(view.spec.source?.url))}</p>
+      {view.spec.source?.checksum.includes("://") && <RefreshField value={interval} onValue={chooseInterval} />}
+    </DialogButton>
+  );
+}
