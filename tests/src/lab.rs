@@ -57,7 +57,7 @@ impl Lab {
         Lab::open_with(replicas, &[]).await
     }
 
-    /// Like [`Lab::open`], with extra environment variables for the agent.
+    /// Like [`Lab::open`], with extra environment variables for the agent. Controllers get those about downloads.
     ///
     /// # Panics
     /// If a component fails to start.
@@ -105,7 +105,10 @@ impl Lab {
         let program = |name| programs.map(|programs| programs.join(name));
         let mut layout = Layout::with_spares(&dir.path().join("c"), replicas, spares).expect("ports");
         layout.program = program("rempart-controller");
-        let cluster = Cluster::start_layout(layout, &[]).await.expect("a cluster");
+        let is_of_controller = |name: &str| name.contains("_DOWNLOAD_") || name == "REMPART_IMAGE_CATALOGUE";
+        let settings: Vec<_> =
+            environment.iter().copied().filter(|(name, _)| is_of_controller(name)).collect();
+        let cluster = Cluster::start_layout(layout, &settings).await.expect("a cluster");
         let image = tiny_image().expect("the image tiny");
         let mut agent = Agent::new(dir.path(), "h1", &cluster.layout, &hypervisor.uri()).expect("an agent");
         agent.program = program("rempart-agent");

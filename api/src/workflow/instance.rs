@@ -30,7 +30,7 @@ pub struct Launch {
     /// Zone; defaults to that of existing volumes, or else the region's first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Size of a new boot volume in GB (GiB); defaults to that of its source.
+    /// Size of a new boot volume in GB (GiB); defaults to the size that its image proposes, or else to that of its source.
     #[serde(rename = "sizeGB", skip_serializing_if = "Option::is_none")]
     pub size_gb: Option<u32>,
     /// Name of the storage SKU of new volumes; defaults to that of their source, or else the default one.
@@ -59,6 +59,9 @@ pub struct Launch {
     pub annotations: StringMap,
     /// The instance's NIC.
     pub network: NetworkOptions,
+    /// Opens TCP ports 80 and 443 by adding the security group `allow-web` to the NIC. That group is created if it does not exist.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_web: bool,
     /// Protects the instance and its new volumes and public IP from deletion.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deletion_protection: bool,

@@ -50,7 +50,7 @@ pub(crate) struct Run {
     /// Instance SKU, if not the default; see rempart list skus
     #[arg(long, value_parser = argument::target)]
     sku: Option<String>,
-    /// Size of the boot volume, 1 to 1000000 (default: that of its source)
+    /// Size of the boot volume, 1 to 1000000 (default: what the image proposes, or the size of the source)
     #[arg(long, value_name = "GB", value_parser = argument::gigabytes)]
     size_gb: Option<u32>,
     /// Storage SKU of the volumes, if not the default; see rempart list storage-skus
@@ -79,6 +79,9 @@ pub(crate) struct Run {
     protect: bool,
     #[command(flatten)]
     network: NetworkOptions,
+    /// Open TCP ports 80 and 443, with the security group "allow-web"
+    #[arg(long, conflicts_with = "no_network")]
+    allow_web: bool,
     /// Create the workspace if it does not exist
     #[arg(long)]
     create_workspace: bool,
@@ -188,6 +191,7 @@ async fn request(session: &Session<'_>, run: &Run, instance: &Urn, files: GuestF
     launch.anti_affinity_group = run.anti_affinity_group.clone();
     launch.labels = run.labels.iter().cloned().collect();
     launch.deletion_protection = run.protect;
+    launch.allow_web = run.allow_web;
     launch.create_workspace = run.create_workspace;
     launch.stopped = run.no_start;
     launch.reuse = true;

@@ -93,6 +93,7 @@ async fn new_instance_gets_defaults_and_password_hash(fixture: &Fixture) {
     fixture.go("/t/acme/w/w/new-instance").await;
     browser.fill("Name", "db").await;
     browser.fill("laptop", "").await;
+    browser.sees("with an SSH key").await;
     browser.fill("Deletion protection", "").await;
     browser.fill("Generate a console password", "").await;
     browser.click("Advanced options").await;

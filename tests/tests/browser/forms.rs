@@ -51,7 +51,7 @@ pub(super) async fn refused_instance_leaves_no_resources(fixture: &Fixture) {
     browser.fill("Name", "refused").await;
     browser.fill("Network", "No network").await;
     browser.click("Advanced options").await;
-    browser.fill("Boot volume size", "20").await;
+    browser.fill("Disk size", "20").await;
     browser.sees("€5.40 per month").await;
     // This storage class has no price, so there is no total.
     browser.fill("Storage class", "seca.le5k").await;
@@ -68,7 +68,8 @@ pub(super) async fn refused_instance_leaves_no_resources(fixture: &Fixture) {
     browser.click("Create").await;
     browser.wait_until("a refusal", REFUSED).await;
     fixture.wait_until_deleted(&volume("refused-boot")).await;
-    browser.wait_until("no key to be kept", "return !localStorage.getItem('ssh-keys')").await;
+    let keys = fixture.client("alice").list_all(&Urn::in_tenant(Kind::SshKey, "acme", ""), None).await;
+    assert_eq!(keys.expect("a list").len(), 0, "a refused key is not stored");
 }
 
 pub(super) async fn resize_counts_once_towards_quota(fixture: &Fixture) {

@@ -17,6 +17,7 @@ mod connection;
 mod documents;
 mod endpoints;
 mod enforced;
+mod first_instance;
 mod forms;
 mod long_list;
 mod migration;

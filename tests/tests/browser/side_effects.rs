@@ -50,11 +50,16 @@ pub(super) async fn selected_workspace_is_remembered(fixture: &Fixture) {
 pub(super) async fn user_data_cannot_replace_the_password(fixture: &Fixture) {
     let browser = &fixture.browser;
     fixture.go("/t/acme/w/w/new-instance").await;
-    browser.fill("Generate a console password", "").await;
+    browser.sees("with a console password").await;
     browser.click("Advanced options").await;
     browser.fill("User data", "#cloud-config").await;
-    browser.sees("would replace the password").await;
+    browser.sees("Nobody could log in").await;
     let held = "return document.querySelector('[type=submit]').ariaDisabled === 'true'";
+    browser.wait_until("Create to be held back", held).await;
+    browser.fill("SSH keys", "ssh-ed25519 AAAA").await;
+    browser.sees("with an SSH key").await;
+    browser.fill("Generate a console password", "").await;
+    browser.sees("would replace the password").await;
     browser.wait_until("Create to be held back", held).await;
 }
 

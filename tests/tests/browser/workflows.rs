@@ -10,7 +10,7 @@ use super::Fixture;
 use super::enforced::{in_workspace, spec};
 use super::forms::CLOSED;
 
-const PUBLIC_KEY: &str =
+pub(super) const PUBLIC_KEY: &str =
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKoH+xoNlFR6umQQ4K1zJSIpsTDV66YI8Lx17/hDwVXB alice@laptop";
 /// The output of `ssh-keygen -l` for [`PUBLIC_KEY`].
 const FINGERPRINT: &str = "SHA256:NSLx0O1sbqUz6vLwIGTdm/dLxS2xYw1QmBWS8KaT7l8";

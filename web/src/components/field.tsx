@@ -107,13 +107,20 @@ export function Select({
   );
 }
 
-export function Checkbox({ label, hint, checked, onValue }: Field & { checked: boolean; onValue: (checked: boolean) => void }) {
+interface Tick extends Field {
+  checked: boolean;
+  disabled?: boolean;
+  onValue: (checked: boolean) => void;
+}
+
+export function Checkbox({ label, hint, checked, disabled, onValue }: Tick) {
   const id = useId();
   return (
     <label class="check">
       <input
         type="checkbox"
         checked={checked}
+        disabled={disabled}
         aria-describedby={hint ? id : undefined}
         onChange={(event) => onValue(event.currentTarget.checked)}
       />

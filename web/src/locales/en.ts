@@ -216,7 +216,6 @@ export const en = {
     sameSize: "The instance already has this size.",
     quotaExceeded: (what: string) => `Quota exceeded: ${what}.`,
     invalidYaml: "Fix the YAML errors first.",
-    noImage: "No image is available. Upload one first.",
     passwordOrUserData:
       "Your user data would replace the password. Clear the password option and set a password in the user data instead.",
     noFreeVolume: "This workspace has no unattached volumes. Create one first.",

@@ -225,7 +225,6 @@ export const fr: typeof en = {
     sameSize: "L’instance a déjà cette taille.",
     quotaExceeded: (what) => `Quota insuffisant : ${what}.`,
     invalidYaml: "Corrigez d’abord les erreurs du YAML.",
-    noImage: "Aucune image n’est disponible. Commencez par en importer une.",
     passwordOrUserData:
       "Vos données utilisateur remplaceraient le mot de passe. Décochez l’option et définissez le mot de passe dans les données utilisateur.",
     noFreeVolume: "Aucun volume n’est disponible dans cet espace de travail. Commencez par en créer un.",

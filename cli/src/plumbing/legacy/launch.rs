@@ -23,6 +23,7 @@ impl LegacyRunner<'_> {
             ("--backup", launch.backup.is_some()),
             ("--label", !launch.labels.is_empty()),
             ("--protect", launch.deletion_protection),
+            ("--allow-web", launch.allow_web),
         ])?;
         if let Some(name) = launch.ssh_key_names.first() {
             return Err(missing_ssh_key(name));

@@ -118,7 +118,10 @@ struct BootSource {
 
 impl Planner<'_> {
     pub(super) fn launch(&mut self, instance: &Urn, request: &Launch) -> Result<(), Refusal> {
-        let asks_for_nic = asks_for_nic(&request.network)?;
+        let asks_for_nic = asks_for_nic(&request.network)? || request.allow_web;
+        if request.allow_web && request.network.none {
+            return Err(invalid("/allowWeb", "requires a network"));
+        }
         if request.data_volumes.len() > 64 {
             return Err(invalid(
                 "/dataVolumes",
@@ -329,8 +332,13 @@ impl Planner<'_> {
     fn add_primary_nic(&mut self, instance: &Urn, request: &Launch, zone: &str) -> Result<Urn, Refusal> {
         let (options, nic) = (&request.network, instance.sibling(Kind::Nic, instance.name()));
         let subnet = self.subnet_for(instance, options.name.as_deref(), zone)?;
-        let groups: Vec<Value> =
-            self.security_groups(instance, &options.security_groups)?.iter().map(absolute).collect();
+        let mut groups = self.security_groups(instance, &options.security_groups)?;
+        if request.allow_web {
+            let web = self.web_group(instance)?;
+            groups.retain(|group| *group != web);
+            groups.push(web);
+        }
+        let groups: Vec<Value> = groups.iter().map(absolute).collect();
         let mut spec = json!({ "subnetRef": absolute(&subnet), "securityGroupRefs": groups });
         if options.public_ip {
             let address = instance.sibling(Kind::PublicIp, instance.name());

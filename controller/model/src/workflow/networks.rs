@@ -15,6 +15,9 @@ use crate::core::spec::zone_of;
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
 pub(super) const NOWHERE: &str = "192.0.2.0/32";
 
+/// The name of the security group that opens the ports of a web server.
+const WEB_GROUP: &str = "allow-web";
+
 /// The IPv4 block of a network whose request names none.
 const ANY_BLOCK: &str = "0.0.0.0/16";
 
@@ -169,6 +172,25 @@ impl Planner<'_> {
             }
         }
         Ok(groups)
+    }
+
+    /// Returns the group that allows inbound HTTP and HTTPS, and creates it if necessary.
+    pub(super) fn web_group(&mut self, instance: &Urn) -> Result<Urn, Refusal> {
+        let group = instance.sibling(Kind::SecurityGroup, WEB_GROUP);
+        let rules = [80, 443]
+            .map(|port| json!({ "direction": "ingress", "protocol": "tcp", "ports": { "from": port } }));
+        let put = self.put(&group, &json!({ "rules": rules }))?;
+        match self.live(&group) {
+            None => self.create(put, Some(&workspace_of(&group)))?,
+            // The tenant may have changed the group on purpose, so it is never overwritten.
+            Some(existing) if existing.spec != put.spec => {
+                self.warn(format!(
+                    "{group} has been changed; check that it allows exactly the ports that you expect"
+                ));
+            }
+            Some(_) => {}
+        }
+        Ok(group)
     }
 
     /// Creates the group that allows inbound SSH, ping and traffic from its members, and all outbound traffic.

@@ -2,7 +2,7 @@
 
 import { find, listFirst, listFirstOrEmpty } from "../../api/call";
 import { collection, tenantRef } from "../../api/path";
-import type { Image, Network, Region, SecurityGroup, Sku, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
+import type { Image, Network, Region, SecurityGroup, Sku, SshKey, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { DEFAULT_NETWORK } from "../../api/workflow";
 import { smallestFirst } from "./sizes";
@@ -14,6 +14,7 @@ export interface Catalogue {
   zones: string[];
   networks: string[];
   groups: string[];
+  keys: SshKey[];
   usage: Usages;
   /** Whether the workspace does not exist yet. */
   isNew: boolean;
@@ -33,13 +34,14 @@ export function imageName({ metadata: { name, ref } }: Image, all: readonly Imag
 
 export async function loadCatalogue(tenant: string, workspace: string): Promise<Catalogue> {
   const scope = { tenant, workspace };
-  const [images, sizes, storageSkus, regions, networks, groups, owner, existing] = await Promise.all([
+  const [images, sizes, storageSkus, regions, networks, groups, keys, owner, existing] = await Promise.all([
     listImages(tenant),
     listSkus<Sku>("instances", tenant),
     listSkus<StorageSku>("block-storages", tenant),
     listFirst<Region>("seca.region/v1/regions"),
     listFirstOrEmpty<Network>(collection("networks", scope)),
     listFirstOrEmpty<SecurityGroup>(collection("security-groups", scope)),
+    listFirstOrEmpty<SshKey>(collection("ssh-keys", { tenant })),
     find<Tenant>(tenantRef(tenant)),
     find<Workspace>(`${collection("workspaces", { tenant })}/${workspace}`),
   ]);
@@ -53,6 +55,7 @@ export async function loadCatalogue(tenant: string, workspace: string): Promise<
     zones: regions.flatMap((region) => region.spec.availableZones),
     networks: names(networks),
     groups: names(groups),
+    keys,
     usage: owner?.status?.usage ?? {},
     isNew: !existing,
   };

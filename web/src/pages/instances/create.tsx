@@ -2,7 +2,6 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { collection } from "../../api/path";
-import type { Image } from "../../api/resource";
 import { defaultOf } from "../../api/skus";
 import { DEFAULT_NETWORK, runWorkflow, workflowRequest } from "../../api/workflow";
 import { confirmRequest } from "../../components/confirmation";
@@ -11,25 +10,22 @@ import { Button, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { DraftViews, useDraft } from "../../components/draft";
 import { Checkbox, Select, TextArea, NameField, TextField } from "../../components/field";
-import { plainSize } from "../../components/format";
 import { ResourcePicker } from "../../components/resource-picker";
 import { navigate, type Params } from "../../components/router";
 import { t } from "../../locales/tenant";
 import { Cost, priceOf, sum } from "../price";
 import { QuotaNote, exceededQuota } from "../quota";
 import { classLabel } from "../storage-class";
+import { PasswordNotice, hasCredentials, keepKeys, lastKeyNames, needsCredentials } from "./access";
 import { createInstancePermission } from "./actions";
 import { imageName, loadCatalogue, type Catalogue } from "./catalogue";
 import { GroupPreview } from "./groups";
+import { ImageCards, defaultGigabytes, minimumGigabytes } from "./images";
 import { KeyFields, privateKeyError } from "./keys";
-import { BOOT_SOURCES, launchCommand, launchWarnings, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
-import { loginName, newPassword, type Password } from "./login";
+import { BOOT_SOURCES, launchCommand, launchNotes, toFields, toLaunch, type BootSource, type LaunchFields } from "./launch";
+import { loginName, newPassword } from "./login";
 import { Sizes, quotaExceededBy } from "./sizes";
-
-/** The storage key of the SSH keys last used in this browser. */
-const KEYS = "ssh-keys";
-
-const toGigabytes = (image: Image | undefined) => Math.max(1, Math.ceil((image?.status.sizeMB ?? 1) / 1024));
+import { Summary } from "./summary";
 
 const COLLECTIONS = { bootVolume: "block-storages", snapshot: "snapshots", backup: "backups" } as const;
 
@@ -59,10 +55,10 @@ const sourceDefaults = (source: BootSource, { images, storageSkus }: Catalogue) 
   source,
   sourceName: source === "image" ? (images[0]?.metadata.name ?? "") : "",
   volumeSku: source === "image" ? (defaultOf(storageSkus)?.metadata.name ?? "") : "",
-  sizeGB: "",
+  sizeGB: source === "image" && images[0] ? String(defaultGigabytes(images[0])) : "",
 });
 
-function initialFields(catalogue: Catalogue): LaunchFields {
+function initialFields(catalogue: Catalogue, tenant: string): LaunchFields {
   const affordable = catalogue.skus.filter((item) => !quotaExceededBy(item, catalogue.usage));
   return {
     ...sourceDefaults("image", catalogue),
@@ -71,7 +67,8 @@ function initialFields(catalogue: Catalogue): LaunchFields {
     network: DEFAULT_NETWORK,
     group: DEFAULT_NETWORK,
     publicIp: true,
-    keys: { names: [], pasted: localStorage.getItem(KEYS) ?? "" },
+    allowWeb: false,
+    keys: { names: lastKeyNames(tenant, catalogue.keys), pasted: "" },
     userData: "",
     isProtected: false,
   };
@@ -80,8 +77,10 @@ function initialFields(catalogue: Catalogue): LaunchFields {
 function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: string; workspace: string }) {
   const scope = { tenant, workspace };
   const [name, setName] = useState("");
-  const [fields, setFields] = useState(() => initialFields(catalogue));
-  const [password, setPassword] = useState<Password>();
+  const [fields, setFields] = useState(() => initialFields(catalogue, tenant));
+  const [password] = useState(newPassword);
+  const [wantsPassword, setWantsPassword] = useState(false);
+  const [storesKeys, setStoresKeys] = useState(true);
   const { busy, problem, run } = useTask();
   const set = (changes: Partial<LaunchFields>) => setFields((before) => ({ ...before, ...changes }));
   /** Returns the props that bind a control to a field. */
@@ -89,120 +88,108 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     value: fields[key],
     onValue: (value: LaunchFields[K]) => set({ [key]: value }),
   });
+  const tick = (key: "publicIp" | "allowWeb" | "isProtected") => ({ checked: fields[key], onValue: bind(key).onValue });
   const { source, network } = fields;
-  const launch = toLaunch({ ...fields, userData: fields.userData || (password?.userData ?? "") }, catalogue.isNew);
-  const draft = useDraft(launch, {
+  const image = catalogue.images.find((item) => source === "image" && imageName(item, catalogue.images) === fields.sourceName);
+  const entered = toLaunch(fields, catalogue.isNew);
+  // Without a key, the password is the only way in. It is set through user data, and an instance has only one such document.
+  const needsPassword = needsCredentials(image) && !hasCredentials(entered) && !fields.userData;
+  const usesPassword = needsPassword || (wantsPassword && needsCredentials(image));
+  const draft = useDraft(usesPassword ? { userData: password.userData, ...entered } : entered, {
     format: "request",
     read: (written) => {
       const read = toFields(written);
-      const keepsPassword = read.userData === password?.userData;
-      if (!keepsPassword) setPassword(undefined);
+      const keepsPassword = read.userData === password.userData;
+      setWantsPassword(keepsPassword && (wantsPassword || hasCredentials({ ...written, userData: "" })));
       setFields(keepsPassword ? { ...read, userData: "" } : read);
     },
   });
+  const launch = draft.document;
+  const hasPassword = launch.userData === password.userData;
   const shownName = name || "web-1";
   const ref = `${collection("instances", scope)}/${shownName}`;
-  const request = workflowRequest(ref, "launch", draft.document);
+  const request = workflowRequest(ref, "launch", launch);
   const submit = (event: Event) => {
     event.preventDefault();
     if (busy || submitDisabledReason) return;
     void run(async () => {
-      launchWarnings.set(ref, (await runWorkflow(request)).warnings ?? []);
+      const { warnings = [] } = await runWorkflow(request);
       confirmRequest(request);
-      // Store the keys only after the server has accepted them: users sometimes paste a private key by mistake.
-      localStorage.setItem(KEYS, fields.keys.pasted);
+      if (!(await keepKeys(tenant, launch, catalogue.keys, storesKeys))) warnings.push(t.keysNotStored);
+      launchNotes.set(ref, { warnings, password: hasPassword ? password.text : undefined });
       navigate(`/t/${tenant}/w/${workspace}/instances/${name}`);
     });
   };
-  const image = catalogue.images.find((item) => imageName(item, catalogue.images) === launch.image);
   const selectedSku = catalogue.skus.find((item) => item.metadata.name === fields.sku);
   const diskClass = catalogue.storageSkus.find((item) => item.metadata.name === fields.volumeSku);
   // The sizes of other sources are not known here. The server checks their quota.
-  const bootGB = image ? Math.max(toGigabytes(image), launch.sizeGB || 0) : 0;
-  // The password is set through user data, and an instance has only one such document.
-  const passwordConflict = password && fields.userData ? t.errors.passwordOrUserData : undefined;
+  const bootGB = source === "bootVolume" ? 0 : Number(fields.sizeGB) || (image ? defaultGigabytes(image) : 0);
+  const loginProblem =
+    usesPassword && fields.userData
+      ? t.errors.passwordOrUserData
+      : needsCredentials(image) && !hasCredentials(launch)
+        ? t.nobodyCanLogIn
+        : undefined;
   const otherUsage = {
     volumes: Number(source !== "bootVolume"),
     storageGB: bootGB,
-    publicIps: Number(Boolean(launch.network?.publicIp)),
+    publicIps: Number(Boolean(entered.network?.publicIp)),
   };
   const exceeded = (selectedSku && quotaExceededBy(selectedSku, catalogue.usage)) ?? exceededQuota(catalogue.usage, otherUsage);
   const submitDisabledReason =
     source === "image" && !catalogue.images.length
-      ? t.errors.noImage
-      : (draft.syntaxError ??
-        privateKeyError(fields.keys.pasted) ??
-        (exceeded ? t.errors.quotaExceeded(exceeded) : passwordConflict));
+      ? t.noImages
+      : (draft.syntaxError ?? privateKeyError(fields.keys.pasted) ?? (exceeded ? t.errors.quotaExceeded(exceeded) : loginProblem));
   const options = (names: string[]) => names.map((item) => [item, item] as const);
   return (
-    <form class="sheet" onSubmit={submit}>
-      <NameField label={t.name} value={name} onValue={setName} hint={t.instanceNameHint} />
-      <DraftViews draft={draft}>
-        <Select
-          label={t.bootFrom}
-          value={source}
-          onValue={(source) => (set(sourceDefaults(source as BootSource, catalogue)), setPassword(undefined))}
-          options={BOOT_SOURCES.map((item) => [item, t.bootSources[item]])}
-        />
-        {source === "image" ? (
-          <ImageCards images={catalogue.images} tenant={tenant} {...bind("sourceName")} />
-        ) : (
-          <ResourcePicker
-            key={source}
-            label={t.bootSources[source]}
-            collection={collection(COLLECTIONS[source], scope)}
-            hint={t.bootSourceHints[source]}
-            required
-            {...bind("sourceName")}
-          />
-        )}
-        <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
-        <div class="columns">
-          <div>
-            <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.sshKeysRemembered}`} {...bind("keys")} />
-            {image && (
-              <Checkbox
-                label={t.consolePassword}
-                checked={Boolean(password)}
-                onValue={(wanted) => setPassword(wanted ? newPassword() : undefined)}
-                hint={
-                  password ? (
-                    <>
-                      {t.passwordNotice(loginName(image))} <code>{password.text}</code>
-                    </>
-                  ) : (
-                    t.passwordHint
-                  )
-                }
+    <form class="launch" onSubmit={submit}>
+      <div class="choose">
+        <NameField label={t.name} value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
+        <DraftViews draft={draft}>
+          <section>
+            <h2>{t.operatingSystem}</h2>
+            {source === "image" && (
+              <ImageCards
+                images={catalogue.images}
+                tenant={tenant}
+                value={fields.sourceName}
+                onValue={(sourceName, next) => {
+                  const isOwnChoice = image && bootGB !== defaultGigabytes(image) && bootGB >= minimumGigabytes(next);
+                  set({ sourceName, sizeGB: String(isOwnChoice ? bootGB : defaultGigabytes(next)) });
+                }}
               />
             )}
-          </div>
-          <div>
-            <Select label={t.network} options={[...options(catalogue.networks), ["", t.noNetwork]]} {...bind("network")} />
-            {network && (
-              <Checkbox label={t.publicIp} checked={fields.publicIp} onValue={bind("publicIp").onValue} hint={t.publicIpHint} />
-            )}
-            <Checkbox
-              label={t.deletionProtection}
-              checked={fields.isProtected}
-              onValue={bind("isProtected").onValue}
-              hint={t.launchProtectionHint}
-            />
-          </div>
-        </div>
-        <details>
-          <summary>{t.advancedOptions}</summary>
-          <div class="columns">
-            <Select label={t.zone} options={[["", t.automatic], ...options(catalogue.zones)]} {...bind("zone")} />
-            <Select label={t.securityGroup} options={options(catalogue.groups)} {...bind("group")} />
+            <div class="columns">
+              <Select
+                label={t.bootFrom}
+                value={source}
+                onValue={(source) => set(sourceDefaults(source as BootSource, catalogue))}
+                options={BOOT_SOURCES.map((item) => [item, t.bootSources[item]])}
+              />
+              {source !== "image" && (
+                <ResourcePicker
+                  key={source}
+                  label={t.bootSources[source]}
+                  collection={collection(COLLECTIONS[source], scope)}
+                  hint={t.bootSourceHints[source]}
+                  required
+                  {...bind("sourceName")}
+                />
+              )}
+            </div>
+          </section>
+          <section>
+            <h2>{t.sizeAndDisk}</h2>
+            <Sizes skus={catalogue.skus} usage={catalogue.usage} {...bind("sku")} />
             {source !== "bootVolume" && (
-              <>
+              <div class="columns">
                 <TextField
                   label={t.bootVolumeSize}
                   type="number"
-                  min={toGigabytes(image)}
+                  min={minimumGigabytes(image)}
                   max={1_000_000}
-                  placeholder={image ? String(toGigabytes(image)) : t.sameAsSource}
+                  placeholder={image ? String(defaultGigabytes(image)) : t.sameAsSource}
+                  hint={t.bootVolumeSizeHint}
                   {...bind("sizeGB")}
                 />
                 <Select
@@ -213,57 +200,71 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
                   ]}
                   {...bind("volumeSku")}
                 />
-              </>
+              </div>
             )}
-          </div>
-          {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
-          <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />
-        </details>
-      </DraftViews>
-      <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
-      <Cost price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", bootGB))} covers={t.instanceCostHint} />
-      <ErrorNotice>{passwordConflict ?? problem}</ErrorNotice>
-      <Button
-        type="submit"
-        kind="main"
-        busy={busy}
-        requires={createInstancePermission(scope)}
-        disabledReason={submitDisabledReason}
-      >
-        {t.create}
-      </Button>
-      <Commands
-        snippets={{ ...(!draft.extras.length && { rempart: launchCommand(shownName, launch, scope) }), requests: [request] }}
-      />
+          </section>
+          <section>
+            <h2>{t.login}</h2>
+            {!needsCredentials(image) && <p class="note">{t.ownCredentialsHint}</p>}
+            <KeyFields tenant={tenant} hint={`${t.sshKeysHint} ${t.createKeyHint}`} {...bind("keys")} />
+            {entered.sshKeys && <Checkbox label={t.storeKeys} checked={storesKeys} onValue={setStoresKeys} />}
+            {image && needsCredentials(image) && (
+              <Checkbox
+                label={t.consolePassword}
+                checked={usesPassword}
+                disabled={needsPassword}
+                onValue={setWantsPassword}
+                hint={
+                  <>
+                    {needsPassword ? t.passwordRequired : t.passwordHint}{" "}
+                    {usesPassword && <PasswordNotice user={loginName(image)} password={password.text} />}
+                  </>
+                }
+              />
+            )}
+          </section>
+          <section>
+            <h2>{t.connectivity}</h2>
+            <div class="columns">
+              <Select label={t.network} options={[...options(catalogue.networks), ["", t.noNetwork]]} {...bind("network")} />
+            </div>
+            {network && <Checkbox label={t.publicIp} hint={t.publicIpHint} {...tick("publicIp")} />}
+            {network && <Checkbox label={t.allowWeb} hint={t.allowWebHint} {...tick("allowWeb")} />}
+          </section>
+          <Checkbox label={t.deletionProtection} hint={t.launchProtectionHint} {...tick("isProtected")} />
+          <details>
+            <summary>{t.advancedOptions}</summary>
+            <div class="columns">
+              <Select label={t.zone} options={[["", t.automatic], ...options(catalogue.zones)]} {...bind("zone")} />
+              <Select label={t.securityGroup} options={options(catalogue.groups)} {...bind("group")} />
+            </div>
+            {network && <GroupPreview key={fields.group} scope={scope} name={fields.group} />}
+            <TextArea label={t.userData} rows={5} placeholder="#cloud-config" hint={t.userDataHint} {...bind("userData")} />
+          </details>
+        </DraftViews>
+        <Commands
+          snippets={{ ...(!draft.extras.length && { rempart: launchCommand(shownName, launch, scope) }), requests: [request] }}
+        />
+      </div>
+      <section class="summary">
+        <h2>{t.summary}</h2>
+        <Summary launch={launch} image={image} sku={selectedSku} bootGB={bootGB} hasPassword={hasPassword} />
+        <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
+        <Cost
+          price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", image ? bootGB : 0))}
+          covers={t.instanceCostHint}
+        />
+        <ErrorNotice>{loginProblem ?? problem}</ErrorNotice>
+        <Button
+          type="submit"
+          kind="main"
+          busy={busy}
+          requires={createInstancePermission(scope)}
+          disabledReason={submitDisabledReason}
+        >
+          {t.create}
+        </Button>
+      </section>
     </form>
-  );
-}
-
-interface ImageCardsProps {
-  images: readonly Image[];
-  tenant: string;
-  value: string;
-  onValue: (name: string) => void;
-}
-
-function ImageCards({ images, tenant, value, onValue }: ImageCardsProps) {
-  return (
-    <fieldset class="cards">
-      <legend>{t.image}</legend>
-      {images.map((image) => {
-        const name = imageName(image, images);
-        return (
-          <label key={name}>
-            <input type="radio" name="image" checked={name === value} onChange={() => onValue(name)} />
-            <b>{image.metadata.name}</b>
-            <small>
-              {image.spec.cpuArchitecture} · {plainSize(toGigabytes(image))}
-              {image.metadata.tenant === tenant && ` · ${t.customImage}`}
-            </small>
-          </label>
-        );
-      })}
-      {!images.length && <p>{t.noImages}</p>}
-    </fieldset>
   );
 }

@@ -22,10 +22,12 @@ import { TakeBackup } from "../backups";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { ProtectionButton } from "../protection";
 import { TakeSnapshot } from "../snapshots";
+import { PasswordNotice } from "./access";
 import { canStop, powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
 import { Delete } from "./delete";
 import { GroupsOf } from "./groups";
-import { launchWarnings } from "./launch";
+import { launchNotes } from "./launch";
+import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
 import { Nics } from "./nics";
 import { PowerButton, Start } from "./power";
@@ -51,7 +53,7 @@ export function InstanceDetail({ params }: { params: Params }) {
   useEffect(() => {
     if (view && wanted.join() !== parts.join()) setParts(wanted);
   }, [wanted.join(), Boolean(view)]);
-  useEffect(() => () => void launchWarnings.delete(ref), []);
+  useEffect(() => () => void launchNotes.delete(ref), []);
   const inside = `/t/${tenant}/w/${workspace}/instances`;
   if (!view) {
     return (
@@ -70,6 +72,7 @@ export function InstanceDetail({ params }: { params: Params }) {
   }
   const on = view.status?.powerState === "on";
   const manager = managerOf(view);
+  const notes = launchNotes.get(ref);
   return (
     <>
       <div class="row title">
@@ -104,7 +107,12 @@ export function InstanceDetail({ params }: { params: Params }) {
         </div>
       )}
       <Explanation view={view} />
-      <Warnings warnings={launchWarnings.get(ref)} />
+      <Warnings warnings={notes?.warnings} />
+      {notes?.password && (
+        <div class="notice busy">
+          <PasswordNotice user={loginName(view)} password={notes.password} />
+        </div>
+      )}
       {!on && !manager && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
       <Facts
         view={view}

@@ -24,6 +24,7 @@ export interface LaunchFields {
   network: string;
   group: string;
   publicIp: boolean;
+  allowWeb: boolean;
   keys: KeySelection;
   userData: string;
   isProtected: boolean;
@@ -31,6 +32,7 @@ export interface LaunchFields {
 
 export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch {
   const { source, sourceName, sku, sizeGB, volumeSku, zone, network, group, publicIp, keys, userData, isProtected } = fields;
+  const allowWeb = fields.allowWeb && Boolean(network);
   const createsVolume = source !== "bootVolume";
   const nic = {
     ...(network !== DEFAULT_NETWORK && { name: network }),
@@ -44,6 +46,7 @@ export function toLaunch(fields: LaunchFields, createWorkspace: boolean): Launch
     ...(createsVolume && sizeGB && { sizeGB: Number(sizeGB) }),
     ...(createsVolume && volumeSku && { volumeSku }),
     network: network ? nic : { none: true },
+    ...(allowWeb && { allowWeb }),
     ...keyOptions(keys),
     ...(userData && { userData }),
     ...(isProtected && { deletionProtection: true }),
@@ -65,6 +68,7 @@ export function toFields(launch: Launch): LaunchFields {
     network: network?.none === true ? "" : asText(network?.name) || DEFAULT_NETWORK,
     group: asText(asList(network?.securityGroups)[0]) || DEFAULT_NETWORK,
     publicIp: network?.publicIp === true,
+    allowWeb: launch.allowWeb === true,
     keys: { names: asList(launch.sshKeyNames).map(asText), pasted: asList(launch.sshKeys).map(asText).join("\n") },
     userData: asText(launch.userData),
     isProtected: launch.deletionProtection === true,
@@ -97,6 +101,7 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     flag("--size-gb", launch.sizeGB),
     flag("--volume-sku", launch.volumeSku),
     ...networkFlags(launch.network),
+    launch.allowWeb && "--allow-web",
     ...keyFlags(launch),
     Boolean(launch.userData) && "--user-data=user-data",
     launch.deletionProtection && "--protect",
@@ -104,5 +109,5 @@ export const launchCommand = (name: string, launch: Launch, scope: Scope) =>
     ...scopeFlags(scope),
   );
 
-/** The warnings of this tab's launches by instance, which the instance's page shows. */
-export const launchWarnings = new Map<string, readonly string[]>();
+/** What the instance's page shows once after a launch in this tab, by instance. The password exists nowhere else. */
+export const launchNotes = new Map<string, { warnings: readonly string[]; password: string | undefined }>();

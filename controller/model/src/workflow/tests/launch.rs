@@ -27,6 +27,28 @@ fn launch_creates_and_starts_everything_in_one_entry() {
 }
 
 #[test]
+fn web_ports_are_opened_by_one_group_beside_the_default_one() {
+    let mut world = World::for_workflows();
+    let (body, group) = (
+        json!({"image": "debian-12", "allowWeb": true}),
+        instance("a").sibling(Kind::SecurityGroup, "allow-web"),
+    );
+    for (name, warnings) in [("a", 0), ("b", 0), ("c", 1)] {
+        if name == "c" {
+            let rules = world.status(&group)["effectiveRules"].to_string();
+            assert!(rules.contains(r#""from":80"#) && rules.contains(r#""from":443"#), "{rules}");
+            world.updated(&group, json!({"rules": [{"direction": "ingress"}]}));
+        }
+        let planned = world.workflow(&instance(name), "launch", body.clone()).unwrap();
+        assert_eq!(planned.warnings.iter().filter(|warning| warning.contains("allow-web")).count(), warnings);
+        let nic = world.get(&instance(name).sibling(Kind::Nic, name)).clone();
+        let groups: Vec<_> =
+            world.state.targets(&nic, Kind::SecurityGroup).map(|urn| urn.name().to_owned()).collect();
+        assert_eq!(groups, ["default", "allow-web"]);
+    }
+}
+
+#[test]
 fn refused_launch_names_the_cause() {
     let mut world = World::for_workflows();
     world.launched("taken", json!({}));
@@ -36,6 +58,11 @@ fn refused_launch_names_the_cause() {
         ("web", json!({"image": "debian-12", "sku": "huge"}), "available: big, seca.dxs"),
         ("web", json!({"image": "debian-12", "sizeGB": 1}), "/sizeGB: must be at least 2 GB"),
         ("web", json!({"image": "debian-12", "snapshot": "s"}), "exactly one of"),
+        (
+            "web",
+            json!({"image": "debian-12", "allowWeb": true, "network": {"none": true}}),
+            "requires a network",
+        ),
         ("web", json!({"image": "debian-12", "dataVolumes": [{"name": "../x"}]}), "/dataVolumes/0/name"),
         (
             "web",

@@ -1,0 +1,56 @@
+// How the user of a new instance will log in. The form never creates an instance from a cloud image without credentials.
+
+import { create } from "../../api/call";
+import { asName, collection } from "../../api/path";
+import type { Image, Launch, SshKey } from "../../api/resource";
+import { CopyButton } from "../../components/commands";
+import { asList, asText } from "../../components/draft";
+import { t } from "../../locales/tenant";
+
+/** Matches the cloud-init settings and shell commands that give a user a key or a password. */
+const SETS_CREDENTIALS = /authorized[_-]keys|ssh[_-]import[_-]id|passw/;
+
+/** Returns whether the image takes its credentials from the launch. Other images and copies bring their own. */
+export const needsCredentials = (image: Image | undefined) => image?.spec.initializer === "cloudinit-22";
+
+export const hasCredentials = ({ sshKeys, sshKeyNames, userData }: Launch) =>
+  asList(sshKeys).length + asList(sshKeyNames).length > 0 || SETS_CREDENTIALS.test(asText(userData));
+
+export function PasswordNotice({ user, password }: { user: string; password: string }) {
+  return (
+    <>
+      {t.passwordNotice(user)} <code>{password}</code> <CopyButton text={password} />
+    </>
+  );
+}
+
+const storageKey = (tenant: string) => `ssh-key-names/${tenant}`;
+
+/** Returns the stored keys to preselect: those of this browser's last launch. Other keys may belong to other members. */
+export function lastKeyNames(tenant: string, stored: readonly SshKey[]): string[] {
+  const last = localStorage.getItem(storageKey(tenant))?.split(" ") ?? [];
+  return stored.map(({ metadata }) => metadata.name).filter((name) => last.includes(name));
+}
+
+/** Stores the pasted keys of a launch if `isWanted`, and remembers all its stored keys. Returns false if one could not be stored. */
+export async function keepKeys(tenant: string, launch: Launch, stored: readonly SshKey[], isWanted: boolean): Promise<boolean> {
+  const names = [...(launch.sshKeyNames ?? [])];
+  const taken = new Set(stored.map(({ metadata }) => metadata.name));
+  let isComplete = true;
+  for (const publicKey of (isWanted && launch.sshKeys) || []) {
+    const [, data = "", ...comment] = publicKey.split(/\s+/);
+    const known = stored.find(({ spec }) => spec.publicKey.split(/\s+/).includes(data));
+    const base = asName(comment.join(" ").slice(0, 60)) || "key";
+    let name = known?.metadata.name ?? base;
+    for (let number = 2; !known && taken.has(name); number++) name = `${base}-${number}`;
+    try {
+      if (!known) await create(`${collection("ssh-keys", { tenant })}/${name}`, { spec: { publicKey } });
+      taken.add(name);
+      names.push(name);
+    } catch {
+      isComplete = false;
+    }
+  }
+  localStorage.setItem(storageKey(tenant), names.join(" "));
+  return isComplete;
+}
