@@ -8,6 +8,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "blob/v1/blob.proto",
         "console/v1/console.proto",
         "enrol/v1/enrol.proto",
+        "metrics/v1/metrics.proto",
         "raft/v1/raft.proto",
         "trunk/v1/trunk.proto",
     ];

@@ -130,6 +130,9 @@ pub struct Arguments {
     /// one is lost.
     #[arg(long, env = "REMPART_AGENT_LOOK_EVERY_SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     pub look_every_seconds: u64,
+    /// Interval at which the metrics of instances are sampled, in seconds.
+    #[arg(long, env = "REMPART_AGENT_SAMPLE_SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=50))]
+    pub sample_seconds: u64,
     /// File from which the host's boot ID is read; change it only if several hosts share one kernel.
     #[arg(long, env = "REMPART_AGENT_BOOT_ID_FILE", default_value = "/proc/sys/kernel/random/boot_id")]
     pub boot_id_file: PathBuf,

@@ -20,6 +20,7 @@ pub mod durable;
 pub mod execute;
 pub mod fencing;
 pub mod gpus;
+pub mod guest_metrics;
 pub mod identity;
 pub mod join;
 pub mod keys;

@@ -15,6 +15,7 @@ use rempart_agent::disk::volumes::Volumes;
 use rempart_agent::execute::{Executor, SharedLedger, UefiSync};
 use rempart_agent::fencing::{self, Fencing};
 use rempart_agent::gpus::{self, Gpus};
+use rempart_agent::guest_metrics;
 use rempart_agent::identity::{self, Controllers, JoinTokenSource};
 use rempart_agent::join;
 use rempart_agent::layout::DataDir;
@@ -28,6 +29,7 @@ use rempart_agent::session::{self, SessionContext};
 use rempart_agent::stop::StopSender;
 use rempart_agent::telemetry;
 use rempart_agent::vm::libvirt::Libvirt;
+use rempart_agent::vm::libvirt::counters::CounterReader;
 use rempart_agent::vm::{HostShutdown, Hypervisor};
 use rempart_agent::world::HostContext;
 use rempart_daemon::settings::{self, Invocation, SettingsError};
@@ -217,6 +219,9 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
         Reconciler::new(executor.clone(), Duration::from_secs(arguments.look_every_seconds));
     ServiceMonitor::spawn(ledger.clone(), hypervisor.clone(), notify.clone())?;
     Gpus::spawn_monitor(ledger.clone(), hypervisor.clone())?;
+    let (counters, interval) =
+        (CounterReader::new(&arguments.libvirt_uri), Duration::from_secs(arguments.sample_seconds));
+    guest_metrics::spawn(counters, interval, ledger.clone(), networks.clone(), controllers.clone())?;
 
     let address = arguments.migration.address(arguments.network.tunnel_address);
     let migration = MigrationSupport {

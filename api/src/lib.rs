@@ -34,6 +34,7 @@ pub mod json;
 mod kind;
 pub mod login;
 mod metadata;
+pub mod metrics;
 pub mod migration;
 mod name;
 pub mod network;

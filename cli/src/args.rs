@@ -215,6 +215,8 @@ restarted automatically, whatever its priority.")]
     Export(export::Export),
     /// Import a Rempart export, a libvirt domain or an appliance
     Import(import::Import),
+    /// Show the CPU, memory, disk and network use of instances
+    Top(crate::commands::top::Top),
     /// Show the tenant's resource usage and quotas
     #[command(after_help = "Example: rempart usage")]
     Usage,

@@ -35,6 +35,7 @@ pub(crate) mod sovereignty;
 pub(crate) mod ssh;
 pub(crate) mod ssh_key;
 pub(crate) mod status;
+pub(crate) mod top;
 pub(crate) mod usage;
 pub(crate) mod volume;
 pub(crate) mod watch;

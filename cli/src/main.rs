@@ -15,7 +15,7 @@ use args::{Args, Command, List, suggestions};
 use commands::{
     apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
     export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
-    public_ip, rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status,
+    public_ip, rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status, top,
     usage, volume, watch, web,
 };
 use plumbing::config::Config;
@@ -139,6 +139,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             rebuild::run(&open()?, format, rebuild, files).await
         }
         Command::Logs(logs) => console::logs(&open()?, format, logs).await,
+        Command::Top(arguments) => top::run(&open()?, format, arguments).await,
         Command::Usage => usage::run(&open()?, format).await,
         Command::Sovereignty(command_args) => sovereignty::run(&open()?, format, command_args).await,
         Command::Apply(apply) => {

@@ -15,6 +15,7 @@ pub mod fleet;
 pub mod history;
 pub mod http;
 mod image_downloads;
+mod instance_metrics;
 mod model_downloads;
 pub mod pki;
 pub mod raft;

@@ -10,7 +10,7 @@ INPUT_PACKAGES=(busybox-static jq libjq1 libonig5 libc6 grub-common grub-pc-bin 
     mtools dosfstools cpio zstd kmod fdisk qemu-utils)
 
 # Required kernel modules that are not built in. Their dependencies are added automatically.
-MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio-rng button evdev
+MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio_balloon virtio-rng button evdev
     vfat nls_cp437 nls_ascii nls_iso8859-1 nls_utf8 isofs efivarfs)
 
 # Skip the kernel's crypto self-tests, which take over a third of its boot time under emulation.

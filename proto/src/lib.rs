@@ -40,6 +40,15 @@ pub mod enrol {
     }
 }
 
+/// Metrics of instances (`metrics/v1/metrics.proto`).
+#[allow(missing_docs, unreachable_pub, clippy::all, rust_2018_idioms)]
+pub mod metrics {
+    /// Version 1.
+    pub mod v1 {
+        tonic::include_proto!("rempart.metrics.v1");
+    }
+}
+
 /// Consensus and leader calls between controller replicas (`raft/v1/raft.proto`).
 #[allow(missing_docs, unreachable_pub, clippy::all, rust_2018_idioms)]
 pub mod raft {

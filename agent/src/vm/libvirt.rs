@@ -34,6 +34,7 @@ use virt::sys;
 mod call;
 mod call_metrics;
 mod commit;
+pub mod counters;
 mod disk_errors;
 mod events;
 mod failure;

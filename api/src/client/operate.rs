@@ -11,6 +11,7 @@ use crate::dry_run::{self, DryRun, DryRunAnswer, PlannedRequest, RightsQuery, Wr
 use crate::fleet::{PlacementQuery, Placements};
 use crate::fleet_network::{self, FleetNetwork, NetworkPolicyChange};
 use crate::installation::Installation;
+use crate::metrics::{self, InstanceMetricsList, MetricsHistory, Period};
 use crate::migration::{Drain, DrainFallback, MovePreview, MoveRequest};
 use crate::portability::GuestIdentity;
 use crate::session::{self, SignInLink};
@@ -20,6 +21,23 @@ impl Client {
     /// Returns the installation's status and recommended actions. For operators.
     pub async fn installation(&self) -> Result<Installation, ClientError> {
         self.get_with_query(&format!("{}/status", cluster::BASE), &()).await
+    }
+
+    /// Returns the latest metrics of the tenant's running instances.
+    pub async fn current_metrics(&self, tenant: &str) -> Result<InstanceMetricsList, ClientError> {
+        self.get_with_query(&metrics::CURRENT.replace("{tenant}", tenant), &()).await
+    }
+
+    /// Returns the metrics of an instance over a period.
+    pub async fn metrics_history(
+        &self,
+        instance: &crate::Urn,
+        period: Period,
+    ) -> Result<MetricsHistory, ClientError> {
+        let path = metrics::HISTORY
+            .replace("{tenant}", instance.tenant())
+            .replace("{workspace}", instance.workspace());
+        self.get_with_query(&path.replace("{name}", instance.name()), &[("period", period)]).await
     }
 
     /// Returns the distributions whose images the controllers can download.

@@ -37,6 +37,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "ssh",
             "console",
             "logs",
+            "top",
             "resize",
             "rebuild",
             "reinitialize",

@@ -8,7 +8,7 @@ use crate::plumbing::failure::Failure;
 use crate::plumbing::kinds;
 
 /// Unknown commands, with the commands to suggest for them.
-const COMMAND_SUGGESTIONS: [(&[&str], &str); 39] = [
+const COMMAND_SUGGESTIONS: [(&[&str], &str); 40] = [
     (&["ps", "instances", "vms"], "rempart list vms"),
     (&["describe", "inspect", "info"], "rempart explain KIND NAME, or rempart get KIND NAME -o yaml"),
     (&["show", "view", "cat"], "rempart get KIND NAME"),
@@ -30,7 +30,8 @@ const COMMAND_SUGGESTIONS: [(&[&str], &str); 39] = [
     (&["tag", "annotate"], "rempart label KIND NAME KEY=VALUE"),
     (&["extend", "expand"], "rempart grow VOLUME GB"),
     (&["scale", "flavor"], "rempart resize NAME --sku SKU"),
-    (&["top", "quota", "quotas", "limits"], "rempart usage"),
+    (&["stats", "metrics", "monitor"], "rempart top"),
+    (&["quota", "quotas", "limits"], "rempart usage"),
     (&["attach"], "rempart volume attach NAME VOLUME"),
     (&["detach"], "rempart volume detach NAME VOLUME"),
     (&["assign", "associate"], "rempart public-ip move NAME --instance INSTANCE"),

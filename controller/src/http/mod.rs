@@ -17,6 +17,7 @@ mod dry_run;
 mod events;
 mod fleet_network;
 mod headers;
+mod instance_metrics;
 mod manual;
 mod measure;
 mod middleware;
@@ -92,6 +93,8 @@ pub struct HttpSettings {
     pub uploads: Uploads,
     /// Consoles of instances.
     pub consoles: Consoles,
+    /// Metrics of instances.
+    pub metrics: crate::instance_metrics::MetricsStore,
     /// Watches of resources.
     pub watches: WatchLimiter,
     /// Journal of refused calls.

@@ -27,6 +27,7 @@ mod cluster;
 mod download;
 mod dry_run;
 mod events;
+mod metrics;
 mod operate;
 mod orphans;
 mod session;
@@ -336,6 +337,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     paths.insert(console::LOG.to_owned(), json!({ "parameters": instance(), "get": log }));
     download::add_identity(paths, schemas);
     download::add_distributions(paths, schemas);
+    metrics::add(paths, schemas);
     actions::add(paths, schemas);
     let standing = schemas.subschema_for::<Standing>().to_value();
     let trace = schemas.subschema_for::<Trace>().to_value();

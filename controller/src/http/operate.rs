@@ -43,7 +43,7 @@ pub(super) fn tenant_audit() -> MethodRouter<Arc<HttpSettings>> {
 }
 
 /// Parses the query, ignoring unknown parameters as everywhere.
-fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, ApiError> {
+pub(super) fn parameters<T: DeserializeOwned>(uri: &Uri) -> Result<T, ApiError> {
     let read = Query::try_from_uri(uri).map(|Query(read)| read);
     read.map_err(|error| ApiError::BadRequest(format!("invalid query: {}", error.body_text())))
 }

@@ -37,7 +37,7 @@ pub(super) enum Access {
     Power,
     /// Callers who may create the snapshot or image in the path, or a snapshot in the workspace of the volume in the path.
     Copy,
-    /// Callers who may read the resources named in the query.
+    /// Callers who may read the resources named in the path or the query.
     Readers,
     /// Callers who may list the role assignments of the tenant in the path.
     Administrators,
@@ -142,6 +142,21 @@ pub(super) const TABLE: &[StaticRoute] = &[
         path: rempart_api::image::DISTRIBUTIONS,
         methods: &[("get", Access::Authenticated)],
         handler: super::distributions::route,
+    },
+    StaticRoute {
+        path: rempart_api::metrics::CURRENT,
+        methods: &[("get", Access::Readers)],
+        handler: super::instance_metrics::current,
+    },
+    StaticRoute {
+        path: rempart_api::metrics::PROMETHEUS,
+        methods: &[("get", Access::Readers)],
+        handler: super::instance_metrics::prometheus,
+    },
+    StaticRoute {
+        path: rempart_api::metrics::HISTORY,
+        methods: &[("get", Access::Readers)],
+        handler: super::instance_metrics::history,
     },
     StaticRoute {
         path: rempart_api::events::PATH,

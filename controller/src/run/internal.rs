@@ -13,6 +13,7 @@ use tonic::{Request, Status};
 
 use crate::blob::Blobs;
 use crate::fleet::Fleet;
+use crate::instance_metrics::MetricsStore;
 use crate::pki::{self, Enrolment};
 use crate::raft::{self, Node};
 use crate::replica::Replica;
@@ -29,6 +30,7 @@ pub(super) struct InternalServices {
     pub(super) volume_backups: BackupDispatcher,
     pub(super) consoles: console::Server,
     pub(super) history: HistoryServer<history::Server>,
+    pub(super) metrics: MetricsStore,
     pub(super) enrolment: Enrolment,
 }
 
@@ -40,8 +42,17 @@ pub(super) async fn serve_internal(
     connections: ReceiverStream<std::io::Result<AcceptedStream>>,
     stopping: watch::Receiver<bool>,
 ) -> Result<(), tonic::transport::Error> {
-    let InternalServices { node, service, fleet, blobs, volume_backups, consoles, history, enrolment } =
-        services;
+    let InternalServices {
+        node,
+        service,
+        fleet,
+        blobs,
+        volume_backups,
+        consoles,
+        history,
+        metrics,
+        enrolment,
+    } = services;
     let admitting = replica.clone();
     let connections = connections
         .map(move |accepted| accepted.map(|connection| pki::while_admitted(connection, &admitting)));
@@ -71,6 +82,7 @@ pub(super) async fn serve_internal(
         .add_service(InterceptedService::new(leader, check))
         .add_service(InterceptedService::new(multiplexed, check))
         .add_service(history)
+        .add_service(metrics.server())
         .add_service(fleet.server())
         .add_service(blobs.server())
         .add_service(volume_backups.server())

@@ -16,6 +16,7 @@ use crate::blob::{self, Blobs};
 use crate::config::RunArgs;
 use crate::console::{self, Consoles};
 use crate::fleet::Fleet;
+use crate::instance_metrics::MetricsStore;
 use crate::pki::Enrolment;
 use crate::service::{Observations, Service, Settings as ServiceSettings};
 use crate::store::projection::{Health, Projection};
@@ -142,6 +143,7 @@ impl Services {
                 Duration::from_secs(settings.blobs.upload_idle_seconds),
             ),
             consoles: consoles.clone(),
+            metrics: MetricsStore::new(settings.data_dir.join("metrics"), replica.clone(), peers.clone()),
             watches: http::WatchLimiter::default(),
             refusals,
             assistant_calls,

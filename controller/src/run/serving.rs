@@ -99,6 +99,7 @@ impl RunningController {
             max_bytes: settings.blobs.upload_max_bytes,
         };
         background.spawn("image downloads", downloads.run());
+        background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };
         background.spawn("server monitor", telemetry::server::watch(machine, services.server_report.clone()));
@@ -204,6 +205,7 @@ fn listen(
         ),
         consoles: services.consoles.server(),
         history: history::server(core.store.clone()),
+        metrics: services.http.metrics.clone(),
         enrolment: services.enrolment.clone(),
     };
     let connections = accept(listeners.internal, &core.keys.credentials)?;

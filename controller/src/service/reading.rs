@@ -1,12 +1,12 @@
 //! Read consistency: linearizable by default, or stale (local state) on request.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use rempart_api::{Kind, Urn};
-use rempart_model::{State, VerbSet};
+use rempart_model::{Object, State, VerbSet};
 use tokio::time::{Instant, timeout_at};
 
 use super::accounts::check_proof;
@@ -52,6 +52,27 @@ impl Service {
     pub async fn sync_as_administrator(&self, caller: &Caller, tenant: &str) -> Result<u64, ServiceError> {
         let assignments = Urn::in_tenant(Kind::RoleAssignment, tenant, "");
         self.sync_as(caller, |state| state.is_allowed(&caller.subject, &assignments, VerbSet::LIST)).await
+    }
+
+    /// Returns the instances of a tenant that one of its members may read.
+    pub(crate) async fn readable_instances(
+        &self,
+        caller: &Caller,
+        tenant: &str,
+    ) -> Result<Vec<Arc<Object>>, ServiceError> {
+        self.sync_as(caller, |state| state.knows(tenant, &caller.subject)).await?;
+        let state = self.inner.replica.state();
+        let instances = state.of_tenant(Kind::Instance, tenant);
+        Ok(instances
+            .filter(|instance| state.is_allowed(&caller.subject, &instance.urn, VerbSet::GET))
+            .cloned()
+            .collect())
+    }
+
+    /// Returns a resource of a tenant to a caller who may read it.
+    pub(crate) async fn readable(&self, caller: &Caller, urn: &Urn) -> Result<Arc<Object>, ServiceError> {
+        self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;
+        self.inner.replica.state().get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
     }
 
     async fn sync_as(&self, caller: &Caller, may: impl Fn(&State) -> bool) -> Result<u64, ServiceError> {

@@ -5,6 +5,7 @@ mod drains;
 mod faults;
 mod figures;
 mod hosts;
+mod metrics;
 mod network;
 mod overlaps;
 mod recovery;

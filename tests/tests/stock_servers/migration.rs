@@ -17,6 +17,9 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run(MIGRATE);
     guest.assert_only_on(2).await;
     servers.log_progress("the guest has moved");
+    // The guest writes all the time, and the new host has to report that.
+    servers.wait_for("rempart top -o json | jq -e '.[0].latest | .diskWriteBytesPerSecond > 0 and .cpuPercent > 0' || ! sleep 5").await;
+    servers.run("rempart top web -o json | jq -e '.points | length > 1 and last.memoryBytes > 0 and last.memoryBytes < 200000000'");
 
     servers.run("rempart host drain server-2 --timeout 900; rempart host uncordon server-2");
     guest.assert_only_on(1).await;

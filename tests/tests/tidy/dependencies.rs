@@ -134,7 +134,8 @@ const CONTROLLER: &str = "controller/src/";
 
 /// The controller's modules, each with the modules that it may use.
 const MODULES: &[(&str, &[&str])] = &[
-    ("http", &["service", "blob", "auth", "console", "backup", "audit_trail"]),
+    ("http", &["service", "blob", "auth", "console", "backup", "audit_trail", "instance_metrics"]),
+    ("instance_metrics", &["pki", "replica"]),
     ("audit_trail", &["service", "store"]),
     ("backup", &["service", "blob", "pki", "store", "raft", "replica"]),
     ("console", &["service", "fleet", "pki", "raft", "replica", "auth"]),

@@ -1,0 +1,75 @@
+//! The metrics of instances over HTTP (`rempart_api::metrics`), for callers who may read those instances.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State as Shared};
+use axum::http::{Request as HttpRequest, header};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{MethodRouter, get};
+use rempart_api::metrics::{InstanceMetrics, InstanceMetricsList, Period};
+use rempart_api::{Kind, Urn};
+use serde::Deserialize;
+
+use super::cluster::method_not_allowed;
+use super::middleware::with_context;
+use super::operate::parameters;
+use super::problem::{ApiError, StatusTable};
+use super::{HttpSettings, caller};
+use crate::instance_metrics::to_prometheus;
+
+pub(super) fn current() -> MethodRouter<Arc<HttpSettings>> {
+    latest_samples(|_, items| axum::Json(InstanceMetricsList { items }).into_response())
+}
+
+pub(super) fn prometheus() -> MethodRouter<Arc<HttpSettings>> {
+    latest_samples(|tenant, items| {
+        ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], to_prometheus(tenant, &items))
+            .into_response()
+    })
+}
+
+fn latest_samples(render: fn(&str, Vec<InstanceMetrics>) -> Response) -> MethodRouter<Arc<HttpSettings>> {
+    let list = move |Shared(settings): Shared<Arc<HttpSettings>>,
+                     Path(tenant): Path<String>,
+                     request: HttpRequest<Body>| async move {
+        let settings = &*settings;
+        with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+            let caller = caller(settings, &context, request.headers()).await?;
+            let instances =
+                settings.service.readable_instances(&caller, &tenant).await.map_err(ApiError::Service)?;
+            Ok(render(
+                &tenant,
+                instances.iter().filter_map(|instance| settings.metrics.current(instance)).collect(),
+            ))
+        })
+        .await
+    };
+    get(list).fallback(|request| method_not_allowed(request, "GET"))
+}
+
+pub(super) fn history() -> MethodRouter<Arc<HttpSettings>> {
+    get(read_history).fallback(|request| method_not_allowed(request, "GET"))
+}
+
+#[derive(Deserialize)]
+struct HistoryQuery {
+    #[serde(default)]
+    period: Period,
+}
+
+async fn read_history(
+    Shared(settings): Shared<Arc<HttpSettings>>,
+    Path((tenant, workspace, name)): Path<(String, String, String)>,
+    request: HttpRequest<Body>,
+) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let caller = caller(settings, &context, request.headers()).await?;
+        let urn = Urn::in_workspace(Kind::Instance, &tenant, &workspace, &name);
+        let instance = settings.service.readable(&caller, &urn).await.map_err(ApiError::Service)?;
+        let HistoryQuery { period } = parameters(request.uri())?;
+        Ok(axum::Json(settings.metrics.history(instance.uid, period).await).into_response())
+    })
+    .await
+}
