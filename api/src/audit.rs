@@ -53,6 +53,19 @@ pub struct AuditEntry {
     /// The reason for a refusal.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
+    /// What an accepted `put` has changed, as far as that is recorded. Empty for entries before cluster version 5.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub changes: Vec<AuditChange>,
+}
+
+/// One effect of a `put`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AuditChange {
+    /// `create`, `attach`, `detach`, `grow`, `label`, `protect` or `unprotect`. Later releases may add others.
+    pub action: String,
+    /// The resource that was attached or detached.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub resource: Option<String>,
 }
 
 /// Filters for the audit trail. An entry must match all of them.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rempart_api::Timestamp;
-use rempart_api::audit::{AuditEntry, AuditPage, AuditQuery};
+use rempart_api::audit::{AuditChange, AuditEntry, AuditPage, AuditQuery};
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -34,6 +34,8 @@ struct StoredOutcome {
     accepted: bool,
     #[serde(default)]
     refusal: Option<StoredRefusal>,
+    #[serde(default)]
+    changes: Vec<AuditChange>,
 }
 
 #[derive(Deserialize)]
@@ -85,8 +87,11 @@ impl AuditTrail {
 
 fn entry(row: AuditRow) -> AuditEntry {
     // An unreadable outcome was written by an unknown version; assume it was accepted.
-    let outcome: StoredOutcome =
-        serde_json::from_str(&row.outcome).unwrap_or(StoredOutcome { accepted: true, refusal: None });
+    let outcome: StoredOutcome = serde_json::from_str(&row.outcome).unwrap_or(StoredOutcome {
+        accepted: true,
+        refusal: None,
+        changes: Vec::new(),
+    });
     AuditEntry {
         index: row.log_index.cast_unsigned(),
         at: Timestamp::from_unix_ms(row.at_ms),
@@ -96,5 +101,6 @@ fn entry(row: AuditRow) -> AuditEntry {
         subject: row.subject,
         accepted: outcome.accepted,
         reason: outcome.refusal.map(|refusal| refusal.detail),
+        changes: outcome.changes,
     }
 }

@@ -210,7 +210,7 @@ impl Applier {
             self.push(Write::DropAnswersUpTo { log_index }, 16);
         }
         if !applied.repeated {
-            for row in audit_rows(index, envelope, &applied.outcome, self.state.core().clock.unix_ms()) {
+            for row in audit_rows(index, envelope, applied, &self.state) {
                 self.push(Write::Audit(row), 256);
             }
         }

@@ -10,6 +10,7 @@ import "./style/components.css";
 import "./style/diagram.css";
 import "./style/endpoints.css";
 import "./style/images.css";
+import "./style/instance.css";
 import "./style/launch.css";
 import "./style/phone.css";
 import { whenSignedOut } from "./api/call";

@@ -11,6 +11,7 @@
 //! and proposed placements come in with the entry. A panic here means a broken invariant and stops the replica.
 
 mod apply;
+mod audit;
 mod cluster;
 mod composite;
 mod compute;
@@ -30,6 +31,7 @@ mod storage;
 mod view;
 pub mod workflow;
 
+pub use self::audit::audit_changes;
 pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;
 pub use self::core::capacity::requirements::PlacementRule;

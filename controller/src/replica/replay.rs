@@ -74,8 +74,7 @@ impl Replay {
                 let envelope = Envelope::decode(bytes).map_err(io::Error::other)?;
                 let applied = self.state.apply(index, &envelope);
                 if !applied.repeated {
-                    let at_ms = self.state.core().clock.unix_ms();
-                    self.rows.extend(audit_rows(index, &envelope, &applied.outcome, at_ms));
+                    self.rows.extend(audit_rows(index, &envelope, &applied, &self.state));
                 }
             }
         }

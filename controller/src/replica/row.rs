@@ -1,7 +1,10 @@
 //! Builds the Postgres rows for objects and for the audit trail.
 
+use std::collections::BTreeMap;
+
 use rempart_model::{
-    BatchOrigin, Command, Envelope, FailoverStep, NetworkCommand, Object, Outcome, ReplicaIntent,
+    ApplyResult, BatchOrigin, Command, Envelope, FailoverStep, NetworkCommand, Object, ReplicaIntent, State,
+    audit_changes,
 };
 
 use super::to_text;
@@ -25,7 +28,13 @@ pub(super) fn row_of(object: &Object) -> ResourceRow {
 const MAX_EXPIRED_LISTED: usize = 16;
 
 /// Returns the audit rows for an entry. A batch has one for its workflow and one for each step.
-pub(super) fn audit_rows(index: u64, envelope: &Envelope, outcome: &Outcome, at_ms: i64) -> Vec<AuditRow> {
+pub(super) fn audit_rows(
+    index: u64,
+    envelope: &Envelope,
+    applied: &ApplyResult,
+    state: &State,
+) -> Vec<AuditRow> {
+    let (outcome, at_ms) = (&applied.outcome, state.core().clock.unix_ms());
     let actions: Vec<(&str, String)> = match &envelope.command {
         // A refused batch changed nothing, and is planned again.
         Command::Batch(_) if outcome.is_err() => Vec::new(),
@@ -43,6 +52,14 @@ pub(super) fn audit_rows(index: u64, envelope: &Envelope, outcome: &Outcome, at_
         }
         command => action_of(command).into_iter().collect(),
     };
+    let has_put = actions.iter().any(|(action, _)| *action == "put");
+    let written = applied
+        .changes
+        .iter()
+        .filter(|_| has_put)
+        .filter_map(|change| Some((change.before.as_deref(), change.after.as_deref()?)));
+    let changes: BTreeMap<_, _> =
+        written.map(|(before, after)| (after.urn.to_string(), audit_changes(state, before, after))).collect();
     let row = |((action, subject), ordinal): ((&str, String), i32)| AuditRow {
         log_index: i64::try_from(index).unwrap_or(i64::MAX),
         ordinal,
@@ -50,11 +67,15 @@ pub(super) fn audit_rows(index: u64, envelope: &Envelope, outcome: &Outcome, at_
         request_id: envelope.request_id,
         actor: envelope.actor.clone(),
         action: action.to_owned(),
-        subject,
-        outcome: match outcome {
-            Ok(_) => r#"{"accepted":true}"#.to_owned(),
-            Err(refusal) => serde_json::json!({ "accepted": false, "refusal": refusal }).to_string(),
+        outcome: match (
+            outcome,
+            changes.get(&subject).filter(|changes| action == "put" && !changes.is_empty()),
+        ) {
+            (Ok(_), None) => r#"{"accepted":true}"#.to_owned(),
+            (Ok(_), Some(changes)) => format!(r#"{{"accepted":true,"changes":{}}}"#, to_text(changes)),
+            (Err(refusal), _) => serde_json::json!({ "accepted": false, "refusal": refusal }).to_string(),
         },
+        subject,
     };
     actions.into_iter().zip(0..).map(row).collect()
 }

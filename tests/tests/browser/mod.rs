@@ -254,6 +254,15 @@ async fn a_volume_is_attached(fixture: &Fixture) {
     browser.wait_until("the instance to be shown next to the volume", "return [...document.querySelectorAll('tr')].some((row) => row.textContent.includes('data') && row.textContent.includes('web-1') && !row.textContent.includes('boot'))").await;
     fixture.go("/t/acme/w/w/instances/web-1").await;
     browser.sees("data").await;
+    browser.sees("alice attached volume data to instance web-1").await;
+    browser.click("Edit labels").await;
+    browser.fill("Labels", " env = prod \n\nteam=web").await;
+    fixture.confirm("Save").await;
+    browser.sees("env=prod").await;
+    browser.sees("alice changed the labels of instance web-1").await;
+    browser
+        .wait_until("four graphs", "return document.querySelectorAll('.chart:has(.line)').length === 4")
+        .await;
 }
 
 async fn a_volume_is_backed_up(fixture: &Fixture) {

@@ -305,6 +305,5 @@ export const en = {
 
   // Activity
   accepted: "accepted",
-  /** Labels of audit actions. Other actions are shown under their API names. */
   rejected: "rejected",
 };

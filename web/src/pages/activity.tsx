@@ -12,50 +12,45 @@ import { setQuery, useUrl, type Params } from "../components/router";
 import { Search } from "../components/search";
 import { Badge } from "../components/state";
 import { ApiMessage } from "../messages";
-import { forPeople } from "../messages/present";
 import { t } from "../locales/tenant";
+import { RequestSentences, refOf } from "./activity-sentence";
 
 const SCOPE = "rempart.audit/v1";
 
-/** A table of audit entries. */
+/** A table of audit entries, with one row for each request. */
 function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
+  const requests = new Map<number, AuditEntry[]>();
+  for (const entry of rows) requests.set(entry.index, [entry, ...(requests.get(entry.index) ?? [])]);
   return (
     <Table
       caption={of}
-      rows={rows}
-      keyOf={(item) => String(item.index)}
+      rows={[...requests.values()] as [AuditEntry, ...AuditEntry[]][]}
+      keyOf={([first]) => String(first.index)}
       columns={[
         {
-          title: t.date,
-          cell: ({ at }) => (
-            <time dateTime={at} title={dateTime(at)}>
-              {ago(at)}
-            </time>
-          ),
-        },
-        { title: t.actor, cell: ({ actor }) => actor },
-        {
           title: t.action,
-          cell: ({ action, subject }) => (
+          cell: (entries) => (
             <>
-              <b title={action}>{t.labelled(t.auditActions[action] ?? action, "")}</b>
-              <span title={subject}>{forPeople(subject)}</span>
+              <RequestSentences entries={entries} />
+              {!entries[0].accepted && (
+                <>
+                  <Badge tone="bad">{t.rejected}</Badge>{" "}
+                  <small>
+                    <ApiMessage>{entries[0].reason}</ApiMessage>
+                  </small>
+                </>
+              )}
             </>
           ),
         },
         {
-          title: t.result,
-          cell: ({ accepted, reason }) =>
-            accepted ? (
-              <Badge tone="good">{t.accepted}</Badge>
-            ) : (
-              <>
-                <Badge tone="bad">{t.rejected}</Badge>{" "}
-                <small>
-                  <ApiMessage>{reason}</ApiMessage>
-                </small>
-              </>
-            ),
+          title: t.date,
+          number: true,
+          cell: ([{ at }]) => (
+            <time dateTime={at} title={dateTime(at)}>
+              {ago(at)}
+            </time>
+          ),
         },
       ]}
     />
@@ -126,9 +121,10 @@ export function RecentActivity({ tenant, about, version }: { tenant: string; abo
   const [rows, setRows] = useState<AuditEntry[]>([]);
   const tick = useTick();
   useEffect(() => {
-    const path = `/providers/${SCOPE}/tenants/${tenant}/entries?limit=8&subject=${encodeURIComponent(about)}`;
+    const path = `/providers/${SCOPE}/tenants/${tenant}/entries?limit=100&subject=${encodeURIComponent(about)}`;
     void get<AuditPage>(path).then(
-      ({ items }) => setRows(items),
+      // The search also finds longer names: web-10 for web-1.
+      ({ items }) => setRows(items.filter((entry) => refOf(entry)?.endsWith(`/${about}`)).slice(0, 10)),
       () => {},
     );
   }, [about, version, tick]);

@@ -183,6 +183,8 @@ impl ClusterVersion {
     pub const WITH_GPUS: ClusterVersion = ClusterVersion(5);
     /// Images with a source file, and `Command::Download`.
     pub const WITH_IMAGE_DOWNLOADS: ClusterVersion = ClusterVersion(5);
+    /// Audit rows record what a PUT has changed.
+    pub const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
 
     /// Returns the next version.
     #[must_use]

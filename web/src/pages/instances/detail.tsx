@@ -1,15 +1,14 @@
-// The detail page of an instance: state, access, volumes and network.
+// The detail page of an instance: state, access, graphs, volumes, backups, network and activity.
 
 import { useEffect, useState } from "preact/hooks";
 import { find } from "../../api/call";
 import { endpointUrl, managerOf } from "../../api/managed";
 import { collection, nameOf, resolve } from "../../api/path";
-import { isProtected } from "../../api/protection";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { Link, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
-import { ago, elapsed, gigabytes, dateTime } from "../../components/format";
+import { gigabytes } from "../../components/format";
 import { Table } from "../../components/listing";
 import { ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
@@ -18,22 +17,21 @@ import { Warnings } from "../../components/workflow";
 import { t } from "../../locales/tenant";
 import { RecentActivity } from "../activity";
 import { Attach, Detach } from "../attach";
-import { TakeBackup } from "../backups";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
-import { ProtectionButton } from "../protection";
 import { TakeSnapshot } from "../snapshots";
 import { PasswordNotice } from "./access";
 import { canStop, powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
+import { InstanceBackups } from "./backups";
+import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
-import { GroupsOf } from "./groups";
+import { Facts } from "./facts";
+import { Graphs } from "./graphs";
 import { launchNotes } from "./launch";
 import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
 import { Nics } from "./nics";
 import { PowerButton, Start } from "./power";
 import { Rebuild } from "./rebuild";
-import { Resize } from "./resize";
-import { describeSize } from "./sizes";
 
 export function InstanceDetail({ params }: { params: Params }) {
   const { tenant = "", workspace = "", name = "" } = params;
@@ -45,15 +43,15 @@ export function InstanceDetail({ params }: { params: Params }) {
   const nicRefs = view ? nicsOf(view) : [];
   const volumeRefs = view ? volumesOf(view) : [];
   const nics = nicRefs.flatMap((item) => (items.get(item) as unknown as Nic) ?? []);
-  const addressRefs = nics.flatMap((nic) =>
-    (nic.spec.publicIpRefs ?? []).flatMap((item) => resolve(item, scope, "public-ips") ?? []),
-  );
+  const publicIpsOf = (nic: Nic) => (nic.spec.publicIpRefs ?? []).flatMap((item) => resolve(item, scope, "public-ips") ?? []);
+  const addressRefs = nics.flatMap(publicIpsOf);
   const groupRefs = view ? nics.flatMap((nic) => groupRefsOf(view, nic, scope)) : [];
   const wanted = [...new Set([...nicRefs, ...volumeRefs, ...addressRefs, ...groupRefs])].slice(0, 60);
   useEffect(() => {
     if (view && wanted.join() !== parts.join()) setParts(wanted);
   }, [wanted.join(), Boolean(view)]);
   useEffect(() => () => void launchNotes.delete(ref), []);
+  const size = useSku(view ? `seca.compute/v1/tenants/${tenant}/skus/${nameOf(view.spec.skuRef.resource)}` : "");
   const inside = `/t/${tenant}/w/${workspace}/instances`;
   if (!view) {
     return (
@@ -73,6 +71,16 @@ export function InstanceDetail({ params }: { params: Params }) {
   const on = view.status?.powerState === "on";
   const manager = managerOf(view);
   const notes = launchNotes.get(ref);
+  const groupsOf = (nic: Nic) => {
+    const groups = groupRefsOf(view, nic, scope).map((item) => items.get(item) as unknown as SecurityGroup | undefined);
+    return groups.every((group) => group !== undefined) ? groups : undefined;
+  };
+  const exposed = nics.flatMap((nic) =>
+    publicIpsOf(nic).flatMap((item) => {
+      const address = (items.get(item) as unknown as PublicIp | undefined)?.status?.ipAddress;
+      return address ? { address, groups: groupsOf(nic) } : [];
+    }),
+  );
   return (
     <>
       <div class="row title">
@@ -114,19 +122,21 @@ export function InstanceDetail({ params }: { params: Params }) {
         </div>
       )}
       {!on && !manager && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
+      {!manager && <HowToConnect view={view} nics={nics} exposed={exposed} />}
       <Facts
         view={view}
         nics={nics}
-        addresses={addressRefs.flatMap((item) => (items.get(item) as unknown as PublicIp) ?? [])}
+        publicAddresses={exposed.map(({ address }) => address)}
+        size={size}
         boot={items.get(volumeRefs[0] ?? "") as unknown as Volume | undefined}
       />
+      <Graphs view={view} memoryGB={size?.spec.ram} />
       <section>
         <div class="row">
           <h2>{t.nav.volumes}</h2>
           {!manager && (
             <span class="end row">
               <TakeSnapshot of={view} />
-              <TakeBackup scope={scope} of={view} />
               <Attach view={view} />
             </span>
           )}
@@ -149,11 +159,12 @@ export function InstanceDetail({ params }: { params: Params }) {
           ]}
         />
       </section>
+      {!manager && <InstanceBackups view={view} />}
       <Nics view={view} nics={nics} scope={scope} />
       {nics.map((nic) => {
-        const groups = groupRefsOf(view, nic, scope).map((item) => items.get(item) as unknown as SecurityGroup | undefined);
+        const groups = groupsOf(nic);
         return (
-          groups.every((group) => group !== undefined) && (
+          groups && (
             <section key={nic.metadata.ref}>
               <h2>{nics.length > 1 ? `${t.allowedTraffic} · ${nic.metadata.name}` : t.allowedTraffic}</h2>
               <AllowedTraffic groups={groups} />
@@ -178,101 +189,7 @@ export function InstanceDetail({ params }: { params: Params }) {
 
 function DiskPath({ view }: { view: Volume | undefined }) {
   const serial = view?.status?.serial;
-  return serial ? <code>/dev/disk/by-id/virtio-{serial}</code> : null;
-}
-
-interface FactsProps {
-  view: Instance;
-  nics: Nic[];
-  addresses: PublicIp[];
-  boot: Volume | undefined;
-}
-
-function Facts({ view, nics, addresses, boot }: FactsProps) {
-  const { metadata, spec, status, annotations } = view;
-  const { tenant = "", workspace } = metadata;
-  const size = useSku(
-    resolve(spec.skuRef, { tenant }) ? `seca.compute/v1/tenants/${tenant}/skus/${nameOf(spec.skuRef.resource)}` : "",
-  );
-  const open = addresses.flatMap((item) => item.status?.ipAddress ?? []);
-  const isManaged = Boolean(managerOf(view));
-  const user = annotations?.["rempart.login-name"] ?? "root";
-  return (
-    <dl class="facts">
-      {open.length > 0 && (
-        <div>
-          <dt>{t.publicIp}</dt>
-          <dd>
-            {open.map((item) => (
-              <code key={item}>{item}</code>
-            ))}
-          </dd>
-        </div>
-      )}
-      {nics.length > 0 && (
-        <div>
-          <dt>{t.privateIps}</dt>
-          <dd>
-            {nics
-              .flatMap((nic) => nic.status?.addresses ?? [])
-              .map((item) => (
-                <code key={item}>{item}</code>
-              ))}
-          </dd>
-        </div>
-      )}
-      {nics.length > 0 && !isManaged && (
-        <div>
-          <dt>SSH</dt>
-          <dd>
-            <code>{open[0] ? `ssh ${user}@${open[0]}` : `rempart ssh ${metadata.name} -t ${tenant} -w ${workspace}`}</code>
-          </dd>
-        </div>
-      )}
-      <div>
-        <dt>{t.size}</dt>
-        <dd>
-          {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)}{" "}
-          {!isManaged && <Resize view={view} size={size} />}
-        </dd>
-      </div>
-      <div>
-        <dt>{t.zone}</dt>
-        <dd>{spec.zone}</dd>
-      </div>
-      {boot?.spec.sourceImageRef && (
-        <div>
-          <dt>{t.image}</dt>
-          <dd>{nameOf(boot.spec.sourceImageRef.resource)}</dd>
-        </div>
-      )}
-      {nics.length > 0 && (
-        <div>
-          <dt>{t.securityGroup}</dt>
-          {nics.map((nic) => (
-            <GroupsOf key={nic.metadata.ref} nic={nic} />
-          ))}
-          {spec.securityGroupRef && <dd>{t.onEveryNic(nameOf(spec.securityGroupRef.resource))}</dd>}
-        </div>
-      )}
-      <div>
-        <dt>{t.deletionProtection}</dt>
-        <dd>
-          {t.protectionStates[isProtected(view) ? "on" : "off"]} {!isManaged && <ProtectionButton view={view} />}
-        </dd>
-      </div>
-      <div>
-        <dt>{t.created}</dt>
-        <dd title={dateTime(metadata.createdAt ?? "")}>{ago(metadata.createdAt)}</dd>
-      </div>
-      {status?.powerStateSince && (
-        <div>
-          <dt>{t.powerSince[status.powerState]}</dt>
-          <dd title={dateTime(status.powerStateSince)}>{elapsed(status.powerStateSince)}</dd>
-        </div>
-      )}
-    </dl>
-  );
+  return serial ? <Copyable text={`/dev/disk/by-id/virtio-${serial}`} /> : null;
 }
 
 function useSku(ref: string): Sku | undefined {

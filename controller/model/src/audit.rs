@@ -1,0 +1,87 @@
+//! Describes what a PUT has changed, so that the audit trail can say more than "put". It names resources, and never holds values.
+
+use std::collections::BTreeSet;
+
+use rempart_api::audit::AuditChange;
+use rempart_api::{Kind, Urn};
+
+use crate::core::object::Object;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
+
+/// The kinds that instances and NICs attach.
+const ATTACHABLE: [Kind; 4] = [Kind::BlockStorage, Kind::Nic, Kind::PublicIp, Kind::SecurityGroup];
+
+/// Returns the effects of the PUT that turned `before` into `after`. `state` is the state after it.
+pub fn audit_changes(state: &State, before: Option<&Object>, after: &Object) -> Vec<AuditChange> {
+    // Controllers of both releases must write the same rows during an upgrade.
+    if state.core().version < ClusterVersion::WITH_AUDIT_CHANGES {
+        return Vec::new();
+    }
+    let change = |action: &str, resource: Option<&Urn>| AuditChange {
+        action: action.to_owned(),
+        resource: resource.map(Urn::to_string),
+    };
+    let Some(before) = before.filter(|before| before.uid == after.uid) else {
+        return vec![change("create", None)];
+    };
+    let mut changes = Vec::new();
+    if matches!(after.urn.kind(), Kind::Instance | Kind::Nic) {
+        let attached = |object: &Object| -> BTreeSet<Urn> {
+            ATTACHABLE.into_iter().flat_map(|kind| state.targets(object, kind)).collect()
+        };
+        let (old, new) = (attached(before), attached(after));
+        changes.extend(old.difference(&new).map(|urn| change("detach", Some(urn))));
+        changes.extend(new.difference(&old).map(|urn| change("attach", Some(urn))));
+    }
+    let has_grown = matches!((&before.spec, &after.spec), (Spec::BlockStorage(old), Spec::BlockStorage(new)) if new.size_gb > old.size_gb);
+    for (applies, action) in [
+        (has_grown, "grow"),
+        (before.labels != after.labels, "label"),
+        (!before.is_protected() && after.is_protected(), "protect"),
+        (before.is_protected() && !after.is_protected(), "unprotect"),
+    ] {
+        changes.extend(applies.then(|| change(action, None)));
+    }
+    changes
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::fixture::*;
+
+    fn put(world: &mut World, urn: &Urn, spec: Value) -> Vec<String> {
+        let before = world.state.get(urn).cloned();
+        world.put(urn, spec).unwrap();
+        let changes = audit_changes(&world.state, before.as_deref(), &world.get(urn));
+        let name = |resource: Option<String>| {
+            resource.map(|urn| format!(" {}", urn.rsplit('/').next().unwrap())).unwrap_or_default()
+        };
+        changes.into_iter().map(|change| change.action + &name(change.resource)).collect()
+    }
+
+    #[test]
+    fn a_put_is_described_by_its_effects_from_version_5() {
+        let mut world = World::with_active_instance();
+        assert!(put(&mut world, &volume("early"), volume_spec(1)).is_empty());
+        world.upgrade(5);
+        assert_eq!(put(&mut world, &volume("photos"), volume_spec(1)), ["create"]);
+        assert_eq!(put(&mut world, &volume("photos"), volume_spec(2)), ["grow"]);
+        let vm = world.state.of_kind(Kind::Instance).next().unwrap().urn.clone();
+        let with = |reference: &str| {
+            let mut spec = instance_spec("boot");
+            spec["dataVolumes"] = json!([{"deviceRef": reference}]);
+            spec
+        };
+        assert_eq!(put(&mut world, &vm, with("photos")), ["attach photos"]);
+        assert!(
+            put(&mut world, &vm, with("block-storages/photos")).is_empty(),
+            "another spelling is no change"
+        );
+        assert_eq!(put(&mut world, &vm, with("early")), ["detach photos", "attach early"]);
+    }
+}

@@ -1,0 +1,54 @@
+// French sentences for audit entries.
+
+import type { activity as en } from "./en";
+
+const verbs: typeof en.verbs = {
+  put: ["modifié", "modifier"],
+  create: ["créé", "créer"],
+  delete: ["supprimé", "supprimer"],
+  start: ["démarré", "démarrer"],
+  stop: ["arrêté", "arrêter"],
+  restart: ["redémarré", "redémarrer"],
+  resize: ["redimensionné", "redimensionner"],
+  rebuild: ["réinstallé", "réinstaller"],
+  restore: ["restauré", "restaurer"],
+  reinitialize: ["réinitialisé", "réinitialiser"],
+  "upgrade-hardware": ["mis à niveau", "mettre à niveau"],
+  attach: ["attaché", "attacher"],
+  detach: ["détaché", "détacher"],
+  "attach-nic": ["ajouté une interface réseau sur", "ajouter une interface réseau sur"],
+  "detach-nic": ["retiré une interface réseau sur", "retirer une interface réseau sur"],
+  grow: ["agrandi", "agrandir"],
+  label: ["modifié les labels sur", "modifier les labels sur"],
+  protect: ["protégé", "protéger"],
+  unprotect: ["désactivé la protection sur", "désactiver la protection sur"],
+  move: ["déplacé", "déplacer"],
+  unlock: ["déverrouillé", "déverrouiller"],
+  fill: ["importé des données dans", "importer des données dans"],
+  download: ["téléchargé ou vérifié", "télécharger"],
+  "download-failed": ["échoué à télécharger", "télécharger"],
+  "add-key": ["ajouté une clé d’API sur", "ajouter une clé d’API sur"],
+  "revoke-key": ["révoqué une clé d’API sur", "révoquer une clé d’API sur"],
+  redeem: ["ouvert une connexion vers", "ouvrir une connexion vers"],
+  "sign-in": ["ouvert une session", "ouvrir une session"],
+  cordon: ["isolé", "isoler"],
+  uncordon: ["remis en service", "remettre en service"],
+  drain: ["évacué", "évacuer"],
+  cancel: ["annulé", "annuler"],
+  revoke: ["révoqué", "révoquer"],
+  "fail-over": ["basculé", "basculer"],
+};
+
+const VOWEL = /^(?:[aeiouéô]|hô)/i;
+const FEMININE = /^(?:sauvegarde|planification|passerelle|règle|table|clé|migration|région|cible|révocation|taille|classe)/;
+
+const theKind = (noun: string) => (VOWEL.test(noun) ? "l’" : FEMININE.test(noun) ? "la " : "le ") + noun;
+
+export const activity: typeof en = {
+  verbs,
+  did: (verb) => `a ${verb}`,
+  triedTo: (verb) => `a tenté ${VOWEL.test(verb) ? "d’" : "de "}${verb}`,
+  theKind,
+  holder: (action, noun) => `${action === "attach" ? "à" : "de"} ${theKind(noun)}`.replace(/^à le /, "au ").replace(/^de le /, "du "),
+  furtherSteps: (count) => (count === 1 ? "1 autre étape" : `${count} autres étapes`),
+};

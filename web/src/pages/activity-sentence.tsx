@@ -1,0 +1,71 @@
+// Presents an audit entry as sentences, such as "alice attached volume photos to instance web-1".
+
+import { metadataOf } from "../api/path";
+import type { AuditChange, AuditEntry } from "../api/resource";
+import { t } from "../locales/activity";
+import { kindLabel } from "../locales/kinds";
+import { describeRef, forPeople } from "../messages/present";
+
+/** The workflows whose effect is a creation. */
+const CREATIONS = ["launch", "create-network", "serve"];
+
+/** Matches a ref at the end of a subject, which may begin with the purpose of a connection. */
+const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d+\/\S+)$/;
+
+/** Returns the resource that an entry is about, if it names one. */
+export const refOf = ({ subject }: AuditEntry) => REF.exec(subject)?.[1];
+
+const nounOf = (ref: string) => kindLabel(metadataOf(ref).kind);
+const named = (words: string, ref: string) => (
+  <>
+    {words} <b>{describeRef(ref, false)}</b>
+  </>
+);
+
+function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; change: AuditChange }) {
+  const [ref, isSignIn] = [refOf(entry), entry.subject.startsWith("web session")];
+  const forms = t.verbs[isSignIn ? "sign-in" : CREATIONS.includes(action) ? "create" : action];
+  const actor = entry.actor === "system" ? "Rempart" : entry.actor;
+  const target = !isSignIn && (ref ? named(t.theKind(nounOf(ref)), ref) : forPeople(entry.subject));
+  if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
+  return (
+    <div title={entry.subject}>
+      {actor} {entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}{" "}
+      {resource && ref ? (
+        <>
+          {named(t.theKind(nounOf(resource)), resource)} {named(t.holder(action, nounOf(ref)), ref)}
+        </>
+      ) : (
+        target
+      )}
+    </div>
+  );
+}
+
+function Sentences({ entry }: { entry: AuditEntry }) {
+  const changes = entry.changes ?? [{ action: entry.action }];
+  return (
+    <>
+      {changes.map((change) => (
+        <Sentence key={change.action + change.resource} entry={entry} change={change} />
+      ))}
+    </>
+  );
+}
+
+/** Describes the entries of one request, in the order of their steps. The first names the workflow, if there is one. */
+export function RequestSentences({ entries: [first, ...steps] }: { entries: readonly AuditEntry[] }) {
+  return (
+    <>
+      {first && <Sentences entry={first} />}
+      {steps.length > 0 && (
+        <details class="steps">
+          <summary>{t.furtherSteps(steps.length)}</summary>
+          {steps.map((entry) => (
+            <Sentences key={entry.action + entry.subject} entry={entry} />
+          ))}
+        </details>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,53 @@
+// The latest backups of an instance and of its volumes.
+
+import { apiPath, collection, nameOf } from "../../api/path";
+import { usePolled } from "../../api/poll";
+import type { Backup, Instance, Page } from "../../api/resource";
+import { gigabytes } from "../../components/format";
+import { Table } from "../../components/listing";
+import { State } from "../../components/state";
+import { t } from "../../locales/tenant";
+import { RelativeTime, TakeBackup } from "../backups";
+import { volumesOf } from "./actions";
+
+const SHOWN = 5;
+
+export function InstanceBackups({ view }: { view: Instance }) {
+  const { tenant = "", workspace = "", name } = view.metadata;
+  const scope = { tenant, workspace };
+  const { now: page } = usePolled<Page<Backup>>(`${apiPath(collection("backups", scope))}?limit=200`, 60_000);
+  const volumes = volumesOf(view).map(nameOf);
+  const isOwn = ({ spec }: Backup) =>
+    spec.instanceRef ? nameOf(spec.instanceRef.resource) === name : volumes.includes(nameOf(spec.blockStorageRef?.resource ?? ""));
+  const createdAt = ({ metadata }: Backup) => Date.parse(metadata.createdAt ?? "");
+  const own = (page?.items ?? []).filter(isOwn).sort((a, b) => createdAt(b) - createdAt(a));
+  const all = `/t/${tenant}/w/${workspace}/backups`;
+  return (
+    <section>
+      <div class="row">
+        <h2>{t.nav.backups}</h2>
+        <span class="end row">
+          <a href={all}>{t.allBackups}</a>
+          <TakeBackup scope={scope} of={view} />
+        </span>
+      </div>
+      {page?.metadata.skipToken && <p class="note">{t.moreBackups}</p>}
+      {own.length > 0 ? (
+        <Table<Backup>
+          caption={t.nav.backups}
+          rows={own.slice(0, SHOWN)}
+          keyOf={({ metadata }) => metadata.ref}
+          columns={[
+            { title: t.name, cell: ({ metadata }) => <a href={`${all}?search=${metadata.name}`}>{metadata.name}</a> },
+            { title: t.state, cell: (backup) => <State view={backup} /> },
+            { title: t.date, cell: ({ status }) => <RelativeTime at={status?.takenAt} /> },
+            { title: t.verified, cell: ({ status }) => <RelativeTime at={status?.verifiedAt} />, wide: true },
+            { title: t.size, cell: ({ status }) => gigabytes(status?.sizeGB ?? 0), number: true, wide: true },
+          ]}
+        />
+      ) : (
+        page && !page.metadata.skipToken && <div class="empty">{t.noInstanceBackups}</div>
+      )}
+    </section>
+  );
+}

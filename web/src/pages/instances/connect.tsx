@@ -1,0 +1,63 @@
+// How to connect to an instance: the command that works with its addresses, keys and security groups, and its open ports.
+
+import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/resource";
+import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { t } from "../../locales/tenant";
+import { exposure, trafficOf } from "../networks/rules";
+
+/** A value with a button that copies it. */
+export const Copyable = ({ text }: { text: string }) => (
+  <span class="copyable">
+    <code>{text}</code> <CopyButton text={text} />
+  </span>
+);
+
+/** A public address, with the security groups of its NIC; `undefined` until they are loaded. */
+export interface Exposed {
+  address: string;
+  groups: readonly SecurityGroup[] | undefined;
+}
+
+const admitsSsh = ({ protocol, ports }: EffectiveRule) =>
+  !protocol || (protocol.includes("tcp") && (!ports || ports.some(({ from, to }) => from <= 22 && to >= 22)));
+
+const openRules = ({ address, groups = [] }: Exposed) =>
+  groups.flatMap((group) => group.status?.effectiveRules ?? []).filter((rule) => exposure(rule, address));
+
+export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: readonly Nic[]; exposed: readonly Exposed[] }) {
+  const { metadata, spec, status, annotations } = view;
+  const user = annotations?.["rempart.login-name"] ?? "root";
+  const direct = exposed.find((item) => !item.groups || openRules(item).some(admitsSsh));
+  const tunnelled = command("rempart", "ssh", metadata.name, ...scopeFlags(metadata));
+  const hasKey = Boolean(spec.sshKeys?.length) || /authorized[_-]keys|ssh[_-]import/.test(spec.userData ?? "");
+  const ports = exposed.flatMap((item) =>
+    openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
+  );
+  const groupsPage = `/t/${metadata.tenant}/w/${metadata.workspace}/groups`;
+  return (
+    <section class="connect">
+      <h2>{t.howToConnect}</h2>
+      {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
+      {!hasKey && <p>{t.noKeyUseConsole(user)}</p>}
+      {hasKey && !nics.length && <p>{t.noNicUseConsole}</p>}
+      {hasKey && nics.length > 0 && (
+        <>
+          <p>{direct ? t.connectDirectly : exposed.length ? t.connectPortClosed : t.connectThroughApi}</p>
+          <Copyable text={direct ? command("ssh", `${user}@${direct.address}`) : tunnelled} />
+        </>
+      )}
+      {exposed.length > 0 && exposed.every((item) => item.groups) && (
+        <div class="row">
+          <span>{t.openToInternet}</span>
+          {[...new Set(ports)].map((text) => (
+            <code key={text} class="chip">
+              {text}
+            </code>
+          ))}
+          {!ports.length && t.noneSelected}
+          <a href={groupsPage}>{t.changePorts}</a>
+        </div>
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,99 @@
+// The main properties of an instance, with the controls that change them.
+
+import { managerOf } from "../../api/managed";
+import { nameOf } from "../../api/path";
+import { isProtected } from "../../api/protection";
+import type { Instance, Nic, Sku, Volume } from "../../api/resource";
+import { ago, dateTime, elapsed } from "../../components/format";
+import { t } from "../../locales/tenant";
+import { ProtectionButton } from "../protection";
+import { Copyable } from "./connect";
+import { GroupsOf } from "./groups";
+import { Labels } from "./labels";
+import { Resize } from "./resize";
+import { describeSize } from "./sizes";
+
+interface FactsProps {
+  view: Instance;
+  nics: Nic[];
+  publicAddresses: string[];
+  size: Sku | undefined;
+  boot: Volume | undefined;
+}
+
+export function Facts({ view, nics, publicAddresses, size, boot }: FactsProps) {
+  const { metadata, spec, status } = view;
+  const isManaged = Boolean(managerOf(view));
+  return (
+    <dl class="facts">
+      {publicAddresses.length > 0 && (
+        <div>
+          <dt>{t.publicIp}</dt>
+          <dd>
+            {publicAddresses.map((item) => (
+              <Copyable key={item} text={item} />
+            ))}
+          </dd>
+        </div>
+      )}
+      {nics.length > 0 && (
+        <div>
+          <dt>{t.privateIps}</dt>
+          <dd>
+            {nics
+              .flatMap((nic) => nic.status?.addresses ?? [])
+              .map((item) => (
+                <Copyable key={item} text={item} />
+              ))}
+          </dd>
+        </div>
+      )}
+      <div>
+        <dt>{t.size}</dt>
+        <dd>
+          {size ? describeSize(size.spec) : nameOf(spec.skuRef.resource)}{" "}
+          {!isManaged && <Resize view={view} size={size} />}
+        </dd>
+      </div>
+      <div>
+        <dt>{t.zone}</dt>
+        <dd>{spec.zone}</dd>
+      </div>
+      {boot?.spec.sourceImageRef && (
+        <div>
+          <dt>{t.image}</dt>
+          <dd>{nameOf(boot.spec.sourceImageRef.resource)}</dd>
+        </div>
+      )}
+      {nics.length > 0 && (
+        <div>
+          <dt>{t.securityGroup}</dt>
+          {nics.map((nic) => (
+            <GroupsOf key={nic.metadata.ref} nic={nic} />
+          ))}
+          {spec.securityGroupRef && <dd>{t.onEveryNic(nameOf(spec.securityGroupRef.resource))}</dd>}
+        </div>
+      )}
+      <div>
+        <dt>{t.deletionProtection}</dt>
+        <dd>
+          {t.protectionStates[isProtected(view) ? "on" : "off"]} {!isManaged && <ProtectionButton view={view} />}
+        </dd>
+      </div>
+      <div>
+        <dt>{t.labels}</dt>
+        <Labels view={view} isEditable={!isManaged} />
+      </div>
+      <div>
+        <dt>{t.created}</dt>
+        <dd title={dateTime(metadata.createdAt ?? "")}>{ago(metadata.createdAt)}</dd>
+      </div>
+      {status?.powerStateSince && (
+        <div>
+          <dt>{t.powerSince[status.powerState]}</dt>
+          <dd title={dateTime(status.powerStateSince)}>{elapsed(status.powerStateSince)}</dd>
+        </div>
+      )}
+    </dl>
+  );
+}
