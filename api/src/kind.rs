@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Status, backup, compute, effective_rules, inference, migration, network, snapshot, ssh_key, storage,
-    workspace,
+    user, workspace,
 };
 use declare::kinds;
 use info::Declaration;
@@ -250,6 +250,12 @@ kinds! {
         provider: Inference, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: No,
         spec: inference::ModelEndpointSpec, status: Some(inference::ModelEndpointStatus),
         with: [short_name],
+    }
+    User {
+        name: "user", collection: "users", noun: "user",
+        words: ["user", "users"],
+        provider: Identity, scope: Global, metadata: Global, since: 5, export: No,
+        spec: user::UserSpec, status: Some(user::UserStatus),
     }
 }
 

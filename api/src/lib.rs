@@ -55,6 +55,7 @@ pub mod tenancy;
 mod timestamp;
 pub mod trace;
 mod urn;
+pub mod user;
 pub mod workflow;
 pub mod workspace;
 

@@ -200,6 +200,8 @@ restarted automatically, whatever its priority.")]
     #[command(skip)]
     Model(model::Command),
     #[command(skip)]
+    User(crate::commands::user::Command),
+    #[command(skip)]
     Endpoint(endpoint::Command),
     #[command(skip)]
     BackupSchedule(backup_schedule::Command),

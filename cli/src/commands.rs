@@ -37,6 +37,7 @@ pub(crate) mod ssh_key;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod usage;
+pub(crate) mod user;
 pub(crate) mod volume;
 pub(crate) mod watch;
 pub(crate) mod web;

@@ -16,7 +16,7 @@ use commands::{
     apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
     export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
     public_ip, rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status, top,
-    usage, volume, watch, web,
+    usage, user, volume, watch, web,
 };
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
@@ -140,6 +140,7 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         }
         Command::Logs(logs) => console::logs(&open()?, format, logs).await,
         Command::Top(arguments) => top::run(&open()?, format, arguments).await,
+        Command::User(command) => user::run(&open()?, format, command).await,
         Command::Usage => usage::run(&open()?, format).await,
         Command::Sovereignty(command_args) => sovereignty::run(&open()?, format, command_args).await,
         Command::Apply(apply) => {

@@ -25,12 +25,12 @@ pub struct Resource {
     pub outputs: Vec<Attribute>,
 }
 
-/// The resource types of all kinds except migrations, which are single operations and have no state to maintain, and
-/// models, whose files the provider cannot upload.
+/// The resource types of all kinds except migrations, which are single operations and have no state to maintain,
+/// models, whose files the provider cannot upload, and users, whose invitations do not belong in a state file.
 pub static RESOURCES: LazyLock<Vec<Resource>> = LazyLock::new(|| {
     Kind::table()
         .iter()
-        .filter(|info| !matches!(info.kind, Kind::Migration | Kind::Model))
+        .filter(|info| !matches!(info.kind, Kind::Migration | Kind::Model | Kind::User))
         .map(Resource::from_info)
         .collect()
 });

@@ -17,7 +17,7 @@ import { whenSignedOut } from "./api/call";
 import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type SessionState } from "./api/session";
 import { useTick } from "./api/tick";
 import { routes } from "./pages/routes";
-import { SignIn } from "./pages/sign-in";
+import { SignIn, invitation } from "./pages/sign-in";
 import { errorMessage } from "./components/dialog";
 import { Frame, SessionContext, theme } from "./components/frame";
 import { navigate, match, redirectLegacyUrl, useUrl, usePage } from "./components/router";
@@ -33,7 +33,7 @@ async function initSession(): Promise<SessionState & { signInError?: string }> {
   const link = location.hash;
   history.replaceState(null, "", "/");
   if (failure) return { ...(await whoAmI()), signInError: await localiseMessage(failure) };
-  if (!link) return whoAmI();
+  if (!link || invitation) return whoAmI();
   try {
     return { session: await redeem(link) };
   } catch (error) {
@@ -99,7 +99,7 @@ function App() {
     );
     initSession().then(
       (now) => {
-        if ("session" in now && !now.signInError) return signedIn(now.session);
+        if ("session" in now && !now.signInError && !invitation) return signedIn(now.session);
         remember(undefined);
         setSession(undefined);
         setProblem(now.signInError);

@@ -135,10 +135,20 @@ impl Client {
     /// Creates a single-use link that signs this client's subject in to the web console.
     pub async fn sign_in_link(&self) -> Result<SignInLink, ClientError> {
         let url = format!("{}{}", self.base_url(), session::LINKS);
-        // Safe to retry: an unused link is is_idempotent.
+        // Safe to retry: an unused link does no harm.
         let (status, body) = self
             .send_with_retries(self.request(reqwest::Method::POST, &url), &url, Idempotency::Idempotent)
             .await?;
+        decode(status, &url, body)
+    }
+
+    /// Creates the invitation link of an account, which replaces any earlier one. For operators.
+    pub async fn invite(&self, user: &str, invite: &crate::user::Invite) -> Result<SignInLink, ClientError> {
+        let url = format!("{}{}", self.base_url(), crate::user::INVITATION.replace("{name}", user));
+        // Safe to retry: the second link replaces the first, and finds no credentials left to reset.
+        let request = self.request(reqwest::Method::POST, &url).header("content-type", "application/json");
+        let request = request.body(serde_json::json!(invite).to_string());
+        let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
         decode(status, &url, body)
     }
 

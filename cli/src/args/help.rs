@@ -58,6 +58,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         &[
             "status",
             "tenant",
+            "user",
             "host",
             "hosts",
             "migrate",

@@ -13,7 +13,7 @@ use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
     backup, backup_schedule, cluster, console, create, endpoint, failover, host, image, launch, migration,
-    model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, volume,
+    model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, user, volume,
 };
 use crate::plumbing::kinds::KindName;
 #[cfg(test)]
@@ -64,6 +64,9 @@ pub(crate) enum Invocation {
     /// List, add and serve language models
     #[command(subcommand)]
     Model(WithOwn<model::Command>),
+    /// Invite and manage users who sign in with passkeys
+    #[command(subcommand)]
+    User(WithOwn<user::Command>),
     /// Manage model endpoints and their API keys
     #[command(subcommand)]
     Endpoint(WithOwn<endpoint::Command>),
@@ -254,6 +257,7 @@ impl From<Invocation> for Command {
             Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
             Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Model(verb) => verb.resolve(Kind::Model, Command::Model),
+            Invocation::User(verb) => verb.resolve(Kind::User, Command::User),
             Invocation::Endpoint(verb) => verb.resolve(Kind::ModelEndpoint, Command::Endpoint),
             Invocation::Workspace(verb) => {
                 verb.resolve(Kind::Workspace, |new| Command::Create(Create::Workspace(new)))

@@ -154,6 +154,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Backup => format!("backup create {name} --volume VOLUME"),
         Kind::BackupSchedule => format!("backup-schedule set {name} --instance INSTANCE --at 02:30"),
         Kind::SshKey => format!("ssh-key add {name} FILE"),
+        Kind::User => format!("user invite {name}"),
         Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
         Kind::ModelEndpoint => format!("model serve {name} --model MODEL"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),

@@ -371,6 +371,13 @@ fn columns(kind: Kind) -> &'static [Column] {
             ("SENT", sent),
             AGE,
         ],
+        Kind::User => &[
+            NAME,
+            ("SUBJECT", |row| format_value(row.status("/subject")).into()),
+            ("PASSKEYS", |row| row.status("/passkeys").as_array().map_or(0, Vec::len).to_string().into()),
+            ("INVITED-UNTIL", |row| format_value(row.status("/invitationExpiresAt")).into()),
+            AGE,
+        ],
         Kind::Model => &[
             NAME,
             STATE,

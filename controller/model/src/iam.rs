@@ -5,4 +5,5 @@ pub(crate) mod escalation;
 pub(crate) mod permissions;
 pub(crate) mod roles;
 mod tenants;
+pub(crate) mod users;
 mod workspaces;

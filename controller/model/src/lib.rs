@@ -41,6 +41,7 @@ pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::network::{
     CheckResult, CheckRound, FleetNetworkState, HostUplink, NetworkCommand, ServerAddresses,
 };
+pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
     AdoptCommand, AgreedDigest, BackupCommand, BackupEvent, BatchCommand, BatchOrigin, BatchStep,
     CaptureCommand, Command, CompareCommand, DeleteCommand, DigestCommand, EnrolCommand, ExpectedVersion,
@@ -64,7 +65,8 @@ pub use self::core::object::{
     Object, ObservedState, OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
     Placement, Preflight, PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata, SavedNic,
     SavedPublicIp, ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail, SnapshotGuest,
-    SnapshotState, SnapshotVolume, SparseMap, StoredModel, TargetDetail, VolumeBackups, VolumeDetail,
+    SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail,
+    VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -84,6 +86,7 @@ pub use self::core::transition::{
 };
 pub use self::core::tx::ObjectChange;
 pub use self::core::version::ClusterVersion;
+pub use self::iam::users::{INVITATION_LIFETIME_MS, SecretKind};
 pub use apply::ApplyResult;
 pub use cluster::restore::{ResumeBlockers, is_epoch_of_a_move};
 pub use composite::reconcile;

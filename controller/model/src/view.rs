@@ -236,6 +236,7 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
                 set("download", json!(download));
             }
         }
+        (_, Detail::User(detail)) => crate::iam::users::add_user_status(object, detail, set),
         (Spec::Model(spec), Detail::Model(detail)) => add_model_status(spec, detail, set),
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
         (_, Detail::Backup(backup)) => add_backup_status(backup, set),

@@ -33,6 +33,8 @@ pub enum TokenAudience {
     SignIn,
     /// An assistant's plan, presented to execute it.
     Plan,
+    /// A WebAuthn ceremony that has begun.
+    Ceremony,
 }
 
 impl TokenAudience {
@@ -45,6 +47,7 @@ impl TokenAudience {
             TokenAudience::Link => "rempart-link",
             TokenAudience::SignIn => "rempart-sign-in",
             TokenAudience::Plan => "rempart-plan",
+            TokenAudience::Ceremony => "rempart-ceremony",
         }
     }
 }

@@ -19,6 +19,7 @@ mod cache;
 mod fetch;
 mod issuer;
 mod keys;
+mod passkey;
 mod plan;
 mod session;
 mod settings;
@@ -36,6 +37,7 @@ use serde::{Deserialize, Serialize};
 pub use account::AccountKeys;
 pub use authority::{AuthorityError, ExtendedToken, OneTimeToken, TokenAudience, TokenAuthority};
 pub use issuer::OidcError;
+pub use passkey::{Assertion, Finished, PasskeyError, RelyingParty};
 pub use plan::VerifiedPlan;
 pub use session::VerifiedLink;
 pub use settings::{IssuerSettings, Issuers};
@@ -70,6 +72,15 @@ pub enum Proof {
     /// A token of the built-in issuer, which may have been revoked.
     Own {
         /// Issue time, in Unix seconds.
+        issued_unix_s: u64,
+    },
+    /// The session of a user account, which may have been reset or deleted.
+    Passkey {
+        /// The account's uid.
+        uid: uuid::Uuid,
+        /// The account's generation.
+        generation: u32,
+        /// Time at which the user presented a passkey, in Unix seconds.
         issued_unix_s: u64,
     },
     /// A service account token, whose key may have been removed from the account.

@@ -33,6 +33,7 @@ mod session;
 mod sign_in;
 mod static_routes;
 mod upload;
+mod users;
 mod web_console;
 mod workflow;
 
@@ -113,6 +114,8 @@ pub struct HttpSettings {
     pub distributions: rempart_api::image::DistributionList,
     /// Lifetime of a browser session.
     pub session_lifetime: Duration,
+    /// The identity of this installation towards passkeys; `None` if its public URL does not allow them.
+    pub relying_party: Option<crate::auth::RelyingParty>,
     /// Policy for creating tenants at sign-in.
     pub self_service: SelfService,
     /// Whether this replica can serve; for load balancers.

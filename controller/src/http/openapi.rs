@@ -32,6 +32,7 @@ mod operate;
 mod orphans;
 mod session;
 mod upload;
+mod users;
 mod workflow;
 
 /// The document as it is served.
@@ -338,6 +339,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     download::add_identity(paths, schemas);
     download::add_distributions(paths, schemas);
     metrics::add(paths, schemas);
+    users::add(paths, schemas);
     actions::add(paths, schemas);
     let standing = schemas.subschema_for::<Standing>().to_value();
     let trace = schemas.subschema_for::<Trace>().to_value();

@@ -14,7 +14,7 @@ use rempart_api::region::{Discovery, Endpoint};
 
 use super::{
     HttpSettings, assistant, backup, cluster, console, docs, download, dry_run, events, manual, openapi,
-    operate, session, sign_in, web_console, workflow,
+    operate, session, sign_in, users, web_console, workflow,
 };
 
 /// The access rule of a method on a path.
@@ -127,6 +127,26 @@ pub(super) const TABLE: &[StaticRoute] = &[
         path: rempart_api::session::LINKS,
         methods: &[("post", Access::Authenticated)],
         handler: session::links,
+    },
+    StaticRoute {
+        path: rempart_api::user::CEREMONIES,
+        methods: &[("get", Access::Browsers), ("post", Access::Browsers)],
+        handler: users::ceremonies,
+    },
+    StaticRoute {
+        path: rempart_api::user::PASSKEYS,
+        methods: &[("post", Access::Browsers)],
+        handler: users::passkeys,
+    },
+    StaticRoute {
+        path: rempart_api::user::CREDENTIALS,
+        methods: &[("post", Access::Browsers)],
+        handler: users::credentials,
+    },
+    StaticRoute {
+        path: rempart_api::user::INVITATION,
+        methods: &[("post", Access::Operators)],
+        handler: users::invitation,
     },
     StaticRoute {
         path: console::CONSOLE,

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use rempart_api::Kind;
+use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
     ApplyResult, BatchOrigin, Command, Envelope, FailoverStep, NetworkCommand, Object, ReplicaIntent, State,
-    audit_changes,
+    UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -49,6 +51,17 @@ pub(super) fn audit_rows(
                 .map(|step| (step.action(), step.urn()))
                 .filter(|step| Some(*step) != workflow);
             workflow.into_iter().chain(steps).map(|(action, urn)| (action, urn.to_string())).collect()
+        }
+        // The tenants in which an account has permissions learn of everything that gives it to someone without a passkey.
+        Command::User(command)
+            if outcome.is_ok()
+                && matches!(command.event, UserEvent::Invite { .. } | UserEvent::Recover { .. }) =>
+        {
+            let (action, subject) = (command.event.name(), format!("{SUBJECT_PREFIX}{}", command.urn.name()));
+            let tenants =
+                state.of_kind(Kind::Tenant).filter(|tenant| state.knows(tenant.urn.name(), &subject));
+            let of_tenants = tenants.map(|tenant| (action, format!("{subject}: {}", tenant.urn)));
+            std::iter::once((action, command.urn.to_string())).chain(of_tenants).collect()
         }
         command => action_of(command).into_iter().collect(),
     };
@@ -103,6 +116,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::DownloadEvent::Stored { .. } => ("download", command.urn.to_string()),
             rempart_model::DownloadEvent::Failed(_) => ("download-failed", command.urn.to_string()),
         },
+        Command::User(command) => (command.event.name(), command.urn.to_string()),
         Command::Fill(fill) => ("fill", fill.urn.to_string()),
         Command::Enrol(enrol) => ("enrol", enrol.host.clone()),
         Command::Redeem(redeem) => {
@@ -119,7 +133,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::HostAction::Recover => ("recover", host.urn.to_string()),
         },
         Command::Failover(command) => {
-            let host = rempart_api::Urn::global(rempart_api::Kind::Host, &command.host).to_string();
+            let host = rempart_api::Urn::global(Kind::Host, &command.host).to_string();
             match &command.step {
                 FailoverStep::Fence(_) => ("fence", host),
                 FailoverStep::Blocklisted { .. } => ("blocklist", host),

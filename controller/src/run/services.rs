@@ -149,6 +149,7 @@ impl Services {
             assistant_calls,
             rate_limiter: http::RateLimiter::new(settings.requests_per_second),
             statuses: settings.status_table,
+            relying_party: crate::auth::RelyingParty::at(&public_url),
             public_url,
             web_dir: settings.web_dir.clone(),
             distributions: crate::distributions::load(settings.blobs.image_catalogue.as_deref())?,

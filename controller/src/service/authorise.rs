@@ -48,6 +48,17 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
                 || !call.is_write()
                 || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. } | Call::Batch { .. })
         }
+        Kind::User => {
+            let is_own = subject.strip_prefix(rempart_api::user::SUBJECT_PREFIX) == Some(urn.name());
+            match call {
+                // Operators must never add a credential beside the user's own.
+                Call::User(command) if !matches!(command.event, rempart_model::UserEvent::Invite { .. }) => {
+                    is_own
+                }
+                Call::Get { .. } => operator || is_own,
+                _ => operator,
+            }
+        }
         Kind::Model => operator || !call.is_write(),
         Kind::Tenant => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
         Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {

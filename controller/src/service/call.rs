@@ -168,6 +168,8 @@ pub enum Call {
     },
     /// Records that a majority of the controllers holds a model's uploaded file.
     FillModel(Box<rempart_model::ModelCommand>),
+    /// Change the credentials of a user account. The HTTP layer has verified the passkey or secret.
+    User(Box<rempart_model::UserCommand>),
     /// Sets the content of a blank volume. Without an upload, operators only: knowing a digest must not give access to the data.
     Fill {
         /// The volume.
@@ -302,6 +304,7 @@ impl Call {
             Call::Put { body, .. } => body.spec.since(),
             Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
             Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
+            Call::User(command) => ClusterVersion(command.urn.kind().since()),
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
                 ClusterVersion::WITH_MIGRATIONS
@@ -332,6 +335,7 @@ impl Call {
             | Call::Create { .. }
             | Call::Fill { .. }
             | Call::FillModel(_)
+            | Call::User(_)
             | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. } => VerbSet::DELETE,
             // The planner checks the permission for each further change.
@@ -382,6 +386,7 @@ impl Call {
             | Call::SignIn { region: urn, .. }
             | Call::CarryOut { region: urn, .. } => urn,
             Call::FillModel(command) => &command.urn,
+            Call::User(command) => &command.urn,
         }
     }
 }

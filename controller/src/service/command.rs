@@ -64,6 +64,7 @@ impl Service {
                 urn: reference.clone(),
                 workspace_uid: mint(),
             })),
+            Call::User(command) => Command::User(command.clone()),
             Call::FillModel(command) => Command::Model(command.clone()),
             Call::Fill { urn, content, encrypted, .. } => Command::Fill(FillCommand {
                 urn: urn.clone(),

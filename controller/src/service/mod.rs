@@ -489,7 +489,7 @@ impl From<ProposeError> for ServiceError {
 }
 
 impl ServiceError {
-    fn not_found(urn: &Urn) -> ServiceError {
+    pub(crate) fn not_found(urn: &Urn) -> ServiceError {
         rempart_model::Refusal::not_found(urn).into()
     }
 }

@@ -37,6 +37,7 @@ pub(super) const OPERATOR_PAGES: &[&str] = &[
     "/region/pools",
     "/region/backups",
     "/region/controllers",
+    "/region/users",
     "/region/audit",
     "/region/resources",
 ];

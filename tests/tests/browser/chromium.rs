@@ -70,7 +70,7 @@ impl Browser {
             "--no-first-run".to_owned(),
             "--window-size=1280,900".to_owned(),
             // Only loopback addresses resolve.
-            "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE 127.0.0.2".to_owned(),
+            "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE 127.0.0.2 , EXCLUDE localhost".to_owned(),
             format!("--user-data-dir={}", profile.path().join("profile").display()),
         ];
         if rustix::process::geteuid().is_root() {
@@ -205,6 +205,23 @@ impl Browser {
         ] {
             self.devtools(command, parameters).await.expect("the browser slows down");
         }
+    }
+
+    /// Connects a new virtual authenticator that verifies its user, and returns its id.
+    pub(crate) async fn add_authenticator(&self) -> String {
+        let options = json!({
+            "protocol": "ctap2", "transport": "usb", "hasResidentKey": true, "hasUserVerification": true, "isUserVerified": true,
+        });
+        let id = self.send_command("/webauthn/authenticator", &options).await.expect("an authenticator");
+        id.as_str().expect("an id").to_owned()
+    }
+
+    /// Decides whether a virtual authenticator answers.
+    pub(crate) async fn use_authenticator(&self, id: &str, enabled: bool) {
+        let parameters = json!({ "authenticatorId": id, "enabled": enabled });
+        self.devtools("WebAuthn.setAutomaticPresenceSimulation", parameters)
+            .await
+            .expect("the authenticator changes");
     }
 
     /// Emulates a phone with a dark theme, or restores the normal window.

@@ -21,6 +21,7 @@ mod first_instance;
 mod forms;
 mod long_list;
 mod migration;
+mod passkeys;
 mod permissions;
 mod side_effects;
 mod workflows;
@@ -171,6 +172,7 @@ async fn sign_in_link_is_single_use(fixture: &Fixture) {
     let (browser, link) = (&fixture.browser, fixture.sign_in_link("alice").await);
     fixture.go("/t/acme").await;
     browser.sees("Se connecter").await;
+    browser.sees("Les clés d’accès ne sont pas disponibles").await;
     // Back from an identity provider, too late.
     fixture.go("/session/callback?code=a&state=b").await;
     browser.sees("Plus de 15 minutes").await;

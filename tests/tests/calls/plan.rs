@@ -82,7 +82,7 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 31] = [
+    const ORDER: [Kind; 32] = [
         Kind::ModelEndpoint,
         Kind::Instance,
         Kind::Snapshot,
@@ -105,6 +105,7 @@ pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
         Kind::Role,
         Kind::ServiceAccount,
         Kind::SshKey,
+        Kind::User,
         Kind::TokenRevocation,
         Kind::AddressPool,
         Kind::BackupTarget,
@@ -156,13 +157,14 @@ fn unusual_operation(rng: &mut SeededRng) -> Operation {
 
 /// Picks a kind, favouring those with many dependencies and those that the caller is responsible for.
 fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
-    const OPERATOR_KINDS: [(usize, Kind); 11] = [
+    const OPERATOR_KINDS: [(usize, Kind); 12] = [
         (3, Kind::Host),
         (3, Kind::Tenant),
         (2, Kind::AddressPool),
         (2, Kind::BackupTarget),
         (2, Kind::Model),
         (2, Kind::TokenRevocation),
+        (1, Kind::User),
         (1, Kind::Region),
         (2, Kind::InstanceSku),
         (2, Kind::StorageSku),
@@ -227,7 +229,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
         Kind::SshKey => &["ada"],
-        Kind::TokenRevocation => &["one", "two"],
+        Kind::TokenRevocation | Kind::User => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.
         Kind::Snapshot | Kind::Backup | Kind::BackupSchedule | Kind::BackupBucket => &["k0"],

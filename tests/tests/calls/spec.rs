@@ -25,6 +25,7 @@ pub(crate) fn generate(rng: &mut SeededRng, urn: &Urn, key: &str) -> Value {
             let zone = rng.pick(&["a", "b", "c"]);
             json!({ "zone": zone, "cordoned": rng.one_in(3), "overcommit": { "vcpuPercent": 100 + rng.below(2) } })
         }
+        Kind::User => json!({ "displayName": rng.pick(&["Alice", "Bob"]) }),
         Kind::TokenRevocation => json!({ "subject": rng.pick(&[REVOKED, "nobody", "nobody"]) }),
         Kind::ServiceAccount => {
             let own = json!({ "kid": KEY, "kty": "OKP", "crv": "Ed25519", "x": key });

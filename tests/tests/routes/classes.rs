@@ -82,6 +82,8 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         let pages = ["/", "/assets/{name}", "/session", "/session/sign-in/{prefix}", "/session/callback"];
         return match path {
             "/session/links" => Some(AccessClass::Authenticated),
+            // Only the session of a built-in account is accepted, which `tests/browser/passkeys.rs` checks.
+            "/session/ceremonies" | "/session/passkeys" | "/session/credentials" => Some(AccessClass::Public),
             _ if path.starts_with("/manual") => Some(AccessClass::Public),
             _ => known.iter().chain(&pages).any(|open| *open == path).then_some(AccessClass::Public),
         };
@@ -142,6 +144,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.fleet", false, "placements", "") => AccessClass::Operators,
         ("rempart.audit", false, "entries", "") if path.contains("{tenant}") => AccessClass::Administration,
         ("rempart.audit", false, "entries", "") => AccessClass::Operators,
+        ("rempart.identity", false, "users", "" | "/invitation") => AccessClass::Operators,
         ("rempart.identity", false, "token-revocations", "") => AccessClass::Operators,
         ("rempart.catalogue", false, "address-pools" | "backup-targets" | "regions", "") => {
             AccessClass::Operators

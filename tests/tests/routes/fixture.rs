@@ -171,6 +171,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         (Urn::global(Kind::Host, ITEM), json!({ "zone": "a" })),
         (Urn::global(Kind::AddressPool, ITEM), json!({ "blocks": ["203.0.113.0/31"] })),
         (Urn::global(Kind::Model, ITEM), json!({"sha256": "a".repeat(64), "license": "mit"})),
+        (Urn::global(Kind::User, ITEM), json!({})),
         (Urn::global(Kind::TokenRevocation, ITEM), json!({ "subject": "zed" })),
         (tenant(Kind::Workspace, "ws"), json!({})),
         (tenant(Kind::WorkspaceQuota, "ws"), json!({ "quota": {} })),

@@ -76,6 +76,7 @@ function Settings({ onLanguage }: { onLanguage: () => void }) {
         <p>
           {t.signedInAs} <b>{subject}</b>
         </p>
+        {subject.startsWith("user:") && <a href="/account">{t.yourAccount}</a>}
         <button type="button" class="quiet" onClick={() => setNow(theme(other))}>
           {t.themes[other]}
         </button>

@@ -72,6 +72,7 @@ export const operatorMenu = (): Menu => [
     title: t.navGroups.administration,
     entries: [
       ["/region/tenants", t.nav.tenants, "people"],
+      ["/region/users", t.nav.users, "key"],
       ["/region/audit", t.nav.audit, "clock"],
       ["/region/resources", t.nav.resources, "code"],
     ],

@@ -48,8 +48,8 @@ export function DeleteButton({ view, kind, blocked, isProminent, children, ...pr
       snippets={{
         rempart: command("rempart", "delete", kind, name, ...scope),
         requests: [{ method: "DELETE", path: apiPath(ref) }],
-        // Terraform has only data sources for these kinds.
-        ...(!/sku$|^region$/.test(view.metadata.kind) && { terraform: terraformDestroy(view.metadata) }),
+        // Terraform has no resources for these kinds.
+        ...(!/sku$|^region$|^user$/.test(view.metadata.kind) && { terraform: terraformDestroy(view.metadata) }),
       }}
       task={() => remove(ref)}
       {...props}

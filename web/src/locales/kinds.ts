@@ -37,6 +37,7 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
   role: { en: ["role", "Roles"], fr: ["rôle", "Rôles"] },
   "role-assignment": { en: ["role assignment", "Role assignments"], fr: ["attribution de rôle", "Attributions de rôles"] },
   "service-account": { en: ["service account", "Service accounts"], fr: ["compte de service", "Comptes de service"] },
+  user: { en: ["user", "Users"], fr: ["utilisateur", "Utilisateurs"] },
   tenant: { en: ["tenant", "Tenants"], fr: ["organisation", "Organisations"] },
   host: { en: ["host", "Hosts"], fr: ["hôte", "Hôtes"] },
   migration: { en: ["migration", "Migrations"], fr: ["migration", "Migrations"] },

@@ -13,7 +13,9 @@ const CREATIONS = ["launch", "create-network", "serve"];
 const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d+\/\S+)$/;
 
 /** Returns the resource that an entry is about, if it names one. */
-export const refOf = ({ subject }: AuditEntry) => REF.exec(subject)?.[1];
+export const refOf = ({ subject }: AuditEntry) =>
+  // In a tenant's trail, an event of an account has the subject `user:NAME: TENANT`.
+  subject.startsWith("user:") ? `rempart.identity/v1/users/${subject.split(":")[1]}` : REF.exec(subject)?.[1];
 
 const nounOf = (ref: string) => kindLabel(metadataOf(ref).kind);
 const named = (words: string, ref: string) => (

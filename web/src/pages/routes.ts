@@ -48,6 +48,8 @@ export const routes: readonly Route[] = [
   ["/region/controllers", () => region().then((file) => file.Controllers)],
   ["/region/resources", () => tenant().then((file) => file.Resources)],
   ["/region/audit", () => tenant().then((file) => file.Audit)],
+  ["/region/users", () => import("./account/users").then((file) => file.Users)],
+  ["/account", () => import("./account/page").then((file) => file.Account)],
   ["/welcome", () => tenant().then((file) => file.Welcome)],
   ["/signed-in", () => tenant().then((file) => file.SignedIn)],
 ];

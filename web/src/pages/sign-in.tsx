@@ -1,4 +1,4 @@
-// Sign-in through an identity provider, or with a link from `rempart web`.
+// Sign-in with a passkey, through an identity provider, or with a link from `rempart web`.
 
 import { useEffect, useState } from "preact/hooks";
 import { redeem, signInUrl, whoAmI, type Issuer, type Session } from "../api/session";
@@ -7,6 +7,11 @@ import { Button, ErrorNotice } from "../components/button";
 import { TextField } from "../components/field";
 import { Logo } from "../components/logo";
 import { t } from "../locales";
+
+/** The `NAME:SECRET` of an invitation link. It is read before the address bar is cleared. */
+export const invitation = /^#invitation=(.+)/.exec(location.hash)?.[1];
+
+let isInvitationOpen = Boolean(invitation);
 
 interface Props {
   issuers: readonly Issuer[];
@@ -22,6 +27,9 @@ interface Props {
 export function SignIn({ issuers, again, signInError, previousSession, onSession }: Props) {
   const [link, setLink] = useState("");
   const { busy, problem, run } = useTask();
+  const [passkeys, setPasskeys] = useState<typeof import("./account/sign-in")>();
+  const [isRegistering, setRegistering] = useState(isInvitationOpen);
+  useEffect(() => void import("./account/sign-in").then(setPasskeys, () => setRegistering(false)), []);
   const checkSession = async () => {
     const now = await whoAmI();
     if ("session" in now) onSession(now.session);
@@ -36,6 +44,21 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
     void run(async () => onSession(await redeem(link)));
   };
   const next = again ? "/signed-in" : location.pathname + location.search;
+  if (isRegistering)
+    return (
+      <div class="sign-in">
+        <p class="logo">
+          <Logo />
+        </p>
+        {passkeys && (
+          <passkeys.Register
+            invitation={(isInvitationOpen && invitation) || ""}
+            onSignedIn={() => checkSession().then(() => void (isInvitationOpen = false))}
+            onBack={() => setRegistering((isInvitationOpen = false))}
+          />
+        )}
+      </div>
+    );
   return (
     <div class="sign-in">
       {!again && (
@@ -51,6 +74,7 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
         </Button>
       )}
       {again && <p>{t.sessionExpired}</p>}
+      {passkeys && <passkeys.PasskeySignIn again={again} onSignedIn={checkSession} onRecover={() => setRegistering(true)} />}
       {issuers.map((issuer) => (
         <a key={issuer.prefix} class="main" href={signInUrl(issuer, next)} target={again ? "_blank" : undefined} rel="noreferrer">
           {t.signInWith(issuer.title)}
@@ -62,7 +86,7 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
         </p>
         <TextField label={t.signInLink} value={link} onValue={setLink} required autocomplete="off" spellcheck={false} />
         <ErrorNotice>{problem}</ErrorNotice>
-        <Button type="submit" kind={issuers.length || previousSession ? undefined : "main"} busy={busy}>
+        <Button type="submit" busy={busy}>
           {t.signIn}
         </Button>
       </form>

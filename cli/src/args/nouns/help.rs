@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 19] = [
+pub(super) const NOUNS: [&str; 20] = [
     "instance",
     "volume",
     "snapshot",
@@ -23,6 +23,7 @@ pub(super) const NOUNS: [&str; 19] = [
     "endpoint",
     "workspace",
     "tenant",
+    "user",
     "host",
     "migration",
     "controller",

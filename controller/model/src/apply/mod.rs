@@ -179,6 +179,7 @@ impl Tx {
             Command::Fill(fill) => self.fill(fill),
             Command::Model(command) => self.record_model_file(command),
             Command::Download(command) => self.record_download(command),
+            Command::User(command) => self.change_credentials(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),

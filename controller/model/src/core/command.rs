@@ -11,6 +11,7 @@ pub(crate) mod network;
 mod orphans;
 mod replicas;
 mod reports;
+pub(crate) mod users;
 
 use rempart_api::action::InstanceAction;
 use rempart_api::fleet::{HostReport, VolumePool};
@@ -109,6 +110,8 @@ pub enum Command {
     Model(Box<inference::ModelCommand>),
     /// Record the start, the progress or the result of an image's download.
     Download(Box<images::DownloadCommand>),
+    /// Change the credentials of a user account.
+    User(Box<users::UserCommand>),
 }
 
 /// See [`Command::Found`].

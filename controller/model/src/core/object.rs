@@ -12,6 +12,7 @@ mod migration;
 mod service;
 mod settings;
 mod snapshot;
+mod user;
 mod volume;
 mod work;
 
@@ -46,6 +47,7 @@ pub use migration::{
 pub use service::{ServiceDetail, ServiceReport, ServiceState};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
+pub use user::{StoredPasskey, UserDetail};
 pub use volume::{CustomerKey, EncryptedUpload, ImageCapture, VolumeBackups, VolumeDetail};
 pub use work::{Failure, HostAssignment, ObservedState, Placement};
 
@@ -281,6 +283,8 @@ pub enum Detail {
     BackupSchedule(ScheduleDetail),
     /// Detail of a language model.
     Model(Box<ModelDetail>),
+    /// Detail of a user account.
+    User(Box<UserDetail>),
 }
 
 impl Detail {

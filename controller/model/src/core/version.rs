@@ -252,6 +252,7 @@ impl Command {
             }
             Self::Migration(command) => command.since(),
             Self::Download(_) => ClusterVersion::WITH_IMAGE_DOWNLOADS,
+            Self::User(_) => ClusterVersion(Kind::User.since()),
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,

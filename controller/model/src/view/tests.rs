@@ -115,6 +115,8 @@ fn populated() -> (World, Vec<Urn>) {
         .apply(crate::Command::Model(Box::new(crate::ModelCommand { urn: model.clone(), uid, detail })))
         .unwrap();
     urns.push(model);
+    world.created(&Urn::global(Kind::User, "u"), json!({}));
+    urns.push(Urn::global(Kind::User, "u"));
     let image = urns.iter().find(|urn| urn.kind() == Kind::Image).unwrap().name();
     world.workflow(&endpoint(), "serve", json!({"model": "m", "image": image})).unwrap();
     world.run_endpoint();
@@ -197,6 +199,7 @@ fn every_status_matches_its_api_type() {
             Kind::Nic => status_round_trip::<NicStatus>(&view),
             Kind::PublicIp => status_round_trip::<PublicIpStatus>(&view),
             Kind::SecurityGroup => status_round_trip::<EffectiveGroupStatus>(&view),
+            Kind::User => status_round_trip::<rempart_api::user::UserStatus>(&view),
             Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
             Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),

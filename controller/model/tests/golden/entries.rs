@@ -71,6 +71,7 @@ labels!(command_label, COMMANDS, Command {
     Unlock => "unlock",
     Backup => "backup",
     Failover => "failover", Migration => "migration",
+    User => "user",
     Download => "download",
     Model => "model",
 });
@@ -109,6 +110,7 @@ labels!(spec_label, SPECS, Spec {
     Migration => "migration",
     Model => "model",
     ModelEndpoint => "model-endpoint",
+    User => "user",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -399,6 +401,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::fleet_network::commands())
         .chain(crate::gpus::commands())
         .chain(crate::images::commands())
+        .chain(crate::users::commands())
         .chain([crate::workflows::restore_in_place()])
         .map(envelope)
         .collect()
@@ -908,6 +911,7 @@ pub(crate) fn specs() -> Vec<Spec> {
         crate::migrations::spec(),
         crate::inference::spec(),
         crate::inference::endpoint_spec(),
+        Spec::parse(Kind::User, &json!({"displayName": "Alice"})).unwrap(),
     ]
 }
 

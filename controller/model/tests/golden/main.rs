@@ -15,6 +15,7 @@ mod images;
 mod inference;
 mod migrations;
 mod rows;
+mod users;
 mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};

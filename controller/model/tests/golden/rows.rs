@@ -38,6 +38,7 @@ labels!(detail_label, DETAILS, Detail {
     BackupTarget => "backup-target",
     Migration => "migration",
     Model => "model",
+    User => "user",
     BackupSchedule => "backup-schedule",
 });
 
@@ -249,6 +250,7 @@ fn objects() -> Vec<Object> {
                 }
                 Kind::Snapshot => Detail::Snapshot(Box::new(snapshot())),
                 Kind::Backup => Detail::Backup(Box::new(backup())),
+                Kind::User => crate::users::detail(),
                 Kind::Model => Detail::Model(Box::new(rempart_model::ModelDetail::Awaited { percent: 0 })),
                 Kind::Migration => Detail::Migration(Box::default()),
                 _ => Detail::None,

@@ -14,6 +14,7 @@ fn check(method: Method, path: &str) -> String {
             Call::CancelMigration { urn } => format!("cancel {urn}"),
             Call::Host { urn, action, .. } => format!("{action:?} {urn}"),
             Call::Restore { urn, .. } => format!("restore {urn}"),
+            Call::User(command) => format!("{} {}", command.event.name(), command.urn),
             Call::FillModel(command) => format!("fill {}", command.urn),
             Call::Fill { urn, .. } => format!("fill {urn}"),
             Call::Explain { urn } => format!("explain {urn}"),

@@ -88,9 +88,12 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
     match kind {
         Kind::Region => read || (operates && write),
         Kind::Model => read || operates,
-        Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
-            operates
-        }
+        Kind::Host
+        | Kind::User
+        | Kind::Migration
+        | Kind::TokenRevocation
+        | Kind::AddressPool
+        | Kind::BackupTarget => operates,
         Kind::Tenant => {
             operates
                 || ([OWNER, ADMIN].contains(&caller) && scope_name == "acme" && operation == Operation::Get)

@@ -53,6 +53,7 @@ impl Tx {
             | Command::Fill(_)
             | Command::Model(_)
             | Command::Download(_)
+            | Command::User(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)

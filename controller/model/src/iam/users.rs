@@ -1,0 +1,191 @@
+//! User accounts and their credentials.
+//!
+//! ```text
+//!   PUT ──> no credentials ── invite, accept ──> passkeys and recovery codes ── reset ──> no credentials, and a record of it
+//! ```
+//!
+//! Invariants: an operator never gets a credential beside those of the user, because an invitation is open only while the account has no
+//! passkey. No command of a user changes the record of resets. Invitations and recovery codes work once.
+
+use rempart_api::user::{AccountReset, PasskeyInfo, SUBJECT_PREFIX, UserSpec};
+use rempart_api::{Kind, Timestamp, Urn};
+use serde_json::{Value, json};
+
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::users::{UserCommand, UserEvent};
+use crate::core::object::{Detail, Object, StoredPasskey, UserDetail};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{SpecRules, check_text};
+use crate::core::state::State;
+use crate::core::tx::Tx;
+
+/// The time for which an invitation is valid.
+pub const INVITATION_LIFETIME_MS: i64 = 7 * 24 * 3_600_000;
+const MAX_PASSKEYS: usize = 10;
+const MAX_RESETS_KEPT: usize = 10;
+/// The time for which a new passkey is pointed out to whoever signs in with another one.
+const REVIEW_MS: i64 = 30 * 24 * 3_600_000;
+
+impl SpecRules for UserSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        if let Some(name) = &self.display_name {
+            check_text(faults, "/spec/displayName", name, 128);
+        }
+    }
+
+    fn new_detail(&self) -> Detail {
+        Detail::User(Box::default())
+    }
+}
+
+/// What a secret entitles its holder to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SecretKind {
+    /// The account's first passkey.
+    Invitation,
+    /// A further passkey.
+    RecoveryCode,
+}
+
+impl Object {
+    /// Returns the credentials of an account, unless it is being deleted.
+    pub fn credentials(&self) -> Option<&UserDetail> {
+        match &self.detail {
+            Detail::User(detail) if !self.is_deleting() => Some(detail),
+            _ => None,
+        }
+    }
+}
+
+impl UserDetail {
+    /// Returns whether someone who signs in with this passkey should review the account: a recovery code has been used since.
+    pub fn needs_review(&self, passkey_id: &str, now: Timestamp) -> bool {
+        let created_at =
+            self.passkeys.iter().find(|(passkey, _)| passkey.id == passkey_id).map(|(_, at)| *at);
+        self.recovered_at.is_some_and(|at| Some(at) > created_at && now.unix_ms() - at.unix_ms() < REVIEW_MS)
+    }
+
+    fn add_passkey(&mut self, passkey: &StoredPasskey, now: Timestamp) -> Result<(), Refusal> {
+        let mut faults = Vec::new();
+        check_text(&mut faults, "/name", &passkey.name, 64);
+        if !faults.is_empty() {
+            return Err(Refusal::invalid(faults));
+        }
+        if self.passkeys.iter().any(|(known, _)| known.id == passkey.id) {
+            return Err(Refusal::conflict("this passkey is already registered; sign in with it"));
+        }
+        self.passkeys.push((passkey.clone(), now));
+        Ok(())
+    }
+}
+
+impl State {
+    /// Returns the account that a subject names, if there is one.
+    pub fn user_of(&self, subject: &str) -> Option<&Object> {
+        self.get(&Urn::global(Kind::User, subject.strip_prefix(SUBJECT_PREFIX)?)).map(|user| &**user)
+    }
+
+    /// Returns what the secret with this digest is at `now`; `None` if it is unknown, used or expired.
+    pub fn secret_kind(&self, credentials: &UserDetail, digest: &str, now: Timestamp) -> Option<SecretKind> {
+        // An invitation in a backup may have been accepted since.
+        let restored_at = self.core.restored.as_ref().map(|restored| restored.restored_at);
+        let is_open = |(known, at): &(String, Timestamp)| {
+            known == digest
+                && now.unix_ms() - at.unix_ms() < INVITATION_LIFETIME_MS
+                && Some(*at) >= restored_at
+        };
+        if credentials.invitation.as_ref().is_some_and(is_open) {
+            return Some(SecretKind::Invitation);
+        }
+        credentials.recovery_codes.iter().any(|known| known == digest).then_some(SecretKind::RecoveryCode)
+    }
+}
+
+impl Tx {
+    pub(crate) fn change_credentials(&mut self, command: &UserCommand) -> Outcome {
+        let found = self.state.get(&command.urn).filter(|user| user.uid == command.uid);
+        let (user, old) = found
+            .and_then(|user| Some((user, user.credentials()?)))
+            .ok_or_else(|| Refusal::not_found(&command.urn))?;
+        if old.generation != command.generation {
+            return Err(Refusal::conflict("the account's credentials have just changed; start again"));
+        }
+        let (mut user, mut new, now) = ((**user).clone(), old.clone(), self.now);
+        let require = |kind: SecretKind, digest: &str| match self.state.secret_kind(old, digest, now) {
+            Some(found) if found == kind => Ok(()),
+            _ => Err(Refusal::conflict("the invitation or recovery code has just been used or replaced")),
+        };
+        match &command.event {
+            UserEvent::Invite { reset: false, .. } if !old.passkeys.is_empty() => {
+                return Err(Refusal::conflict(format!(
+                    "user {} already has a passkey; if all passkeys and recovery codes are lost, reset the account",
+                    command.urn.name()
+                )));
+            }
+            UserEvent::Invite { digest, .. } => {
+                if !old.passkeys.is_empty() {
+                    new.resets.push(AccountReset { at: now, by: self.actor.to_string() });
+                    new.resets.drain(..new.resets.len().saturating_sub(MAX_RESETS_KEPT));
+                }
+                (new.passkeys, new.recovery_codes, new.invitation) =
+                    (Vec::new(), Vec::new(), Some((digest.clone(), now)));
+            }
+            UserEvent::Accept { digest, passkey, recovery_codes } => {
+                require(SecretKind::Invitation, digest)?;
+                new.add_passkey(passkey, now)?;
+                (new.invitation, new.recovery_codes) = (None, recovery_codes.clone());
+            }
+            // The limit on passkeys must not prevent a recovery, so each one displaces the oldest at the limit.
+            UserEvent::Recover { digest, passkey } => {
+                require(SecretKind::RecoveryCode, digest)?;
+                new.add_passkey(passkey, now)?;
+                new.passkeys.drain(..new.passkeys.len().saturating_sub(MAX_PASSKEYS));
+                new.recovery_codes.retain(|code| code != digest);
+                new.recovered_at = Some(now);
+            }
+            UserEvent::AddPasskey(_) | UserEvent::ReplaceRecoveryCodes(_) if old.passkeys.is_empty() => {
+                return Err(Refusal::conflict("the account's invitation has not been accepted yet"));
+            }
+            UserEvent::AddPasskey(_) if old.passkeys.len() >= MAX_PASSKEYS => {
+                return Err(Refusal::conflict(format!(
+                    "an account has at most {MAX_PASSKEYS} passkeys; remove one first"
+                )));
+            }
+            UserEvent::AddPasskey(passkey) => new.add_passkey(passkey, now)?,
+            UserEvent::RemovePasskey(id) => {
+                new.passkeys.retain(|(passkey, _)| passkey.id != *id);
+                if new.passkeys.is_empty() {
+                    return Err(Refusal::conflict(
+                        "the last passkey cannot be removed; add another one first",
+                    ));
+                }
+            }
+            UserEvent::ReplaceRecoveryCodes(codes) => new.recovery_codes.clone_from(codes),
+        }
+        new.generation = old.generation.wrapping_add(command.event.ends_sessions().into());
+        user.detail = Detail::User(Box::new(new));
+        self.write(user);
+        Ok(Answer::Accepted)
+    }
+}
+
+pub(crate) fn add_user_status(user: &Object, detail: &UserDetail, mut set: impl FnMut(&str, Value)) {
+    let info = |(passkey, created_at): &(StoredPasskey, Timestamp)| PasskeyInfo {
+        id: passkey.id.clone(),
+        name: passkey.name.clone(),
+        created_at: *created_at,
+    };
+    set("subject", json!(format!("{SUBJECT_PREFIX}{}", user.urn.name())));
+    set("passkeys", json!(detail.passkeys.iter().map(info).collect::<Vec<_>>()));
+    set("recoveryCodes", json!(detail.recovery_codes.len()));
+    set("resets", json!(detail.resets));
+    if let Some((_, at)) = &detail.invitation {
+        set("invitationExpiresAt", json!(Timestamp::from_unix_ms(at.unix_ms() + INVITATION_LIFETIME_MS)));
+    }
+    if let Some(at) = detail.recovered_at {
+        set("recoveredAt", json!(at));
+    }
+}
+
+#[cfg(test)]
+mod tests;

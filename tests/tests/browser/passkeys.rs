@@ -1,0 +1,181 @@
+//! Built-in accounts, with Chromium's virtual authenticators. No guest boots here.
+
+use rempart_api::audit::AuditQuery;
+use rempart_api::client::Client;
+use rempart_api::{Kind, Urn};
+use rempart_tests::{Cluster, Layout, stdout_of, tenant_command};
+use serde_json::{Value, json};
+
+use super::chromium::{Browser, run_web_script};
+use super::forms::CLOSED;
+
+struct Fixture {
+    browser: Browser,
+    operator: Client,
+    origin: String,
+    cluster: Cluster,
+    dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    /// Runs `rempart user` as the operator, and returns the link that it prints.
+    fn link(&self, line: &str) -> String {
+        let mut command = tenant_command(&self.cluster, self.dir.path(), &format!("user {line}"));
+        stdout_of(command.env("REMPART_TOKEN", self.cluster.layout.token("operator").expect("a token")))
+            .trim()
+            .to_owned()
+    }
+
+    /// Opens a link in a page of its own, because a change of the fragment alone loads nothing.
+    async fn open(&self, url: &str) {
+        self.browser.go("about:blank").await;
+        self.browser.go(url).await;
+    }
+
+    /// Sends a request from the page, and returns its status.
+    async fn fetch(&self, method: &str, path: &str, body: Value) -> Value {
+        let script = "const [method, path, body] = arguments;
+            const headers = { 'x-rempart-web': '1', 'content-type': 'application/json' };
+            return fetch(path, { method, headers, body: body && JSON.stringify(body) }).then((response) => response.status)";
+        self.browser.run(script, json!([method, path, body])).await.expect("a response")
+    }
+
+    async fn sign_out(&self) {
+        self.fetch("DELETE", "/session", Value::Null).await;
+        self.open(&self.origin).await;
+    }
+
+    /// Accepts an invitation, and returns the recovery codes.
+    async fn accept(&self, link: &str) -> Vec<String> {
+        self.open(link).await;
+        self.browser.sees("Welcome, carol").await;
+        self.browser.fill("Name of the passkey", "<b>Laptop").await;
+        self.browser.click("Create a passkey").await;
+        self.browser.sees("Save your recovery codes").await;
+        let codes = self
+            .browser
+            .run("return document.querySelector('pre').textContent.split('\\n')", json!([]))
+            .await;
+        self.browser.click("I have saved them").await;
+        serde_json::from_value(codes.expect("codes")).expect("a list")
+    }
+
+    async fn recover(&self, code: &str) {
+        self.browser.click("Lost your passkey?").await;
+        self.browser.fill("User name", "Carol ").await;
+        self.browser.fill("Recovery code", &code.to_uppercase()).await;
+        self.browser.click("Create a passkey").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
+    run_web_script(&[]);
+    let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a directory");
+    let layout = Layout::new(&dir.path().join("c"), 3).expect("ports");
+    let origin = layout.url(2).replace("127.0.0.1", "localhost");
+    let cluster = Cluster::start_layout(layout, &[("REMPART_PUBLIC_URL", &origin)]).await.expect("a cluster");
+    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
+    let operator = cluster.client(1, "operator").expect("a client");
+    let fixture = Fixture { browser: Browser::open("en").await, operator, origin, cluster, dir };
+    let browser = &fixture.browser;
+    browser.go(&fixture.cluster.layout.url(1)).await;
+    browser.sees(&format!("Passkeys work only at this address: {}", fixture.origin)).await;
+
+    let (replaced, link) = (fixture.link("invite carol"), fixture.link("invite carol"));
+    let tenant = json!({ "spec": { "owners": ["user:carol", "alice"] } });
+    fixture.operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
+    let laptop = browser.add_authenticator().await;
+    fixture.open(&replaced).await;
+    browser.click("Create a passkey").await;
+    browser.sees("has expired or has already been used").await;
+    let codes = fixture.accept(&link).await;
+    browser.sees("Workspaces").await;
+    assert_eq!(codes.len(), 8);
+    let by_token = fixture.cluster.client(1, "user:carol").expect("a client");
+    let refusal = by_token
+        .get(&Urn::global(Kind::Tenant, "acme"))
+        .await
+        .expect_err("only a passkey proves the subject");
+    assert_eq!(refusal.status(), Some(401));
+
+    // The page records its last request, which must not work twice.
+    fixture.sign_out().await;
+    let record = "const real = fetch; window.fetch = (path, sent) => {
+        if (path === '/session/passkeys') window.sent = JSON.parse(sent.body);
+        return real(path, sent) }";
+    browser.run(record, json!([])).await.expect("it runs");
+    browser.click("Sign in with a passkey").await;
+    browser.sees("Workspaces").await;
+    let mut sent = browser.run("return window.sent", json!([])).await.expect("a request");
+    assert!(fixture.fetch("POST", "/session/passkeys", sent.clone()).await.as_u64() >= Some(400));
+    sent["credential"]["response"]["signature"] = sent["credential"]["rawId"].clone();
+    assert_eq!(fixture.fetch("POST", "/session/passkeys", sent).await, 403);
+
+    recovery_adds_a_passkey_that_the_user_can_remove(&fixture, &laptop, &codes[0]).await;
+    a_reset_is_visible_to_the_user_and_the_tenant(&fixture).await;
+    fixture.operator.delete(&Urn::global(Kind::User, "carol")).await.expect("it is deleted");
+    assert_eq!(fixture.fetch("GET", TENANT, Value::Null).await, 401);
+}
+
+const TENANT: &str = "/providers/rempart.tenancy/v1/tenants/acme";
+
+async fn recovery_adds_a_passkey_that_the_user_can_remove(fixture: &Fixture, laptop: &str, code: &str) {
+    let browser = &fixture.browser;
+    fixture.sign_out().await;
+    browser.use_authenticator(laptop, false).await;
+    let other = browser.add_authenticator().await;
+    fixture.recover(code).await;
+    browser.sees("You have 7 unused codes.").await;
+    fixture.sign_out().await;
+    fixture.recover(code).await;
+    browser.sees("has already been used").await;
+
+    // Whoever holds the first passkey is shown the recovery.
+    browser.use_authenticator(&other, false).await;
+    browser.use_authenticator(laptop, true).await;
+    browser.click("Back to sign-in").await;
+    browser.click("Sign in with a passkey").await;
+    browser.sees("A recovery code was used").await;
+    browser.sees("<b>Laptop").await;
+    let remove_second = "document.querySelectorAll('tbody button')[1].click(); return true";
+    browser.wait_until("the second passkey", remove_second).await;
+    browser.click("Remove").await;
+    browser.wait_until("one passkey", "return document.querySelectorAll('tbody tr').length === 1").await;
+    browser.click("Add a passkey").await;
+    browser.click("Create a passkey").await;
+    browser.sees("already has a passkey for your account").await;
+    browser.use_authenticator(laptop, false).await;
+    browser.use_authenticator(&other, true).await;
+    browser.click("Create a passkey").await;
+    browser.wait_until("the dialog to close", CLOSED).await;
+    browser.click("Create new codes").await;
+    browser.sees("will stop working").await;
+    browser.click("Create new codes").await;
+    browser.click("I have saved them").await;
+    browser.sees("You have 8 unused codes.").await;
+}
+
+async fn a_reset_is_visible_to_the_user_and_the_tenant(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    let refusal = fixture.operator.invite("carol", &Default::default()).await.expect_err("she has passkeys");
+    assert!(refusal.to_string().contains("reset the account"), "{refusal}");
+    let link = fixture.link("reset carol --yes");
+    assert_eq!(fixture.fetch("GET", TENANT, Value::Null).await, 401);
+    fixture.sign_out().await;
+    browser.click("Sign in with a passkey").await;
+    browser.sees("which an operator reset").await;
+    fixture.accept(&link).await;
+    browser.sees("The operator operator reset this account").await;
+    let alice = fixture.cluster.client(3, "alice").expect("a client");
+    let trail = alice.audit(Some("acme"), &AuditQuery::default()).await.expect("a trail").items;
+    let actions: Vec<&str> = trail.iter().map(|entry| entry.action.as_str()).collect();
+    assert_eq!(actions, ["reset", "use-recovery-code", "put"]);
+    browser.go(&format!("{}/t/acme/activity", fixture.origin)).await;
+    browser.sees("operator reset the account of user carol").await;
+    let stored = fixture.cluster.layout.data_dir(1).join("log");
+    let secret = link.rsplit(':').next().expect("a secret");
+    let found =
+        std::process::Command::new("grep").args(["-rqF", secret]).arg(stored).status().expect("grep runs");
+    assert_eq!(found.code(), Some(1), "the log has only digests");
+}
