@@ -61,7 +61,7 @@ pub struct AuditEntry {
 /// One effect of a `put`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditChange {
-    /// `create`, `attach`, `detach`, `grow`, `label`, `protect` or `unprotect`. Later releases may add others.
+    /// `create`, `attach`, `detach`, `grow`, `label`, `protect`, `unprotect`, or `put` for any other change. Later releases may add others.
     pub action: String,
     /// The resource that was attached or detached.
     #[serde(skip_serializing_if = "Option::is_none", default)]

@@ -39,7 +39,8 @@ pub fn contents(spec: &Value) -> Vec<String> {
 
 /// Appends a line for each differing field, with both values if they are short and not secret.
 fn compare(at: &str, now: &Value, wanted: &Value, changes: &mut Vec<String>) {
-    if is_same(now, wanted) {
+    // The server fills in the volume of a downloaded image.
+    if is_same(now, wanted) || wanted.is_null() && *now == json!(crate::image::no_volume()) {
         return;
     }
     if let (Value::Object(now), Value::Object(wanted)) = (now, wanted) {

@@ -58,7 +58,7 @@ enum ImageError {
     #[error("The server sends less than 64 KiB per second. Use another server, or upload the file.")]
     TooSlow,
     #[error(
-        "The file is not a usable {format} disk: {why}. To convert or decompress a file, use rempart image upload."
+        "The file is not a usable {format} disk: {why}. Correct the format, or use rempart image upload to convert or decompress the file."
     )]
     Unusable { format: &'static str, why: String },
     /// The cause names the controllers' directories and addresses, so only the log has it.

@@ -11,10 +11,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rempart_api::compute::PowerState;
 use rempart_api::metrics::{self as api, MetricsHistory, MetricsPoint, Period};
 use rempart_api::{Kind, Timestamp};
 use rempart_identity::{require_controller, require_host};
-use rempart_model::Object;
+use rempart_model::{Detail, Object};
 use rempart_proto::metrics::v1::instance_metrics_client::InstanceMetricsClient;
 use rempart_proto::metrics::v1::instance_metrics_server::{
     InstanceMetrics as MetricsRpc, InstanceMetricsServer,
@@ -94,8 +95,11 @@ impl MetricsStore {
         self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the latest sample of an instance, unless the next two are overdue. The caller must have checked permissions.
+    /// Returns the latest sample of a running instance, unless the next two are overdue. The caller must have checked permissions.
     pub(crate) fn current(&self, instance: &Object) -> Option<api::InstanceMetrics> {
+        if !matches!(&instance.detail, Detail::Instance(detail) if detail.power_state == PowerState::On) {
+            return None;
+        }
         let (end, sample) = self.latest().get(&instance.uid).cloned()?;
         let seconds = u64::from(sample.seconds.min(MAX_SAMPLE_SECONDS.into()));
         (now_seconds().abs_diff(end) <= 2 * seconds + 10).then(|| api::InstanceMetrics {

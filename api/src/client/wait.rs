@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::{Client, ClientError, Event, Watch};
 use crate::compute::PowerState;
+use crate::image::{DownloadState, DownloadStatus};
 use crate::{Phase, ResourceView, Status, Urn};
 
 /// The state to wait for.
@@ -236,6 +237,11 @@ fn evaluate(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>,
     let why = || message.clone().unwrap_or_default();
     let power = view.status.as_ref().and_then(|status| status.get("powerState"));
     let is_in_state = |wanted: PowerState| power == serde_json::to_value(wanted).ok().as_ref();
+    let download = view
+        .status
+        .as_ref()
+        .and_then(|status| serde_json::from_value::<DownloadStatus>(status.get("download")?.clone()).ok());
+    let download = download.map(|download| (download.state, download.since));
     match (goal, status.state) {
         // A guest can power off without the keys of its volumes.
         (Goal::Power(PowerState::Off), Phase::Error) if reason.as_deref() == Some("VolumeLocked") => {
@@ -252,6 +258,16 @@ fn evaluate(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>,
         }
         (_, Phase::Error) => return Err(Obstacle::Failed(why())),
         (_, Phase::Deleting) => return Err(Obstacle::BeingDeleted),
+        // An image stays active while it gets new content. A failure counts only if it follows the latest change.
+        (Goal::Active, Phase::Active)
+            if download.is_some_and(|(state, _)| state == DownloadState::Running) => {}
+        (Goal::Active, Phase::Active)
+            if download.is_some_and(|(state, since)| {
+                state == DownloadState::Failed && Some(since) >= view.metadata.last_modified_at
+            }) =>
+        {
+            return Err(Obstacle::Failed(why()));
+        }
         (Goal::Active, Phase::Active) => return Ok(None),
         (Goal::Power(wanted), Phase::Active) => {
             if is_in_state(wanted) {

@@ -5,7 +5,7 @@ use rempart_api::Kind;
 use rempart_api::metrics::{InstanceMetrics, MetricsPoint, Period};
 
 use crate::plumbing::argument;
-use crate::plumbing::failure::{Exit, Failure, Result};
+use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::{age, bytes};
 use crate::plumbing::session::Session;
@@ -44,7 +44,8 @@ enum PeriodOption {
 }
 
 const HEADINGS: [&str; 6] = ["CPU", "MEMORY", "READ", "WRITTEN", "RECEIVED", "SENT"];
-const NO_SAMPLES: &str = "No metrics yet. They appear within a minute of an instance's start.";
+const NO_SAMPLES: &str =
+    "There are no metrics. Only running instances have them, from a minute after their start.";
 
 fn cells(point: &MetricsPoint, memory_limit_bytes: Option<u64>) -> [String; 6] {
     let limit = memory_limit_bytes.map(|limit| format!(" of {}", bytes(limit))).unwrap_or_default();
@@ -82,7 +83,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, top: &Top) -> Res
         return output::value(session.screen, format, &history);
     }
     let row = |point: &MetricsPoint| {
-        let time = [point.at.to_string(), age(point.at, history.to.unix_ms())];
+        let time = [point.at.to_string().replace(".000Z", "Z"), age(point.at, history.to.unix_ms())];
         time.into_iter().chain(cells(point, None)).map(Cell::from).collect()
     };
     print_table(session, &["FROM", "AGE"], &history.points.iter().map(row).collect::<Vec<_>>())
@@ -91,13 +92,12 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, top: &Top) -> Res
 async fn list(session: &Session<'_>, format: Format, all_workspaces: bool) -> Result<()> {
     let workspaces = session.collection(Kind::Workspace)?;
     let all = session.client.current_metrics(workspaces.tenant()).await;
-    let mut items = all.map_err(|error| session.failed("get the metrics of instances", &error))?.items;
+    let mut items = all.map_err(|error| session.failure("get the metrics in", &workspaces, &error))?.items;
     if let Some(workspace) = session.settings.workspace.as_ref().filter(|_| !all_workspaces) {
         items.retain(|item| item.workspace == *workspace);
         // A mistyped workspace must not look like an idle one.
-        if items.is_empty() && matches!(session.find(&workspaces.with_name(workspace)).await, Ok(None)) {
-            return Err(Failure::new(Exit::NotFound, format!("workspace {workspace:?} not found"))
-                .next("List them: rempart list workspaces"));
+        if items.is_empty() {
+            session.get(&workspaces.with_name(workspace)).await?;
         }
     }
     items.sort_by(|a, b| b.latest.cpu_percent.total_cmp(&a.latest.cpu_percent));

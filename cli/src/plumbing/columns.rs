@@ -277,6 +277,7 @@ fn columns(kind: Kind) -> &'static [Column] {
                 None => target(row.spec("/blockStorageRef")),
             }),
             AGE,
+            REASON,
         ],
         Kind::InstanceSku => &[
             NAME,

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use rempart_api::audit::AuditChange;
-use rempart_api::{Kind, Urn};
+use rempart_api::protection::DELETION_PROTECTION;
+use rempart_api::{Kind, StringMap, Urn};
 
 use crate::core::object::Object;
 use crate::core::spec::Spec;
@@ -12,6 +13,17 @@ use crate::core::version::ClusterVersion;
 
 /// The kinds that instances and NICs attach.
 const ATTACHABLE: [Kind; 4] = [Kind::BlockStorage, Kind::Nic, Kind::PublicIp, Kind::SecurityGroup];
+
+/// The fields of a spec whose changes have an effect of their own.
+const DESCRIBED_FIELDS: [&str; 7] = [
+    "dataVolumes",
+    "primaryNicRef",
+    "additionalNicRefs",
+    "publicIpRefs",
+    "securityGroupRef",
+    "securityGroupRefs",
+    "sizeGB",
+];
 
 /// Returns the effects of the PUT that turned `before` into `after`. `state` is the state after it.
 pub fn audit_changes(state: &State, before: Option<&Object>, after: &Object) -> Vec<AuditChange> {
@@ -43,6 +55,20 @@ pub fn audit_changes(state: &State, before: Option<&Object>, after: &Object) -> 
         (before.is_protected() && !after.is_protected(), "unprotect"),
     ] {
         changes.extend(applies.then(|| change(action, None)));
+    }
+    // The effects above must not hide another change of the same request.
+    let rest = |object: &Object| {
+        let mut spec = object.spec.to_json();
+        if let Some(fields) = spec.as_object_mut() {
+            fields.retain(|field, _| !DESCRIBED_FIELDS.contains(&field.as_str()));
+        }
+        let mut extensions: StringMap =
+            object.extensions.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+        extensions.remove(DELETION_PROTECTION);
+        (spec, extensions, object.annotations.clone())
+    };
+    if !changes.is_empty() && rest(before) != rest(after) {
+        changes.push(change("put", None));
     }
     changes
 }
@@ -83,5 +109,8 @@ mod tests {
             "another spelling is no change"
         );
         assert_eq!(put(&mut world, &vm, with("early")), ["detach photos", "attach early"]);
+        let mut spec = instance_spec("boot");
+        spec["userData"] = json!("new");
+        assert_eq!(put(&mut world, &vm, spec), ["detach early", "put"]);
     }
 }

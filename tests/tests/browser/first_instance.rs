@@ -29,7 +29,7 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
     browser.click("Images").await;
     browser.click("Add a distribution").await;
     browser.sees("Ubuntu 24.04").await;
-    fixture.confirm("Download").await;
+    fixture.confirm("Add").await;
     browser.sees("does not offer SHA512SUMS").await;
     mirror.publish_debian(&std::fs::read(tiny_image().expect("it is built").file).expect("read"));
     browser.click("Try again").await;

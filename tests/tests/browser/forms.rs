@@ -57,12 +57,12 @@ pub(super) async fn refused_instance_leaves_no_resources(fixture: &Fixture) {
     browser.fill("Storage class", "seca.le5k").await;
     browser.wait_until("no sum", "return !document.querySelector('form [role=status]')").await;
 
-    browser.fill("User data", "echo ${HOME}").await;
+    browser.fill("User data", "echo ${HOME} | chpasswd").await;
     browser.click("CLI, API and Terraform").await;
     browser.sees("--volume-sku=seca.le5k --no-network --user-data").await;
     browser.click("curl").await;
     browser.sees("/instances/refused/launch").await;
-    browser.sees(r#""userData":"echo ${HOME}""#).await;
+    browser.sees(r#""userData":"echo ${HOME} | chpasswd""#).await;
 
     browser.fill("SSH keys", &"secret".repeat(1000)).await;
     browser.click("Create").await;

@@ -52,7 +52,7 @@ pub(super) async fn user_data_cannot_replace_the_password(fixture: &Fixture) {
     fixture.go("/t/acme/w/w/new-instance").await;
     browser.sees("with a console password").await;
     browser.click("Advanced options").await;
-    browser.fill("User data", "#cloud-config").await;
+    browser.fill("User data", "#cloud-config\nlock_passwd: true").await;
     browser.sees("Nobody could log in").await;
     let held = "return document.querySelector('[type=submit]').ariaDisabled === 'true'";
     browser.wait_until("Create to be held back", held).await;

@@ -86,6 +86,10 @@ async fn a_distribution_is_pulled_launched_and_refreshed() {
         fixture.wait_for_blob(1, &format!("{}.qcow2", sha256_of(version)), version).await;
     }
     fails(&fixture, "image pull debian-12 --name debian-13 -t public", "with another source");
+    // The options of a failed pull do not stay, and a launch from before the refresh can still be repeated.
+    fails(&fixture, &format!("{pull} --boot bios --checksum {}", "a".repeat(64)), "does not match");
+    assert_eq!(json_of(&fixture, pull)["spec"]["boot"], "UEFI");
+    json_of(&fixture, "run small --image debian-13 -w w --no-wait --size-gb 2");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -123,6 +127,7 @@ async fn a_download_from_a_url_is_verified_or_leaves_nothing() {
         assert_eq!(stdout_of(&mut rempart(&fixture, "list images")), "");
         fixture.wait_for_no_blobs(&[1]).await;
     }
+    stdout_of(&mut rempart(&fixture, &format!("{} --no-wait", pull("mistyped.qcow2", &sums))));
     let digest = format!("SHA256:{}", sha256_of(&raw).to_uppercase());
     assert_eq!(json_of(&fixture, &pull("unsized/a.raw?signature=1", &digest))["status"]["sizeMB"], 1);
 
@@ -189,4 +194,26 @@ async fn no_hop_of_an_import_reaches_an_internal_address() {
         }
     }
     stand_in.accept().expect_err("nothing has connected");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wait_for_an_image_covers_the_download_of_its_new_source() {
+    let (mirror, fixture) = start(1, "REMPART_TENANT_DOWNLOAD_NETWORKS").await;
+    let (alice, image) =
+        (fixture.cluster.client(1, "alice").expect("a client"), Urn::in_tenant(Kind::Image, "acme", "i"));
+    for (name, size_mib, is_offered) in [("a", 1, true), ("b", 2, true), ("c", 3, false)] {
+        let file = noise(size_mib * MIB, 1);
+        if is_offered {
+            mirror.put(name, &file);
+        }
+        let source =
+            json!({ "url": format!("{}/{name}", mirror.url), "checksum": sha256_of(&file), "format": "raw" });
+        alice
+            .put(&image, &json!({ "spec": { "cpuArchitecture": "amd64", "source": source } }))
+            .await
+            .expect("accepted");
+        let waited = alice.wait_until(&image, Goal::Active, Some(TIMEOUT), |_| ()).await;
+        let size = waited.ok().flatten().and_then(|view| view.status).map(|status| status["sizeMB"].clone());
+        assert_eq!(size, is_offered.then(|| json!(size_mib)));
+    }
 }

@@ -32,7 +32,10 @@ export function Chart<P extends { at: string }>({ title, points, lines, from, to
     else runs.push([point]);
   }
   const distance = (point: P) => Math.abs(xOf(point) - (pointed ?? 100));
-  const shown = points.reduce<P | undefined>((best, point) => (best && distance(best) <= distance(point) ? best : point), undefined);
+  const nearest = points.reduce<P | undefined>((best, point) => (best && distance(best) <= distance(point) ? best : point), undefined);
+  // The last point of a guest that has stopped is not a current value.
+  const isStale = pointed === undefined && nearest && Date.parse(to) - Date.parse(nearest.at) > (stepSeconds + 60) * 1000;
+  const shown = isStale ? undefined : nearest;
   const time = (at: number, isExact = false) =>
     new Date(at).toLocaleString(language, {
       ...(span > DAY_MS && { day: "numeric", month: "short" }),

@@ -25,21 +25,19 @@ const named = (words: string, ref: string) => (
 );
 
 function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; change: AuditChange }) {
-  const [ref, isSignIn] = [refOf(entry), entry.subject.startsWith("web session")];
-  const forms = t.verbs[isSignIn ? "sign-in" : CREATIONS.includes(action) ? "create" : action];
-  const actor = entry.actor === "system" ? "Rempart" : entry.actor;
-  const target = !isSignIn && (ref ? named(t.theKind(nounOf(ref)), ref) : forPeople(entry.subject));
+  const purpose = action === "redeem" ? entry.subject.split(": ")[0]! : "";
+  const forms = t.verbs[purpose] ?? t.verbs[CREATIONS.includes(action) ? "create" : action];
+  const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : entry.actor;
   if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
+  const start = `${actor} ${entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}`;
+  const ref = refOf(entry);
+  const withObject = (object: string) => named(t.contract(`${start} ${t.theKind(nounOf(object))}`), object);
+  // Sign-ins and plans are recorded against the region, and the cluster's id means nothing to people.
+  const hasNoObject = action === "found" || Boolean(purpose && ref?.startsWith("seca.region/"));
   return (
     <div title={entry.subject}>
-      {actor} {entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}{" "}
-      {resource && ref ? (
-        <>
-          {named(t.theKind(nounOf(resource)), resource)} {named(t.holder(action, nounOf(ref)), ref)}
-        </>
-      ) : (
-        target
-      )}
+      {hasNoObject ? start : ref ? withObject(resource ?? ref) : `${start} ${forPeople(entry.subject)}`}{" "}
+      {resource && ref && named(t.holder(action, nounOf(ref)), ref)}
     </div>
   );
 }

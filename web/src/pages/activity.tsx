@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
-import type { AuditEntry, AuditPage } from "../api/resource";
+import type { AuditEntry, AuditPage, Metadata } from "../api/resource";
 import { useTick } from "../api/tick";
 import { errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
@@ -117,11 +117,14 @@ export const Activity = ({ params }: { params: Params }) => <AuditLog tenant={pa
 export const Audit = () => <AuditLog title={t.nav.audit} />;
 
 /** The latest audit entries for one resource. Renders nothing if the user may not read them. */
-export function RecentActivity({ tenant, about, version }: { tenant: string; about: string; version: number | undefined }) {
+export function RecentActivity({ tenant, about, metadata }: { tenant: string; about: string; metadata: Metadata }) {
+  const { resourceVersion: version, createdAt = "" } = metadata;
   const [rows, setRows] = useState<AuditEntry[]>([]);
   const tick = useTick();
   useEffect(() => {
-    const path = `/providers/${SCOPE}/tenants/${tenant}/entries?limit=100&subject=${encodeURIComponent(about)}`;
+    // Earlier entries are about a deleted resource of the same name.
+    const query = new URLSearchParams({ limit: "100", subject: about, since: createdAt });
+    const path = `/providers/${SCOPE}/tenants/${tenant}/entries?${query}`;
     void get<AuditPage>(path).then(
       // The search also finds longer names: web-10 for web-1.
       ({ items }) => setRows(items.filter((entry) => refOf(entry)?.endsWith(`/${about}`)).slice(0, 10)),

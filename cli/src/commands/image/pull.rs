@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::file::FileFormat;
 use super::{Arch, Boot, Initializer, word};
 use crate::args::WaitOptions;
-use crate::commands::change::modify;
+use crate::commands::change::{modify, modify_if_different};
 use crate::commands::ssh::login;
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::output::{self, Format};
@@ -185,6 +185,9 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, pull: &Pull) -> R
             // The cause of the download's failure matters more than that of this deletion.
             let _ = session.client.delete_if(&urn, view.metadata.resource_version).await;
         }
+        if let Some(before) = existing.filter(|_| status.status.state == Phase::Active) {
+            restore_settings(session, &urn, &before).await?;
+        }
         let why = output::status_message(&view).unwrap_or_default();
         return Err(Failure::failed(format!("cannot pull {}", full_name(&urn))).next(why));
     }
@@ -193,6 +196,20 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, pull: &Pull) -> R
         session.screen.note(&format!("{} is up to date.", full_name(&urn)));
     }
     output::one(session.screen, format, Kind::Image, &view)
+}
+
+/// Takes back the options of a failed pull, which would otherwise apply to the image's earlier content.
+async fn restore_settings(session: &Session<'_>, urn: &Urn, before: &ResourceView) -> Result<()> {
+    let restore = |body: &mut Value| {
+        let trigger = body["spec"]["source"]["trigger"].take();
+        body["spec"] = before.spec.clone();
+        body["spec"]["source"]["trigger"] = trigger;
+        if body["annotations"].is_object() {
+            body["annotations"] = json!(before.annotations.clone().unwrap_or_default());
+        }
+        Ok(())
+    };
+    modify_if_different(session, urn, restore).await.map(drop)
 }
 
 /// Refreshes an image. Only an image from the same file is touched, so that a reused name cannot replace another system.
@@ -204,12 +221,14 @@ async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &Re
         )
         .next("Choose another name with --name, or delete it first"));
     };
-    let url = match pull.name {
-        Some(_) => pull.new_image(session).await?["spec"]["source"]["url"].take(),
-        None => json!(old_url),
+    let source = match pull.name {
+        Some(_) => pull.new_image(session).await?["spec"]["source"].take(),
+        None => existing.spec["source"].clone(),
     };
-    // A signed URL has a new query each time.
-    if url.as_str().and_then(|url| url.split('?').next()) != old_url.split('?').next() {
+    let url = &source["url"];
+    // An image without content can get any source. A signed URL has a new query each time.
+    let has_content = output::status(existing).is_some_and(|status| status.state == Phase::Active);
+    if has_content && url.as_str().and_then(|url| url.split('?').next()) != old_url.split('?').next() {
         return Err(Failure::new(
             Exit::Refused,
             format!("{} already exists with another source", full_name(urn)),
@@ -217,8 +236,10 @@ async fn pull_again(session: &Session<'_>, pull: &Pull, urn: &Urn, existing: &Re
         .next(format!("Choose another name, or change its source: rempart edit image {}", urn.name())));
     }
     modify(session, urn, |body| {
+        for field in ["url", "checksum"].into_iter().chain((!has_content).then_some("format")) {
+            body["spec"]["source"][field] = source[field].clone();
+        }
         pull.override_in(body);
-        body["spec"]["source"]["url"] = url.clone();
         body["spec"]["source"]["trigger"] =
             json!(format!("after version {}", json!(existing.metadata.resource_version)));
         Ok(())

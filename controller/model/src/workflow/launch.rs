@@ -215,11 +215,15 @@ impl Planner<'_> {
                         self.sku(instance, Kind::StorageSku, "/volumeSku", request.volume_sku.as_deref())?;
                     let boot = instance.sibling(Kind::BlockStorage, &format!("{}-boot", instance.name()));
                     let source = Reference::new(image.urn.path());
-                    // A requested size may be below the default, and is checked against the image's own size below.
-                    let size_gb = if request.size_gb.is_some() {
-                        image.image_size_gb()
-                    } else {
-                        image.default_disk_size_gb()
+                    let existing = self.live(&boot).filter(|_| request.reuse);
+                    let size_gb = match (existing.as_ref().map(|volume| &volume.spec), request.size_gb) {
+                        // A repeated launch keeps its volume, although a refresh may have enlarged the image since.
+                        (Some(Spec::BlockStorage(volume)), requested) => {
+                            volume.size_gb.min(requested.unwrap_or(u32::MAX))
+                        }
+                        // A requested size may be below the default, and is checked against the image's own size below.
+                        (_, Some(_)) => image.image_size_gb(),
+                        (_, None) => image.default_disk_size_gb(),
                     };
                     let spec =
                         json!({ "sizeGB": size_gb, "skuRef": relative(&sku), "sourceImageRef": source });

@@ -281,8 +281,6 @@ export const tenant = {
   keysNotStored:
     "The instance has your SSH keys, but they could not be stored for later instances. Add them on the SSH keys page.",
   passwordHint: "It works on the serial and graphical consoles, but not with SSH.",
-  passwordRequired: "Without an SSH key, you log in with this password on the serial or graphical console.",
-  nobodyCanLogIn: "Nobody could log in to this instance. Add an SSH key, or set a key or a password in your user data.",
   ownCredentials: "The system’s existing accounts",
   ownCredentialsHint: "This system keeps its existing accounts. It receives new keys only if it runs cloud-init.",
   withKeys: (count: number) => (count === 1 ? "an SSH key" : `${count} SSH keys`),
@@ -306,8 +304,6 @@ export const tenant = {
   noMetrics: "No metrics for this period. They appear within a minute of the instance’s start.",
   howToConnect: "How to connect",
   startToConnect: "Start the instance first.",
-  noKeyUseConsole: (user: string) =>
-    `This instance was given no SSH key. Open the serial console, and log in as ${user} or with one of the system’s own accounts.`,
   noNicUseConsole: "This instance has no network. Attach a network interface to use SSH.",
   connectDirectly: "Run this in a terminal, on the computer that has your SSH key:",
   connectPortClosed: "Port 22 is closed to the internet. Open it, or connect through the API with the rempart command:",
@@ -321,6 +317,13 @@ export const tenant = {
   allBackups: "Restore or schedule",
   moreBackups: "This workspace has more than 200 backups, so some may be missing here.",
   noInstanceBackups: "This instance has no backup. Create one now, or schedule them.",
+  inboundTraffic: "Inbound traffic",
+  noKeyUseConsole: (user: string) => `This instance has no SSH key. Open the serial console, and log in as ${user} with its password.`,
+  noCredentialsGiven:
+    "This instance was given no key or password, so only the accounts that its disk already had can log in. If you have none, rebuild it with an SSH key.",
+  passwordRequired: "Without an SSH key or a network, you log in with this password on the serial or graphical console.",
+  nobodyCanLogIn:
+    "Nobody could log in to this instance. Give it an SSH key and a network, or set a password in your user data.",
   customImage: "custom",
   instanceCostHint: "Covers the instance and its boot volume. Excludes IP addresses, traffic, snapshots and backups.",
   consolePassword: "Generate a console password",

@@ -301,9 +301,6 @@ export const tenant: typeof en = {
   keysNotStored:
     "L’instance a reçu vos clés SSH, mais elles n’ont pas pu être enregistrées pour les prochaines instances. Ajoutez-les depuis la page Clés SSH.",
   passwordHint: "Il fonctionne sur les consoles série et graphique, mais pas avec SSH.",
-  passwordRequired: "Sans clé SSH, vous vous connectez avec ce mot de passe sur la console série ou graphique.",
-  nobodyCanLogIn:
-    "Personne ne pourrait se connecter à cette instance. Ajoutez une clé SSH, ou définissez une clé ou un mot de passe dans vos données utilisateur.",
   ownCredentials: "Les comptes existants du système",
   ownCredentialsHint: "Ce système conserve ses comptes existants. Il ne reçoit de nouvelles clés que s’il utilise cloud-init.",
   withKeys: (count: number) => (count === 1 ? "une clé SSH" : `${count} clés SSH`),
@@ -327,8 +324,6 @@ export const tenant: typeof en = {
   noMetrics: "Aucune métrique sur cette période. Elles apparaissent dans la minute qui suit le démarrage de l’instance.",
   howToConnect: "Se connecter à l’instance",
   startToConnect: "Démarrez d’abord l’instance.",
-  noKeyUseConsole: (user: string) =>
-    `Cette instance n’a reçu aucune clé SSH. Ouvrez la console série et connectez-vous en tant que ${user}, ou avec un compte existant.`,
   noNicUseConsole: "Cette instance n’a pas de réseau. Attachez une interface réseau pour utiliser SSH.",
   connectDirectly: "Exécutez cette commande dans un terminal, sur l’ordinateur qui détient votre clé SSH :",
   connectPortClosed: "Le port 22 est fermé depuis Internet. Ouvrez-le, ou passez par l’API avec la commande rempart :",
@@ -342,6 +337,14 @@ export const tenant: typeof en = {
   allBackups: "Restaurer ou planifier",
   moreBackups: "Cet espace de travail compte plus de 200 sauvegardes ; certaines peuvent manquer ici.",
   noInstanceBackups: "Cette instance n’a aucune sauvegarde. Créez-en une maintenant, ou planifiez-les.",
+  inboundTraffic: "Trafic entrant",
+  noKeyUseConsole: (user: string) =>
+    `Cette instance n’a pas de clé SSH. Ouvrez la console série et connectez-vous en tant que ${user} avec son mot de passe.`,
+  noCredentialsGiven:
+    "Cette instance n’a reçu ni clé ni mot de passe : seuls les comptes déjà présents sur son disque peuvent se connecter. Si vous n’en avez aucun, réinstallez-la avec une clé SSH.",
+  passwordRequired: "Sans clé SSH ou sans réseau, vous vous connectez avec ce mot de passe sur la console série ou graphique.",
+  nobodyCanLogIn:
+    "Personne ne pourrait se connecter à cette instance. Donnez-lui une clé SSH et un réseau, ou définissez un mot de passe dans vos données utilisateur.",
   customImage: "personnalisée",
   instanceCostHint: "Comprend l’instance et son volume de démarrage. Hors adresses IP, trafic, instantanés et sauvegardes.",
   consolePassword: "Générer un mot de passe pour la console",

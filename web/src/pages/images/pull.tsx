@@ -13,6 +13,7 @@ import { NameField, Select, TextField } from "../../components/field";
 import { t } from "../../locales/images";
 import { ImageCard, osOf } from "./card";
 
+const FORMATS = ["qcow2", "raw"];
 const INTERVALS = ["never", "daily", "weekly", "monthly"] as const;
 
 function RefreshField(field: { value: string; onValue: (value: string) => void }) {
@@ -31,6 +32,8 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
   const [typedName, setName] = useState<string>();
   const [url, setUrl] = useState("");
   const [checksum, setChecksum] = useState("");
+  const [chosenFormat, setFormat] = useState<string>();
+  const [user, setUser] = useState("");
   const [interval, chooseInterval] = useState("weekly");
   const load = () => {
     setName(undefined);
@@ -40,21 +43,18 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
     );
   };
   const name = typedName ?? chosen?.name ?? asName(pathOf(url).replace(/^.*\/|\.(qcow2|raw|img)$/gi, ""));
-  const source = chosen?.spec.source ?? {
-    url: url.trim(),
-    checksum: checksum.trim(),
-    format: /\.raw$/i.test(pathOf(url.trim())) ? "raw" : "qcow2",
-  };
+  const format = chosenFormat ?? (/\.raw$/i.test(pathOf(url.trim())) ? "raw" : "qcow2");
+  const source = chosen?.spec.source ?? { url: url.trim(), checksum: checksum.trim(), format };
   const canRefresh = source.checksum.includes("://");
   const refresh = canRefresh ? refreshOf(interval) : undefined;
   const spec = chosen?.spec ?? { cpuArchitecture: "amd64", initializer: "cloudinit-22" };
   const body: Body = {
-    ...(chosen && { annotations: chosen.annotations }),
+    annotations: chosen?.annotations ?? { "rempart.login-name": user.trim() },
     spec: { ...spec, blockStorageRef: undefined, source: { ...source, refresh } },
   };
   const images = collection("images", { tenant });
   const ref = `${images}/${name || "debian"}`;
-  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`];
+  const origin = chosen ? [chosen.name] : [source.url, `--checksum=${source.checksum}`, `--format=${format}`, `--login-name=${user}`];
   return (
     <DialogButton
       label={t.pullImage}
@@ -89,6 +89,8 @@ export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }
         <>
           <TextField label={t.imageUrl} hint={t.imageUrlHint} placeholder="https://" required value={url} onValue={setUrl} />
           <TextField label={t.checksum} hint={t.checksumHint} required value={checksum} onValue={setChecksum} />
+          <Select label={t.format} options={FORMATS.map((item) => [item, item])} value={format} onValue={setFormat} />
+          <TextField label={t.loginName} hint={t.loginNameHint} required pattern="\w[\w.\-]{0,31}" value={user} onValue={setUser} />
         </>
       )}
       <NameField label={t.name} value={name} onValue={setName} />

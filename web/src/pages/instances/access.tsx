@@ -7,14 +7,22 @@ import { CopyButton } from "../../components/commands";
 import { asList, asText } from "../../components/draft";
 import { t } from "../../locales/tenant";
 
-/** Matches the cloud-init settings and shell commands that give a user a key or a password. */
-const SETS_CREDENTIALS = /authorized[_-]keys|ssh[_-]import[_-]id|passw/;
+/** Match the cloud-init settings and shell commands that give a user a key, and a password. */
+export const SETS_KEY = /authorized[_-]keys|ssh[_-]import[_-]id/;
+export const SETS_PASSWORD = /\b(?:password|passwd|hashed_passwd|plain_text_passwd):|\bchpasswd\b/;
+const PUBLIC_KEY = /\b(?:ssh|ecdsa|sk)-\S+\s+AAAA/;
 
 /** Returns whether the image takes its credentials from the launch. Other images and copies bring their own. */
 export const needsCredentials = (image: Image | undefined) => image?.spec.initializer === "cloudinit-22";
 
-export const hasCredentials = ({ sshKeys, sshKeyNames, userData }: Launch) =>
-  asList(sshKeys).length + asList(sshKeyNames).length > 0 || SETS_CREDENTIALS.test(asText(userData));
+/** Returns the number of SSH keys that can be used, which takes a network. */
+export const usableKeys = ({ sshKeys, sshKeyNames, network }: Launch) =>
+  network?.none ? 0 : asList(sshKeys).filter((key) => PUBLIC_KEY.test(asText(key))).length + asList(sshKeyNames).length;
+
+export const hasCredentials = (launch: Launch) =>
+  usableKeys(launch) > 0 ||
+  SETS_PASSWORD.test(asText(launch.userData)) ||
+  (!launch.network?.none && SETS_KEY.test(asText(launch.userData)));
 
 export function PasswordNotice({ user, password }: { user: string; password: string }) {
   return (

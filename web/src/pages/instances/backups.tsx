@@ -20,7 +20,10 @@ export function InstanceBackups({ view }: { view: Instance }) {
   const isOwn = ({ spec }: Backup) =>
     spec.instanceRef ? nameOf(spec.instanceRef.resource) === name : volumes.includes(nameOf(spec.blockStorageRef?.resource ?? ""));
   const createdAt = ({ metadata }: Backup) => Date.parse(metadata.createdAt ?? "");
-  const own = (page?.items ?? []).filter(isOwn).sort((a, b) => createdAt(b) - createdAt(a));
+  // Earlier backups belong to a deleted instance of the same name, or to the earlier life of a volume.
+  const own = (page?.items ?? [])
+    .filter((backup) => isOwn(backup) && createdAt(backup) >= Date.parse(view.metadata.createdAt ?? ""))
+    .sort((a, b) => createdAt(b) - createdAt(a));
   const all = `/t/${tenant}/w/${workspace}/backups`;
   return (
     <section>

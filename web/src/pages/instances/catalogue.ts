@@ -14,6 +14,7 @@ export interface Catalogue {
   zones: string[];
   networks: string[];
   groups: string[];
+  hasDefaultGroup: boolean;
   keys: SshKey[];
   usage: Usages;
   /** Whether the workspace does not exist yet. */
@@ -55,6 +56,7 @@ export async function loadCatalogue(tenant: string, workspace: string): Promise<
     zones: regions.flatMap((region) => region.spec.availableZones),
     networks: names(networks),
     groups: names(groups),
+    hasDefaultGroup: groups.some(({ metadata }) => metadata.name === DEFAULT_NETWORK),
     keys,
     usage: owner?.status?.usage ?? {},
     isNew: !existing,

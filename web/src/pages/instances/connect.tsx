@@ -4,6 +4,7 @@ import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/reso
 import { CopyButton, command, scopeFlags } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
+import { SETS_KEY, SETS_PASSWORD } from "./access";
 
 /** A value with a button that copies it. */
 export const Copyable = ({ text }: { text: string }) => (
@@ -29,7 +30,8 @@ export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: re
   const user = annotations?.["rempart.login-name"] ?? "root";
   const direct = exposed.find((item) => !item.groups || openRules(item).some(admitsSsh));
   const tunnelled = command("rempart", "ssh", metadata.name, ...scopeFlags(metadata));
-  const hasKey = Boolean(spec.sshKeys?.length) || /authorized[_-]keys|ssh[_-]import/.test(spec.userData ?? "");
+  const hasKey = Boolean(spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
+  const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
   const ports = exposed.flatMap((item) =>
     openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
   );
@@ -38,9 +40,9 @@ export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: re
     <section class="connect">
       <h2>{t.howToConnect}</h2>
       {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
-      {!hasKey && <p>{t.noKeyUseConsole(user)}</p>}
+      {!hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : t.noCredentialsGiven}</p>}
       {hasKey && !nics.length && <p>{t.noNicUseConsole}</p>}
-      {hasKey && nics.length > 0 && (
+      {(hasKey || !hasPassword) && nics.length > 0 && (
         <>
           <p>{direct ? t.connectDirectly : exposed.length ? t.connectPortClosed : t.connectThroughApi}</p>
           <Copyable text={direct ? command("ssh", `${user}@${direct.address}`) : tunnelled} />

@@ -248,7 +248,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
       </div>
       <section class="summary">
         <h2>{t.summary}</h2>
-        <Summary launch={launch} image={image} sku={selectedSku} bootGB={bootGB} hasPassword={hasPassword} />
+        <Summary {...{ launch, image, bootGB, hasPassword }} sku={selectedSku} hasDefaultGroup={catalogue.hasDefaultGroup} />
         <QuotaNote usage={catalogue.usage} wanted={otherUsage} />
         <Cost
           price={sum(priceOf(selectedSku, "instance"), priceOf(diskClass, "gigabyte", image ? bootGB : 0))}

@@ -173,11 +173,7 @@ export function InstanceDetail({ params }: { params: Params }) {
         );
       })}
       <MaintenanceEvents view={view} />
-      <RecentActivity
-        tenant={tenant}
-        about={`workspaces/${workspace}/instances/${name}`}
-        version={view.metadata.resourceVersion}
-      />
+      <RecentActivity tenant={tenant} about={`workspaces/${workspace}/instances/${name}`} metadata={view.metadata} />
       {!manager && (
         <p>
           <ResourceLink view={view}>{t.editYaml}</ResourceLink>

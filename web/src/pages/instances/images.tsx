@@ -22,7 +22,7 @@ export function ImageCards({ images, tenant, value, onValue }: Props) {
       <legend class="visually-hidden">{t.image}</legend>
       {images.map((image) => {
         const [name, os] = [imageName(image, images), osOf(image)];
-        const detail = [os && image.metadata.name, image.spec.cpuArchitecture, image.metadata.tenant === tenant && t.customImage];
+        const detail = [os && image.metadata.name, image.spec.cpuArchitecture, !os && image.metadata.tenant === tenant && t.customImage];
         return (
           <ImageCard
             key={name}

@@ -6,7 +6,7 @@ import { asList, asText } from "../../components/draft";
 import { formatList, plainSize } from "../../components/format";
 import { t } from "../../locales/tenant";
 import { osOf } from "../images/card";
-import { hasCredentials, needsCredentials } from "./access";
+import { hasCredentials, needsCredentials, usableKeys } from "./access";
 import { BOOT_SOURCES } from "./launch";
 import { loginName } from "./login";
 import { describeSize } from "./sizes";
@@ -18,28 +18,30 @@ interface Props {
   /** The size of the boot volume; 0 if the source decides it. */
   bootGB: number;
   hasPassword: boolean;
+  /** Whether the default security group exists, and may so have other rules than a new one. */
+  hasDefaultGroup: boolean;
 }
 
 function describeLogin({ launch, image, hasPassword }: Props): string {
   if (!image || !needsCredentials(image)) return t.ownCredentials;
-  const keys = asList(launch.sshKeys).length + asList(launch.sshKeyNames).length;
+  const keys = usableKeys(launch);
   const means = [keys > 0 && t.withKeys(keys), hasPassword && t.withPassword].filter((item) => item !== false);
   if (means.length) return t.logInAs(loginName(image), formatList(means));
   return hasCredentials(launch) ? t.fromUserData : t.none;
 }
 
 export function Summary(props: Props) {
-  const { launch, image, sku, bootGB } = props;
+  const { launch, image, sku, bootGB, hasDefaultGroup } = props;
   const { network } = launch;
   const source = BOOT_SOURCES.find((source) => source in launch) ?? "image";
   const groups = asList(network?.securityGroups).map(asText);
-  const firewall = [t.groupRules(groups.join(", ") || DEFAULT_NETWORK), launch.allowWeb && "HTTP, HTTPS"];
+  const firewall = [groups.length || hasDefaultGroup ? t.groupRules(groups.join(", ") || DEFAULT_NETWORK) : "SSH, ping", launch.allowWeb && "HTTP, HTTPS"];
   const rows = [
     [t.bootSources[source], (image && osOf(image)) ?? asText(launch[source])],
     [t.size, sku && describeSize(sku.spec)],
     [t.disk, bootGB ? plainSize(bootGB) : t.sameAsSource],
     [t.network, network?.none ? t.noNetwork : network?.publicIp ? t.publicAndPrivate : t.privateOnly],
-    [t.inbound, !network?.none && firewall.filter(Boolean).join(" + ")],
+    [t.inboundTraffic, !network?.none && firewall.filter(Boolean).join(" + ")],
     [t.login, describeLogin(props)],
   ] as const;
   return (

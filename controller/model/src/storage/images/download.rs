@@ -159,8 +159,11 @@ impl Tx {
                 "must not have a URL with a query, which can hold a secret that every tenant could then read";
             return Err(invalid("/spec/source", why));
         }
-        let is_changed =
-            before.is_none_or(|before| ImageSource { refresh: source.refresh, ..before.clone() } != source);
+        // Neither the schedule nor the removal of a trigger asks for a download.
+        let is_changed = before.is_none_or(|before| {
+            let trigger = source.trigger.as_ref().and(before.trigger.clone());
+            ImageSource { refresh: source.refresh, trigger, ..before.clone() } != source
+        });
         if is_changed || detail.content.is_none() && detail.running_download().is_none() {
             detail.begin_download(self.now);
         }

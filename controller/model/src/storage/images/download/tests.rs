@@ -138,6 +138,9 @@ fn only_a_change_of_the_source_downloads_again() {
         assert!(world.get(&image()).image_download().is_some());
         assert_eq!(world.state.images_to_download().count(), downloads);
     }
+    report(&mut world, stored("a", 1));
+    world.updated(&image(), spec(json!({})));
+    assert_eq!(world.state.images_to_download().count(), 0, "a trigger may be removed");
     let of_volume =
         json!({"cpuArchitecture": "amd64", "blockStorageRef": "workspaces/w1/block-storages/boot"});
     world.put(&image(), of_volume).unwrap_err();
