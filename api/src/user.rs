@@ -97,7 +97,7 @@ pub struct PasskeySupport {
 pub enum BeginCeremony {
     /// Signs in with a passkey.
     SignIn,
-    /// Registers a passkey with the secret of an invitation, or with a recovery code.
+    /// Registers a passkey with the secret of an invitation, or with a recovery code. It replaces all earlier credentials.
     Register {
         /// Name of the account.
         user: String,
@@ -149,7 +149,4 @@ pub struct CredentialsResult {
     /// New recovery codes, which are shown only this once.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub recovery_codes: Vec<String>,
-    /// Whether the user should review the account, because it has recently got a passkey other than the one that was used.
-    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
-    pub review: bool,
 }

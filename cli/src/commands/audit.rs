@@ -109,7 +109,11 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, audit: &Audit) ->
 
 fn row(entry: &AuditEntry) -> Vec<Cell> {
     // Use the path form that other commands accept.
-    let subject = entry.subject.split_once("/v1/").map_or(entry.subject.as_str(), |(_, path)| path);
+    let subject = match entry.subject.split_once(": ") {
+        // In a tenant's trail, an event of an account names that account first.
+        Some((user, _)) if user.starts_with(rempart_api::user::SUBJECT_PREFIX) => user,
+        _ => entry.subject.split_once("/v1/").map_or(entry.subject.as_str(), |(_, path)| path),
+    };
     let (result, tone) = match (&entry.reason, entry.accepted) {
         (_, true) => ("accepted".to_owned(), Tone::Good),
         (Some(why), false) => (format!("refused: {why}"), Tone::Bad),

@@ -44,24 +44,21 @@ The user and the administrators of their tenants can see who reset the account, 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
     let (Command::Invite { name, .. } | Command::Reset { name, .. }) = command;
     let urn = session.urn(Kind::User, name.strip_prefix(SUBJECT_PREFIX).unwrap_or(name))?;
+    let reset = matches!(command, Command::Reset { .. });
     let is_new = match command {
         Command::Invite { display_name, .. } => {
             session.create_or_find(&urn, &json!({ "spec": { "displayName": display_name } })).await?.is_none()
         }
         Command::Reset { .. } => false,
     };
-    let link = match session
-        .client
-        .invite(urn.name(), &Invite { reset: matches!(command, Command::Reset { .. }) })
-        .await
-    {
+    let link = match session.client.invite(urn.name(), &Invite { reset }).await {
         Ok(link) => link,
         Err(error) => {
             if is_new {
                 // An account without an invitation is useless. The cause of the refusal matters more than a failure here.
                 let _ = session.client.delete(&urn).await;
             }
-            return Err(session.failure("invite", &urn, &error));
+            return Err(session.failure(if reset { "reset" } else { "invite" }, &urn, &error));
         }
     };
     if format != Format::Table {

@@ -83,7 +83,7 @@ mod tests {
     fn put(world: &mut World, urn: &Urn, spec: Value) -> Vec<String> {
         let before = world.state.get(urn).cloned();
         world.put(urn, spec).unwrap();
-        let changes = audit_changes(&world.state, before.as_deref(), &world.get(urn));
+        let changes = audit_changes(&world.state, before.as_deref(), world.get(urn));
         let name = |resource: Option<String>| {
             resource.map(|urn| format!(" {}", urn.rsplit('/').next().unwrap())).unwrap_or_default()
         };

@@ -201,10 +201,15 @@ impl Authenticator {
         Ok(proven)
     }
 
+    /// Returns whether a subject has the prefix of an OpenID Connect issuer.
+    pub fn is_foreign(&self, subject: &str) -> bool {
+        self.issuers.iter().any(|issuer| issuer.owns_subject(subject))
+    }
+
     fn verify_built_in(&self, token: &str) -> Result<CachedToken, String> {
         let known = self.authority.verify_api(token)?;
         let subject = &known.subject;
-        if account::is_account(subject) || self.issuers.iter().any(|issuer| issuer.owns_subject(subject)) {
+        if account::is_account(subject) || self.is_foreign(subject) {
             return Err("the token's subject starts with the prefix of another issuer".to_owned());
         }
         Ok(known)

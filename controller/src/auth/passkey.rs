@@ -119,8 +119,7 @@ impl RelyingParty {
         excluded: &[String],
         grant: G,
     ) -> Result<api::Ceremony, PasskeyError> {
-        let excluded =
-            excluded.iter().filter_map(|id| URL_SAFE_NO_PAD.decode(id).ok()).map(Into::into).collect();
+        let excluded = excluded.iter().filter_map(|id| URL_SAFE_NO_PAD.decode(id).ok()).collect();
         let (challenge, state) =
             self.webauthn.start_passkey_registration(uid, name, name, Some(excluded)).map_err(rejected)?;
         let mut options = json!(challenge.public_key);

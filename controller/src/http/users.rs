@@ -139,6 +139,15 @@ async fn invite(
         let caller = caller(settings, &context, &head.headers).await?;
         settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
         let Invite { reset } = read_json(&head.headers, body).await?;
+        if settings.authenticator.is_foreign(&format!("{SUBJECT_PREFIX}{name}")) {
+            let why =
+                "an identity provider has the prefix user, which accounts need; give it another prefix first";
+            return Err(ApiError::Custom(
+                StatusCode::CONFLICT,
+                ProblemType::ResourceConflict,
+                why.to_owned(),
+            ));
+        }
         let origin = &relying_party(settings)?.origin;
         let (state, urn) = (
             settings.service.state_for_sign_in().await.map_err(ApiError::Service)?,
@@ -179,7 +188,7 @@ async fn change_credentials(
                 (UserEvent::ReplaceRecoveryCodes(digests), codes)
             }
         };
-        let result = CredentialsResult { recovery_codes, review: false };
+        let result = CredentialsResult { recovery_codes };
         account.call_and_sign_in((settings, &context), issued_unix_s, account.call(event), result).await
     })
     .await

@@ -55,12 +55,14 @@ pub(super) fn audit_rows(
         // The tenants in which an account has permissions learn of everything that gives it to someone without a passkey.
         Command::User(command)
             if outcome.is_ok()
-                && matches!(command.event, UserEvent::Invite { .. } | UserEvent::Recover { .. }) =>
+                && matches!(
+                    command.event,
+                    UserEvent::Invite { .. } | UserEvent::Accept { .. } | UserEvent::Recover { .. }
+                ) =>
         {
             let (action, subject) = (command.event.name(), format!("{SUBJECT_PREFIX}{}", command.urn.name()));
-            let tenants =
-                state.of_kind(Kind::Tenant).filter(|tenant| state.knows(tenant.urn.name(), &subject));
-            let of_tenants = tenants.map(|tenant| (action, format!("{subject}: {}", tenant.urn)));
+            let of_tenants =
+                state.tenants_of_user(&command.urn).map(|tenant| (action, format!("{subject}: {tenant}")));
             std::iter::once((action, command.urn.to_string())).chain(of_tenants).collect()
         }
         command => action_of(command).into_iter().collect(),

@@ -48,10 +48,9 @@ pub(super) fn check_proof(state: &State, caller: &Caller) -> Result<(), ServiceE
             credentials.is_some_and(|credentials| credentials.generation == *generation)
                 && is_unrevoked(*issued_unix_s)
         }
-        // Only a passkey proves the subject of an account. Otherwise an operator could issue a token for it, unnoticed.
-        _ if user.is_some() => false,
         Proof::Foreign => true,
-        Proof::Own { issued_unix_s } => is_unrevoked(*issued_unix_s),
+        // A built-in token never proves the subject of an account. Otherwise an operator could issue one for it, unnoticed.
+        Proof::Own { issued_unix_s } => user.is_none() && is_unrevoked(*issued_unix_s),
         Proof::Account { tenant, name, kid, x } => {
             state.account_key(tenant, name, kid).is_some_and(|key| key.x == *x)
         }

@@ -64,6 +64,7 @@ impl Fixture {
         self.browser.click("Lost your passkey?").await;
         self.browser.fill("User name", "Carol ").await;
         self.browser.fill("Recovery code", &code.to_uppercase()).await;
+        self.browser.fill("Name of the passkey", "Phone").await;
         self.browser.click("Create a passkey").await;
     }
 }
@@ -87,6 +88,7 @@ async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
     fixture.operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
     let laptop = browser.add_authenticator().await;
     fixture.open(&replaced).await;
+    browser.fill("Name of the passkey", "Laptop").await;
     browser.click("Create a passkey").await;
     browser.sees("has expired or has already been used").await;
     let codes = fixture.accept(&link).await;
@@ -98,6 +100,9 @@ async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
         .await
         .expect_err("only a passkey proves the subject");
     assert_eq!(refusal.status(), Some(401));
+
+    let log = "/providers/rempart.console/v1/tenants/acme/workspaces/w/instances/absent/serial/log";
+    assert_eq!(fixture.fetch("GET", log, Value::Null).await, 404, "the consoles accept the session");
 
     // The page records its last request, which must not work twice.
     fixture.sign_out().await;
@@ -112,43 +117,57 @@ async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
     sent["credential"]["response"]["signature"] = sent["credential"]["rawId"].clone();
     assert_eq!(fixture.fetch("POST", "/session/passkeys", sent).await, 403);
 
-    recovery_adds_a_passkey_that_the_user_can_remove(&fixture, &laptop, &codes[0]).await;
+    recovery_replaces_all_credentials(&fixture, &laptop, &codes).await;
     a_reset_is_visible_to_the_user_and_the_tenant(&fixture).await;
+    fixture.operator.delete(&Urn::global(Kind::User, "carol")).await.expect_err("she owns a tenant");
+    fixture
+        .operator
+        .put(&Urn::global(Kind::Tenant, "acme"), &json!({ "spec": { "owners": ["alice"] } }))
+        .await
+        .expect("accepted");
     fixture.operator.delete(&Urn::global(Kind::User, "carol")).await.expect("it is deleted");
     assert_eq!(fixture.fetch("GET", TENANT, Value::Null).await, 401);
 }
 
 const TENANT: &str = "/providers/rempart.tenancy/v1/tenants/acme";
 
-async fn recovery_adds_a_passkey_that_the_user_can_remove(fixture: &Fixture, laptop: &str, code: &str) {
+async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, codes: &[String]) {
     let browser = &fixture.browser;
     fixture.sign_out().await;
     browser.use_authenticator(laptop, false).await;
     let other = browser.add_authenticator().await;
-    fixture.recover(code).await;
-    browser.sees("You have 7 unused codes.").await;
-    fixture.sign_out().await;
-    fixture.recover(code).await;
-    browser.sees("has already been used").await;
+    fixture.recover(&codes[0]).await;
+    browser.click("I have saved them").await;
+    browser.sees("A recovery code was used").await;
 
-    // Whoever holds the first passkey is shown the recovery.
+    browser.click("Add a passkey").await;
+    browser.fill("Name of the passkey", "<b>Key").await;
+    browser.click("Create a passkey").await;
+    browser.sees("already has a passkey for your account").await;
     browser.use_authenticator(&other, false).await;
+    let key = browser.add_authenticator().await;
+    browser.click("Create a passkey").await;
+    browser.wait_until("the dialog to close", CLOSED).await;
+    browser.sees("<b>Key").await;
+    browser.click("Remove").await;
+    browser.sees("Remove the passkey Phone?").await;
+    browser.click("Remove").await;
+    browser.wait_until("one passkey", "return document.querySelectorAll('tbody tr').length === 1").await;
+
+    // Whoever held the account before is locked out, and is told why.
+    fixture.sign_out().await;
+    fixture.recover(&codes[1]).await;
+    browser.sees("has already been used").await;
+    browser.use_authenticator(&key, false).await;
     browser.use_authenticator(laptop, true).await;
     browser.click("Back to sign-in").await;
     browser.click("Sign in with a passkey").await;
-    browser.sees("A recovery code was used").await;
-    browser.sees("<b>Laptop").await;
-    let remove_second = "document.querySelectorAll('tbody button')[1].click(); return true";
-    browser.wait_until("the second passkey", remove_second).await;
-    browser.click("Remove").await;
-    browser.wait_until("one passkey", "return document.querySelectorAll('tbody tr').length === 1").await;
-    browser.click("Add a passkey").await;
-    browser.click("Create a passkey").await;
-    browser.sees("already has a passkey for your account").await;
+    browser.sees("A recovery code was used at").await;
     browser.use_authenticator(laptop, false).await;
-    browser.use_authenticator(&other, true).await;
-    browser.click("Create a passkey").await;
-    browser.wait_until("the dialog to close", CLOSED).await;
+    browser.use_authenticator(&key, true).await;
+    browser.click("Sign in with a passkey").await;
+    browser.sees("Workspaces").await;
+    browser.go(&format!("{}/account", fixture.origin)).await;
     browser.click("Create new codes").await;
     browser.sees("will stop working").await;
     browser.click("Create new codes").await;
@@ -164,13 +183,13 @@ async fn a_reset_is_visible_to_the_user_and_the_tenant(fixture: &Fixture) {
     assert_eq!(fixture.fetch("GET", TENANT, Value::Null).await, 401);
     fixture.sign_out().await;
     browser.click("Sign in with a passkey").await;
-    browser.sees("which an operator reset").await;
+    browser.sees("An operator reset the account").await;
     fixture.accept(&link).await;
     browser.sees("The operator operator reset this account").await;
     let alice = fixture.cluster.client(3, "alice").expect("a client");
     let trail = alice.audit(Some("acme"), &AuditQuery::default()).await.expect("a trail").items;
     let actions: Vec<&str> = trail.iter().map(|entry| entry.action.as_str()).collect();
-    assert_eq!(actions, ["reset", "use-recovery-code", "put"]);
+    assert_eq!(actions, ["accept-invitation", "reset", "use-recovery-code", "accept-invitation", "put"]);
     browser.go(&format!("{}/t/acme/activity", fixture.origin)).await;
     browser.sees("operator reset the account of user carol").await;
     let stored = fixture.cluster.layout.data_dir(1).join("log");

@@ -28,6 +28,7 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
   const [link, setLink] = useState("");
   const { busy, problem, run } = useTask();
   const [passkeys, setPasskeys] = useState<typeof import("./account/sign-in")>();
+  const [hasPasskeys, setHasPasskeys] = useState(false);
   const [isRegistering, setRegistering] = useState(isInvitationOpen);
   useEffect(() => void import("./account/sign-in").then(setPasskeys, () => setRegistering(false)), []);
   const checkSession = async () => {
@@ -74,7 +75,13 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
         </Button>
       )}
       {again && <p>{t.sessionExpired}</p>}
-      {passkeys && <passkeys.PasskeySignIn again={again} onSignedIn={checkSession} onRecover={() => setRegistering(true)} />}
+      {passkeys && (
+        <passkeys.PasskeySignIn
+          onAvailable={() => setHasPasskeys(true)}
+          onSignedIn={checkSession}
+          onRecover={() => setRegistering(true)}
+        />
+      )}
       {issuers.map((issuer) => (
         <a key={issuer.prefix} class="main" href={signInUrl(issuer, next)} target={again ? "_blank" : undefined} rel="noreferrer">
           {t.signInWith(issuer.title)}
@@ -82,7 +89,7 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
       ))}
       <form onSubmit={submit}>
         <p>
-          {issuers.length ? t.orPasteLink : t.pasteLink} <code>rempart web</code>
+          {issuers.length || hasPasskeys ? t.orPasteLink : t.pasteLink} <code>rempart web</code>
         </p>
         <TextField label={t.signInLink} value={link} onValue={setLink} required autocomplete="off" spellcheck={false} />
         <ErrorNotice>{problem}</ErrorNotice>

@@ -62,6 +62,9 @@ impl Tx {
                 delete.urn
             )));
         }
+        if delete.urn.kind() == Kind::User {
+            self.state.check_user_deletable(&delete.urn)?;
+        }
         if delete.urn.kind() == Kind::Host {
             self.check_empty(delete.urn.name())?;
         }

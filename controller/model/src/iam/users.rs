@@ -4,8 +4,8 @@
 //!   PUT ──> no credentials ── invite, accept ──> passkeys and recovery codes ── reset ──> no credentials, and a record of it
 //! ```
 //!
-//! Invariants: an operator never gets a credential beside those of the user, because an invitation is open only while the account has no
-//! passkey. No command of a user changes the record of resets. Invitations and recovery codes work once.
+//! Invariants: whoever held an account before cannot keep a credential beside those of its user, because an invitation and a recovery each
+//! replace all of them. The record of resets lasts as long as the account has permissions. Invitations and recovery codes work once.
 
 use rempart_api::user::{AccountReset, PasskeyInfo, SUBJECT_PREFIX, UserSpec};
 use rempart_api::{Kind, Timestamp, Urn};
@@ -23,8 +23,6 @@ use crate::core::tx::Tx;
 pub const INVITATION_LIFETIME_MS: i64 = 7 * 24 * 3_600_000;
 const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
-/// The time for which a new passkey is pointed out to whoever signs in with another one.
-const REVIEW_MS: i64 = 30 * 24 * 3_600_000;
 
 impl SpecRules for UserSpec {
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
@@ -43,7 +41,7 @@ impl SpecRules for UserSpec {
 pub enum SecretKind {
     /// The account's first passkey.
     Invitation,
-    /// A further passkey.
+    /// A passkey that replaces the earlier ones.
     RecoveryCode,
 }
 
@@ -58,13 +56,6 @@ impl Object {
 }
 
 impl UserDetail {
-    /// Returns whether someone who signs in with this passkey should review the account: a recovery code has been used since.
-    pub fn needs_review(&self, passkey_id: &str, now: Timestamp) -> bool {
-        let created_at =
-            self.passkeys.iter().find(|(passkey, _)| passkey.id == passkey_id).map(|(_, at)| *at);
-        self.recovered_at.is_some_and(|at| Some(at) > created_at && now.unix_ms() - at.unix_ms() < REVIEW_MS)
-    }
-
     fn add_passkey(&mut self, passkey: &StoredPasskey, now: Timestamp) -> Result<(), Refusal> {
         let mut faults = Vec::new();
         check_text(&mut faults, "/name", &passkey.name, 64);
@@ -83,6 +74,25 @@ impl State {
     /// Returns the account that a subject names, if there is one.
     pub fn user_of(&self, subject: &str) -> Option<&Object> {
         self.get(&Urn::global(Kind::User, subject.strip_prefix(SUBJECT_PREFIX)?)).map(|user| &**user)
+    }
+
+    /// Returns the tenants in which an account is an owner or has a role.
+    pub fn tenants_of_user(&self, user: &Urn) -> impl Iterator<Item = &Urn> {
+        let subject = format!("{SUBJECT_PREFIX}{}", user.name());
+        self.of_kind(Kind::Tenant)
+            .map(|tenant| &tenant.urn)
+            .filter(move |tenant| self.knows(tenant.name(), &subject))
+    }
+
+    /// Refuses to delete an account that has permissions. A new one of the same name would inherit them, but not the record of resets.
+    pub(crate) fn check_user_deletable(&self, user: &Urn) -> Result<(), Refusal> {
+        self.tenants_of_user(user).next().map_or(Ok(()), |tenant| {
+            Err(Refusal::conflict(format!(
+                "user {} is an owner or a member of tenant {}; remove them there first, or reset the account to lock it",
+                user.name(),
+                tenant.name()
+            )))
+        })
     }
 
     /// Returns what the secret with this digest is at `now`; `None` if it is unknown, used or expired.
@@ -135,13 +145,11 @@ impl Tx {
                 new.add_passkey(passkey, now)?;
                 (new.invitation, new.recovery_codes) = (None, recovery_codes.clone());
             }
-            // The limit on passkeys must not prevent a recovery, so each one displaces the oldest at the limit.
-            UserEvent::Recover { digest, passkey } => {
+            UserEvent::Recover { digest, passkey, recovery_codes } => {
                 require(SecretKind::RecoveryCode, digest)?;
+                new.passkeys.clear();
                 new.add_passkey(passkey, now)?;
-                new.passkeys.drain(..new.passkeys.len().saturating_sub(MAX_PASSKEYS));
-                new.recovery_codes.retain(|code| code != digest);
-                new.recovered_at = Some(now);
+                (new.recovery_codes, new.recovered_at) = (recovery_codes.clone(), Some(now));
             }
             UserEvent::AddPasskey(_) | UserEvent::ReplaceRecoveryCodes(_) if old.passkeys.is_empty() => {
                 return Err(Refusal::conflict("the account's invitation has not been accepted yet"));

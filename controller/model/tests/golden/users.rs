@@ -12,7 +12,7 @@ pub(crate) fn commands() -> Vec<Command> {
     let events = json!([
         {"invite": {"digest": "a", "reset": true}},
         {"accept": {"digest": "a", "passkey": passkey(), "recoveryCodes": ["b"]}},
-        {"recover": {"digest": "b", "passkey": passkey()}},
+        {"recover": {"digest": "b", "passkey": passkey(), "recoveryCodes": ["c"]}},
         {"add-passkey": passkey()},
         {"remove-passkey": "AAAA"},
         {"replace-recovery-codes": ["c"]},

@@ -142,26 +142,25 @@ async fn sign_in(
     let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
     let found = state.by_uid(assertion.user).and_then(|user| Some((Account::of(user)?, user.credentials()?)));
     let (account, credentials) = found
-        .ok_or_else(|| forbidden("the account of this passkey has been deleted; contact your operator"))?;
+        .ok_or_else(|| forbidden("The account of this passkey has been deleted. Contact your operator."))?;
     let Some((passkey, _)) =
         credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id)
     else {
         // Only the account's passkeys know its uid, so this tells a stranger nothing.
-        return Err(forbidden(match credentials.resets.last() {
-            Some(reset) => format!(
-                "this passkey has been removed from its account, which an operator reset at {}; use a newer passkey, or contact your operator",
-                reset.at
+        let reset_at = credentials.resets.last().map(|reset| reset.at);
+        return Err(forbidden(match reset_at.max(credentials.recovered_at) {
+            Some(at) if Some(at) == reset_at => format!(
+                "This passkey no longer belongs to its account. An operator reset the account at {at}. If you did not ask for that, contact your operator."
             ),
-            None => "this passkey has been removed from its account; use another passkey, or a recovery code"
-                .to_owned(),
+            Some(at) => format!(
+                "This passkey no longer belongs to its account. A recovery code was used at {at}. If that was not you, contact your operator."
+            ),
+            None => "This passkey no longer belongs to its account. If you did not remove it, contact your operator.".to_owned(),
         }));
     };
     relying_party(settings)?.verify(assertion, &passkey.credential).map_err(refused)?;
     let link = TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) };
-    let result = CredentialsResult {
-        review: credentials.needs_review(&passkey.id, timestamp(unix_s())),
-        ..CredentialsResult::default()
-    };
+    let result = CredentialsResult::default();
     account
         .call_and_sign_in(
             (settings, context),
@@ -178,15 +177,16 @@ async fn register(
     entitlement: Entitlement,
     passkey: StoredPasskey,
 ) -> Result<Response, ApiError> {
-    let mut result = CredentialsResult::default();
-    let (event, issued_unix_s) = match entitlement {
+    let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
+    let (event, issued_unix_s, codes) = match entitlement {
         Entitlement::Invitation(digest) => {
-            let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
-            result.recovery_codes = codes;
-            (UserEvent::Accept { digest, passkey, recovery_codes }, unix_s())
+            (UserEvent::Accept { digest, passkey, recovery_codes }, unix_s(), codes)
         }
-        Entitlement::RecoveryCode(digest) => (UserEvent::Recover { digest, passkey }, unix_s()),
-        Entitlement::Session(issued_unix_s) => (UserEvent::AddPasskey(passkey), issued_unix_s),
+        Entitlement::RecoveryCode(digest) => {
+            (UserEvent::Recover { digest, passkey, recovery_codes }, unix_s(), codes)
+        }
+        Entitlement::Session(issued_unix_s) => (UserEvent::AddPasskey(passkey), issued_unix_s, Vec::new()),
     };
+    let result = CredentialsResult { recovery_codes: codes };
     account.call_and_sign_in(request, issued_unix_s, account.call(event), result).await
 }

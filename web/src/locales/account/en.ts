@@ -14,8 +14,6 @@ export const account = {
   invitationIntro:
     "Create a passkey to finish setting up your account. You then sign in with your fingerprint, face, screen lock or security key, without a password.",
   recoverAccount: "Recover your account",
-  recoveryIntro:
-    "Enter one of your recovery codes to create a new passkey. If you have none left, ask your operator to reset the account.",
   userName: "User name",
   recoveryCode: "Recovery code",
   passkeyName: "Name of the passkey",
@@ -23,8 +21,6 @@ export const account = {
   createPasskey: "Create a passkey",
   backToSignIn: "Back to sign-in",
   saveCodes: "Save your recovery codes",
-  saveCodesHint:
-    "Each code lets you create one new passkey if you lose yours. They are shown only now. Keep them apart from your devices.",
   downloadCodes: "Download",
   codesSaved: "I have saved them",
   passkeys: "Passkeys",
@@ -40,8 +36,6 @@ export const account = {
   replaceCodesHint: "Your current codes will stop working.",
   wasReset: (operator: string, date: string) =>
     `The operator ${operator} reset this account on ${date}. If you did not ask for that, check the activity of your tenants.`,
-  wasRecovered: (date: string) =>
-    `A recovery code was used on ${date}. Remove any passkey that is lost or not yours. If it was not you, also create new codes.`,
   noOwnAccount: "You signed in with a token or an identity provider, so there are no passkeys to manage.",
   usersIntro: "Users sign in with passkeys. To give one access, name their subject as the owner or a member of a tenant.",
   noUsers: "No users yet. Invite someone, and send them the link.",
@@ -50,11 +44,17 @@ export const account = {
   newLink: "New link",
   newLinkHint: "The previous link will stop working.",
   subject: "Subject",
+  ownSubject: "To give you access, a tenant needs your user ID:",
+  wasRecovered: (date: string) => `A recovery code was used on ${date}. It replaced all earlier passkeys and codes.`,
+  saveCodesHint:
+    "Any of them lets you create a new passkey if you lose yours. They are shown only now. Keep them apart from your devices.",
+  recoveryIntro:
+    "Enter one of your recovery codes to replace all your passkeys by a new one. If you have no code, ask your operator to reset the account.",
+  deleteUserHint: "The user’s sessions will end. A user who belongs to a tenant cannot be deleted.",
   fullName: "Full name",
   resetAccount: "Reset",
   resetHint:
     "All passkeys and recovery codes will be removed. First verify who asks for this. The user and their tenants will see that you reset the account.",
   sendLink: (user: string) => `Send this link only to ${user}. It is shown only now, and is valid once, for seven days.`,
   userStates: { active: "active", invited: "invited", closed: "no valid invitation" },
-  deleteUserHint: "The user’s sessions will end. Their tenants and roles are kept.",
 };

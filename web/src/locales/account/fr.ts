@@ -16,8 +16,6 @@ export const account: typeof en = {
   invitationIntro:
     "Créez une clé d’accès pour terminer la création de votre compte. Vous vous connecterez ensuite sans mot de passe, avec votre empreinte, votre visage, le code de votre appareil ou une clé de sécurité.",
   recoverAccount: "Récupérer votre compte",
-  recoveryIntro:
-    "Saisissez l’un de vos codes de récupération pour créer une nouvelle clé d’accès. S’il ne vous en reste aucun, demandez à votre opérateur de réinitialiser le compte.",
   userName: "Identifiant",
   recoveryCode: "Code de récupération",
   passkeyName: "Nom de la clé d’accès",
@@ -25,8 +23,6 @@ export const account: typeof en = {
   createPasskey: "Créer une clé d’accès",
   backToSignIn: "Retour à la connexion",
   saveCodes: "Conservez vos codes de récupération",
-  saveCodesHint:
-    "Chaque code permet de créer une nouvelle clé d’accès si vous perdez la vôtre. Ils ne sont affichés que maintenant. Conservez-les ailleurs que sur vos appareils.",
   downloadCodes: "Télécharger",
   codesSaved: "Je les ai conservés",
   passkeys: "Clés d’accès",
@@ -42,8 +38,6 @@ export const account: typeof en = {
   replaceCodesHint: "Vos codes actuels ne fonctionneront plus.",
   wasReset: (operator: string, date: string) =>
     `L’opérateur ${operator} a réinitialisé ce compte le ${date}. Si vous ne l’avez pas demandé, vérifiez l’activité de vos organisations.`,
-  wasRecovered: (date: string) =>
-    `Un code de récupération a été utilisé le ${date}. Retirez toute clé d’accès perdue ou inconnue. Si ce n’était pas vous, créez aussi de nouveaux codes.`,
   noOwnAccount:
     "Vous avez ouvert cette session avec un jeton ou un fournisseur d’identité ; il n’y a donc pas de clé d’accès à gérer.",
   usersIntro:
@@ -54,11 +48,18 @@ export const account: typeof en = {
   newLink: "Nouveau lien",
   newLinkHint: "Le lien précédent ne fonctionnera plus.",
   subject: "Sujet",
+  ownSubject: "Pour vous donner accès, une organisation a besoin de votre identifiant :",
+  wasRecovered: (date: string) => `Un code de récupération a été utilisé le ${date}. Toutes les clés et tous les codes précédents ont été remplacés.`,
+  saveCodesHint:
+    "Chacun d’eux permet de créer une nouvelle clé d’accès si vous perdez la vôtre. Ils ne sont affichés que maintenant. Conservez-les ailleurs que sur vos appareils.",
+  recoveryIntro:
+    "Saisissez l’un de vos codes de récupération pour remplacer toutes vos clés d’accès par une nouvelle. Si vous n’avez aucun code, demandez à votre opérateur de réinitialiser le compte.",
+  deleteUserHint:
+    "Les sessions de l’utilisateur prendront fin. Un utilisateur qui appartient à une organisation ne peut pas être supprimé.",
   fullName: "Nom complet",
   resetAccount: "Réinitialiser",
   resetHint:
     "Toutes les clés d’accès et tous les codes de récupération seront supprimés. Vérifiez d’abord l’identité du demandeur. L’utilisateur et ses organisations verront que vous avez réinitialisé le compte.",
   sendLink: (user: string) => `N’envoyez ce lien qu’à ${user}. Il n’est affiché que maintenant, et est valable une fois, pendant sept jours.`,
   userStates: { active: "actif", invited: "invité", closed: "sans invitation valide" },
-  deleteUserHint: "Les sessions de l’utilisateur prendront fin. Ses organisations et ses rôles sont conservés.",
 };

@@ -62,7 +62,7 @@ function Credentials({ subject }: { subject: string }) {
   return (
     <>
       <p>
-        {t.yourSubject} <code>{subject}</code>
+        {t.ownSubject} <code>{subject}</code>
       </p>
       {resets.map(({ at, by }) => (
         <p key={at} class="notice busy">

@@ -15,7 +15,7 @@ export const ceremony: typeof runCeremony = (begin, name) =>
   });
 
 export const PasskeyName = (field: { value: string; onValue: (name: string) => void }) => (
-  <TextField label={t.passkeyName} hint={t.passkeyNameHint} maxLength={64} autocomplete="off" {...field} />
+  <TextField label={t.passkeyName} hint={t.passkeyNameHint} required maxLength={64} autocomplete="off" {...field} />
 );
 
 export function RecoveryCodes({ codes, onSaved }: { codes: readonly string[]; onSaved: () => void }) {

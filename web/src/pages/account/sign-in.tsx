@@ -12,16 +12,16 @@ import { t } from "../../locales/account";
 import { PasskeyName, RecoveryCodes, ceremony } from "./parts";
 
 interface Props {
-  /** Whether a page is in use behind the form, and must stay. */
-  again: boolean | undefined;
+  onAvailable: () => void;
   onSignedIn: () => Promise<void>;
   onRecover: () => void;
 }
 
-export function PasskeySignIn({ again, onSignedIn, onRecover }: Props) {
+export function PasskeySignIn({ onAvailable, onSignedIn, onRecover }: Props) {
   const [support, setSupport] = useState<PasskeySupport>();
   const { busy, problem, run } = useTask();
   useEffect(() => void get<PasskeySupport>(CEREMONIES).then(setSupport, () => {}), []);
+  useEffect(() => void (support?.origin === location.origin && onAvailable()), [support]);
   if (!support) return null;
   if (!support.origin) return <p class="note">{t.passkeysUnavailable}</p>;
   if (support.origin !== location.origin)
@@ -31,8 +31,7 @@ export function PasskeySignIn({ again, onSignedIn, onRecover }: Props) {
       </p>
     );
   const signIn = async () => {
-    const { review } = await ceremony({ purpose: "sign-in" });
-    if (review && !again) navigate("/account");
+    await ceremony({ purpose: "sign-in" });
     await onSignedIn();
   };
   return (
@@ -56,24 +55,22 @@ interface RegisterProps {
 }
 
 export function Register({ invitation, onSignedIn, onBack }: RegisterProps) {
-  const [invited = "", invitedSecret = ""] = decodeURIComponent(invitation).split(":");
+  const [invited = "", invitedSecret = ""] = invitation.split(/:|%3A/i);
   const [user, setUser] = useState(invited);
   const [secret, setSecret] = useState(invitedSecret);
   const [name, setName] = useState("");
   const [codes, setCodes] = useState<string[]>();
   const { busy, problem, run } = useTask();
   const enter = async () => {
-    // After a recovery or a reset, the account's page shows its record and any passkey to remove.
-    const isFirst = invited && !(await find<User>(`rempart.identity/v1/users/${invited}`))?.status.resets.length;
-    if (!isFirst) navigate("/account");
+    // After a recovery or a reset, the account's page shows its record. A link can hold either secret, so the server decides.
+    const status = invited ? (await find<User>(`rempart.identity/v1/users/${invited}`))?.status : undefined;
+    if (!status || status.resets.length || status.recoveredAt) navigate("/account");
     await onSignedIn();
   };
   const submit = (event: Event) => {
     event.preventDefault();
     void run(async () => {
-      const { recoveryCodes } = await ceremony({ purpose: "register", user, secret }, name);
-      if (recoveryCodes) setCodes(recoveryCodes);
-      else await enter();
+      setCodes((await ceremony({ purpose: "register", user, secret }, name)).recoveryCodes);
     });
   };
   if (codes)

@@ -29,8 +29,8 @@ pub enum UserEvent {
     Invite { digest: String, reset: bool },
     /// The holder of the invitation with this digest registers the first passkey, and gets recovery codes with these digests.
     Accept { digest: String, passkey: StoredPasskey, recovery_codes: Vec<String> },
-    /// The holder of the recovery code with this digest registers a passkey.
-    Recover { digest: String, passkey: StoredPasskey },
+    /// The holder of the recovery code with this digest replaces all passkeys and recovery codes.
+    Recover { digest: String, passkey: StoredPasskey, recovery_codes: Vec<String> },
     /// The signed-in user registers a passkey.
     AddPasskey(StoredPasskey),
     /// The signed-in user removes the passkey with this credential ID.

@@ -36,7 +36,7 @@ fn accept(digest: &str) -> UserEvent {
 }
 
 fn recover(digest: &str, id: &str) -> UserEvent {
-    UserEvent::Recover { digest: digest.into(), passkey: passkey(id) }
+    UserEvent::Recover { digest: digest.into(), passkey: passkey(id), recovery_codes: vec!["fresh".into()] }
 }
 
 fn invited() -> World {
@@ -90,7 +90,7 @@ fn a_reset_removes_every_credential_and_stays_on_record() {
 }
 
 #[test]
-fn a_recovery_code_works_once_even_at_the_limit_of_passkeys() {
+fn a_recovery_leaves_no_earlier_credential() {
     let mut world = invited();
     assert!(accepts(&mut world, accept("first")));
     assert!(!accepts(&mut world, UserEvent::RemovePasskey("first".into())), "it is the last one");
@@ -98,9 +98,20 @@ fn a_recovery_code_works_once_even_at_the_limit_of_passkeys() {
         (0..20).filter(|id| accepts(&mut world, UserEvent::AddPasskey(passkey(&id.to_string())))).count();
     assert_eq!(added, MAX_PASSKEYS - 1);
     assert!(
-        accepts(&mut world, recover("code-1", "new")) && !accepts(&mut world, recover("code-1", "other"))
+        accepts(&mut world, recover("code-1", "new")) && !accepts(&mut world, recover("code-2", "other"))
     );
     let after = credentials(&world);
-    assert_eq!((after.passkeys.len(), after.recovery_codes.len(), after.generation), (MAX_PASSKEYS, 1, 1));
-    assert_eq!(["0", "new"].map(|id| after.needs_review(id, after.recovered_at.unwrap())), [true, false]);
+    assert_eq!(
+        (after.passkeys.len(), after.recovery_codes, after.generation),
+        (1, vec!["fresh".to_owned()], 1)
+    );
+}
+
+#[test]
+fn an_account_with_permissions_cannot_be_deleted_to_lose_its_record() {
+    let (mut world, tenant) = (invited(), Urn::global(Kind::Tenant, "own"));
+    world.created(&tenant, json!({"owners": ["user:alice"]}));
+    assert!(world.delete(&alice()).unwrap_err().detail.contains("tenant own"));
+    world.updated(&tenant, json!({"owners": ["bob"]}));
+    world.deleted(&alice());
 }

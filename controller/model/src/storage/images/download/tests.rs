@@ -162,7 +162,7 @@ fn a_downloaded_file_counts_towards_the_storage_quota() {
     let mut world = downloading();
     // The instance's boot volume takes 1 GB.
     world.updated(&Urn::global(Kind::Tenant, "t1"), json!({"owners": ["alice"], "quota": {"storageGB": 4}}));
-    assert_eq!(world.state.download_allowance(&world.get(&image())), 3 << 30);
+    assert_eq!(world.state.download_allowance(world.get(&image())), 3 << 30);
     let refusal = world.apply(command(&world, &image(), stored("a", 4))).unwrap_err();
     assert_eq!(refusal.code, Some(ErrorCode::QuotaExceeded));
     report(&mut world, stored("a", 3));
