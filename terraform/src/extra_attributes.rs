@@ -135,8 +135,13 @@ pub fn validate(resource: &Resource, config: &Object, can_leave_no_trace: bool) 
             ));
         }
     }
-    let sources =
-        ["source", "source_file", "block_storage_ref"].into_iter().filter(|name| is_set(config, name));
+    // A generated configuration has the placeholder of a downloaded image beside its source.
+    let is_placeholder = |name: &str| {
+        config.get(name).and_then(Value::text) == Some(rempart_api::image::no_volume().resource.as_str())
+    };
+    let sources = ["source", "source_file", "block_storage_ref"]
+        .into_iter()
+        .filter(|name| is_set(config, name) && !is_placeholder(name));
     if resource.kind == Kind::Image && sources.count() != 1 {
         let detail = "Set one of source, source_file and block_storage_ref.";
         faults.push(at(

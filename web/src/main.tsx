@@ -2,16 +2,10 @@
 
 import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import "@xterm/xterm/css/xterm.css";
 import "./style/base.css";
 import "./style/editor.css";
 import "./style/frame.css";
 import "./style/components.css";
-import "./style/diagram.css";
-import "./style/endpoints.css";
-import "./style/images.css";
-import "./style/instance.css";
-import "./style/launch.css";
 import "./style/phone.css";
 import { whenSignedOut } from "./api/call";
 import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type SessionState } from "./api/session";

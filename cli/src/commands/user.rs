@@ -15,7 +15,7 @@ use crate::plumbing::session::Session;
 pub(crate) enum Command {
     /// Create an account, and print its invitation link
     #[command(after_help = "\
-Example: rempart --context operator user invite alice --display-name 'Alice Martin'
+Example: rempart --context operator user invite alice --display-name Alice
 
 The link is valid once, for seven days. Repeat the command to replace it.")]
     Invite {

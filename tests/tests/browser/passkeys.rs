@@ -149,7 +149,9 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
     browser.click("Create a passkey").await;
     browser.wait_until("the dialog to close", CLOSED).await;
     browser.sees("<b>Key").await;
-    browser.click("Remove").await;
+    browser
+        .wait_until("the first passkey", "document.querySelector('tbody button').click(); return true")
+        .await;
     browser.sees("Remove the passkey Phone?").await;
     browser.click("Remove").await;
     browser.wait_until("one passkey", "return document.querySelectorAll('tbody tr').length === 1").await;

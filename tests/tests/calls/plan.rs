@@ -51,7 +51,7 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
         (3, EDITOR),
         (1, VIEWER),
         (3, NEIGHBOUR),
-        (1, OUTSIDER),
+        (2, OUTSIDER),
         (3, SERVICE_ACCOUNT),
         (1, REVOKED),
     ]);

@@ -116,9 +116,16 @@ fn samples() -> Vec<Sample> {
             json!({
                 "blockStorageRef": "workspaces/w/block-storages/item", "cpuArchitecture": "arm64", "boot": "BIOS",
                 "initializer": "cloudinit-22",
+            }),
+        ),
+        // The controllers refuse to download from this address.
+        sample(
+            tenant(Kind::Image, "pulled"),
+            json!({ "cpuArchitecture": "amd64", "source": { "url": "http://127.0.0.1/a", "checksum": "a".repeat(64) } }),
+            json!({
+                "cpuArchitecture": "amd64",
                 "source": {
-                    "url": "https://example.org/a", "checksum": "https://example.org/SUMS", "format": "raw", "refresh": "daily",
-                    "trigger": "1",
+                    "url": "http://127.0.0.1/b", "checksum": "http://127.0.0.1/SUMS", "format": "raw", "refresh": "daily", "trigger": "1",
                 },
             }),
         ),

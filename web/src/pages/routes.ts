@@ -8,9 +8,17 @@ const tenant = () => import("./tenant");
 const endpoints = () => import("./endpoints/pages");
 const region = () => import("./region/pages");
 
-export const routes: readonly Route[] = [
-  ["/t/:tenant", async () => Overview],
-  ["/t/:tenant/w/:workspace/instances", async () => Instances],
+let styles: Promise<unknown> | undefined;
+
+/** Fetches `style/pages.css` once. After a failure, the next page tries again. */
+const loadStyles = () =>
+  (styles ??= new Promise((onload, failed) => {
+    const href = document.querySelector<HTMLMetaElement>("meta[name=page-styles]")?.content;
+    const onerror = () => ((styles = undefined), failed(new Error("the styles could not be loaded")));
+    document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href, onload, onerror }));
+  }));
+
+const onDemand: readonly Route[] = [
   ["/t/:tenant/w/:workspace/new-instance", () => tenant().then((file) => file.CreateInstance)],
   ["/t/:tenant/w/:workspace/instances/:name", () => tenant().then((file) => file.InstanceDetail)],
   [
@@ -52,4 +60,10 @@ export const routes: readonly Route[] = [
   ["/account", () => import("./account/page").then((file) => file.Account)],
   ["/welcome", () => tenant().then((file) => file.Welcome)],
   ["/signed-in", () => tenant().then((file) => file.SignedIn)],
+];
+
+export const routes: readonly Route[] = [
+  ["/t/:tenant", async () => Overview],
+  ["/t/:tenant/w/:workspace/instances", async () => Instances],
+  ...onDemand.map(([path, load]): Route => [path, () => Promise.all([load(), loadStyles()]).then(([page]) => page)]),
 ];
