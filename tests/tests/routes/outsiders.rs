@@ -32,7 +32,11 @@ fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Oper
         "/session/links",
     ];
     let is_restricted = |operation: &&Operation| {
-        !operation.is_public && !OTHERS.iter().any(|provider| operation.path.contains(provider))
+        // Every tenant reads the catalogue of models.
+        let reads_models = operation.method == "get" && operation.path.contains("/models");
+        !operation.is_public
+            && !reads_models
+            && !OTHERS.iter().any(|provider| operation.path.contains(provider))
     };
     operations.iter().filter(is_restricted)
 }
