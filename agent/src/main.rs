@@ -294,6 +294,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
                 &mut metrics,
                 networks.map(Networks::connection_usage).unwrap_or_default(),
             );
+            telemetry::balancers(&mut metrics, networks.map(Networks::balancer_traffic).unwrap_or_default());
             metrics
         };
         tokio::spawn(metrics::serve(listener, handle, refresh_metrics, serves));

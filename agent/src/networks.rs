@@ -13,6 +13,7 @@
 //! network is never removed while a guest is in it.
 
 mod check;
+mod health;
 mod migration;
 mod policy;
 mod public_addresses;
@@ -23,7 +24,7 @@ use crate::admission::AdmissionState;
 use crate::execute::SharedLedger;
 use crate::stop::StopSignal;
 use rempart_net::{ConnectionUsage, DataPlane, Error, Network, Traffic};
-use rempart_proto::agent::v1::{CheckResult, HostSurvey, NetworkCheck};
+use rempart_proto::agent::v1::{CheckResult, HostSurvey, MemberHealth, NetworkCheck};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::path::PathBuf;
@@ -82,6 +83,8 @@ pub struct Networks {
     /// The network check that the controllers are running.
     check: watch::Sender<Option<NetworkCheck>>,
     check_result: Mutex<Option<CheckResult>>,
+    /// The health of the load balancers' members on this host; none until the networks were first reconciled.
+    health: watch::Sender<Option<MemberHealth>>,
 }
 
 type NetworkSlot = Arc<Mutex<Option<Arc<Network>>>>;
@@ -102,6 +105,7 @@ impl Networks {
             survey: watch::Sender::default(),
             check: watch::Sender::default(),
             check_result: Mutex::default(),
+            health: watch::Sender::default(),
         })
     }
 
@@ -174,6 +178,7 @@ impl Networks {
     pub async fn run(self: Arc<Self>, stop: StopSignal) {
         tokio::spawn(self.clone().claim_public_addresses(stop.clone()));
         tokio::spawn(self.clone().follow_policy(stop.clone()));
+        tokio::spawn(self.clone().follow_health(stop.clone()));
 
         let mut admission = self.ledger.admission().subscribe();
         while !stop.is_set() {
@@ -232,6 +237,7 @@ impl Networks {
                 settled = false;
             }
         }
+        self.publish_health();
         self.update_public_addresses(admission) && settled
     }
 

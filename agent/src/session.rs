@@ -146,6 +146,8 @@ impl Session {
         public.mark_changed();
         let mut surveys = networks.map_or_else(|| watch::channel(None).1, Networks::surveys);
         surveys.mark_changed();
+        let mut health = networks.map_or_else(|| watch::channel(None).1, Networks::member_health);
+        health.mark_changed();
         let (controllers, heard) = (self.controllers.clone(), Notify::new());
         let mut successor =
             std::pin::pin!(successor::find(&controllers, self.term, &heard, heartbeat * 3 / 2));
@@ -170,6 +172,10 @@ impl Session {
                 Ok(()) = surveys.changed() => {
                     let Some(survey) = surveys.borrow_and_update().clone() else { continue };
                     self.send(wire::agent_message::Message::HostSurvey(survey)).await
+                },
+                Ok(()) = health.changed() => {
+                    let Some(report) = health.borrow_and_update().clone() else { continue };
+                    self.send(wire::agent_message::Message::MemberHealth(report)).await
                 },
                 changed = observations.changed(), if may_report => match changed {
                     Ok(()) => {

@@ -5,7 +5,7 @@ use crate::reconcile::Observations;
 use crate::report::failure;
 use metrics::gauge;
 use rempart_daemon::metrics::ScrapeMetrics;
-use rempart_net::{ConnectionUsage, Traffic};
+use rempart_net::{BalancerTraffic, ConnectionUsage, Traffic};
 use rempart_proto::agent::v1::Presence;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -51,6 +51,17 @@ pub fn connections(metrics: &mut ScrapeMetrics, usage: ConnectionUsage) {
     let dropped = labelled(usage.over_limit_packets);
     let dropped = dropped.iter().map(|(network, packets)| ([("network", network.as_str())], *packets));
     metrics.counter("rempart_agent_edge_connection_limit_drops_total", dropped);
+}
+
+/// Adds the connections that this host's guests have opened to each load balancer, by its uid.
+pub fn balancers(metrics: &mut ScrapeMetrics, traffic: BTreeMap<Uuid, BalancerTraffic>) {
+    let traffic: Vec<_> =
+        traffic.into_iter().map(|(balancer, traffic)| (balancer.to_string(), traffic)).collect();
+    let labelled = || traffic.iter().map(|(balancer, traffic)| ([("balancer", balancer.as_str())], traffic));
+    let connections = labelled().map(|(labels, traffic)| (labels, traffic.connections));
+    metrics.counter("rempart_agent_balancer_connections_total", connections);
+    let refused = labelled().map(|(labels, traffic)| (labels, traffic.refused));
+    metrics.counter("rempart_agent_balancer_refused_connections_total", refused);
 }
 
 /// Sets every gauge.

@@ -159,7 +159,7 @@ impl Client {
     }
 
     fn provider_url(&self, provider: Provider, urn: &Urn) -> String {
-        format!("{}/providers/{}/v1/{}", self.base_url(), provider.name(), urn.path())
+        format!("{}/providers/{}/{}", self.base_url(), provider.id(), urn.path())
     }
 
     /// Reads a resource.

@@ -22,8 +22,8 @@ use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Status, backup, compute, effective_rules, inference, migration, network, snapshot, ssh_key, storage,
-    user, workspace,
+    Status, backup, compute, effective_rules, inference, load_balancer, migration, network, snapshot,
+    ssh_key, storage, user, workspace,
 };
 use declare::kinds;
 use info::Declaration;
@@ -256,6 +256,13 @@ kinds! {
         words: ["user", "users"],
         provider: Identity, scope: Global, metadata: Global, since: 5, export: No,
         spec: user::UserSpec, status: Some(user::UserStatus),
+    }
+    LoadBalancer {
+        name: "network-load-balancer", collection: "network-load-balancers", noun: "load balancer",
+        words: ["load-balancer", "load-balancers", "lb", "network-load-balancer", "network-load-balancers"],
+        provider: LoadBalancer, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: Imported(175),
+        spec: load_balancer::LoadBalancerSpec, status: Some(load_balancer::LoadBalancerStatus),
+        with: [short_name],
     }
 }
 

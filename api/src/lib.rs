@@ -32,6 +32,7 @@ pub mod inference;
 pub mod installation;
 pub mod json;
 mod kind;
+pub mod load_balancer;
 pub mod login;
 mod metadata;
 pub mod metrics;

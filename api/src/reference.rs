@@ -206,17 +206,16 @@ impl Reference {
         let mut path_provider = None;
         if let [provider, version, rest @ ..] = segments
             && !rest.is_empty()
-            && Provider::from_name(provider).is_some()
+            && let Some(known) = Provider::from_name(provider)
         {
-            if *version != "v1" {
+            if *version != known.version() {
                 return Err(form());
             }
             path_provider = Some(*provider);
             segments = rest;
         }
         for specified in [path_provider, beside.provider.as_deref()].into_iter().flatten() {
-            let name = specified.strip_suffix("/v1").unwrap_or(specified);
-            if name != info.provider.name() {
+            if specified != info.provider.name() && specified != info.provider.id() {
                 return Err(ReferenceError::Contradiction {
                     field: "provider",
                     explicit: specified.to_owned(),

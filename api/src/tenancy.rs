@@ -85,6 +85,8 @@ pub enum Countable {
     Resources,
     /// GPUs of instances, of any model. Usage lists them only if some are used or limited, because clients of 0.3.0 lack this item.
     Gpus,
+    /// Load balancers. Like GPUs, usage lists them only if some are used or limited.
+    LoadBalancers,
 }
 
 /// Preferred name of [`Countable`].
@@ -92,7 +94,7 @@ pub type QuotaItem = Countable;
 
 impl Countable {
     /// All items, in order.
-    pub const ALL: [Countable; 9] = [
+    pub const ALL: [Countable; 10] = [
         Countable::Instances,
         Countable::Vcpu,
         Countable::RamGb,
@@ -102,6 +104,7 @@ impl Countable {
         Countable::Addresses,
         Countable::Resources,
         Countable::Gpus,
+        Countable::LoadBalancers,
     ];
 
     /// Returns the key used in quotas and usage.
@@ -121,6 +124,7 @@ impl Countable {
             Countable::Addresses => "NIC addresses",
             Countable::Resources => "resources",
             Countable::Gpus => "GPUs",
+            Countable::LoadBalancers => "load balancers",
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::network::Protocol;
 /// A connection to trace.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Connection {
-    /// An address, or the name of an instance in the same workspace.
+    /// An address, or the name of an instance or a load balancer in the same workspace.
     #[schemars(length(min = 1, max = 128))]
     pub to: String,
     /// Protocol; defaults to `tcp`.

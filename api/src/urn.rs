@@ -172,7 +172,7 @@ impl Urn {
         }
     }
 
-    /// Returns the path under the provider's `/v1/`, which is also the part of the URN after the provider.
+    /// Returns the path under the provider's version, which is also the part of the URN after the provider.
     pub fn path(&self) -> String {
         let mut path = String::with_capacity(128);
         // Writing to a `String` cannot fail.
@@ -260,7 +260,7 @@ impl FromStr for Urn {
         let bad = || format!("{text:?} is not a resource URN");
         let mut segments = text.split('/');
         let provider = segments.next().and_then(Provider::from_name).ok_or_else(bad)?;
-        if segments.next() != Some("v1") {
+        if segments.next() != Some(provider.version()) {
             return Err(bad());
         }
         let rest: Vec<&str> = segments.collect();

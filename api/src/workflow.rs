@@ -17,11 +17,13 @@ use crate::{Kind, StringMap, Urn};
 
 mod endpoint;
 mod instance;
+mod load_balancer;
 
 pub use endpoint::{RevokeKey, Serve};
 pub use instance::{
     DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
 };
+pub use load_balancer::{ConfigureBalancer, HealthCheckChange, PortMapping};
 
 /// Name of the provider.
 pub const PROVIDER: &str = "rempart.workflow";
@@ -36,7 +38,7 @@ pub const MAX_WRITES: usize = 1000;
 pub const DEFAULT_NETWORK: &str = "default";
 
 /// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
-/// From cluster version 5 on, `networks/NAME` names a network.
+/// From cluster version 5 on, `networks/NAME` names a network, and `network-load-balancers/NAME` a load balancer.
 pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 
 /// Like [`OWNER_ANNOTATION`], which takes precedence, for network resources. Released CLIs delete every resource that has this key
@@ -68,7 +70,7 @@ pub enum Workflow {
     Resize(Resize),
     /// Replaces an instance's boot volume with a new one. A running guest is shut down and started again.
     Rebuild(Rebuild),
-    /// Deletes an instance, network or workspace with its parts.
+    /// Deletes an instance, load balancer, network or workspace with its parts.
     Delete(Delete),
     /// Creates a network with a subnet, a route table and an internet gateway, all of its name.
     CreateNetwork(CreateNetwork),
@@ -84,16 +86,18 @@ pub enum Workflow {
     AddKey(ApiKey),
     /// Removes an API key from a model endpoint.
     RevokeKey(RevokeKey),
+    /// Creates a load balancer with its NIC, or changes its ports, members or health checks.
+    Configure(Box<ConfigureBalancer>),
 }
 
 impl Workflow {
     /// Every workflow's name, with the kinds that have it.
-    pub const ROUTES: [(&str, &[Kind]); 12] = [
+    pub const ROUTES: [(&str, &[Kind]); 13] = [
         ("launch", &[Kind::Instance]),
         ("restore", &[Kind::Instance]),
         ("resize", &[Kind::Instance]),
         ("rebuild", &[Kind::Instance]),
-        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace]),
+        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace, Kind::LoadBalancer]),
         ("create-network", &[Kind::Network]),
         ("attach-nic", &[Kind::Instance]),
         ("detach-nic", &[Kind::Instance]),
@@ -101,6 +105,7 @@ impl Workflow {
         ("serve", &[Kind::ModelEndpoint]),
         ("add-key", &[Kind::ModelEndpoint]),
         ("revoke-key", &[Kind::ModelEndpoint]),
+        ("configure", &[Kind::LoadBalancer]),
     ];
 
     /// Returns the last segment of the workflow's path.
@@ -118,6 +123,7 @@ impl Workflow {
             Workflow::Serve(_) => "serve",
             Workflow::AddKey(_) => "add-key",
             Workflow::RevokeKey(_) => "revoke-key",
+            Workflow::Configure(_) => "configure",
         }
     }
 

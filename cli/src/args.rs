@@ -89,7 +89,7 @@ pub(crate) struct Global {
     /// Workspace to use instead of the context's
     #[arg(short, long, global = true, value_name = "NAME", value_parser = argument::name)]
     workspace: Option<String>,
-    /// Network of a subnet or route table, or of a new instance or NIC
+    /// Network of a subnet or route table, or of a new instance, NIC or load balancer
     #[arg(long, global = true, value_name = "NAME", value_parser = argument::name)]
     network: Option<String>,
     /// Output format
@@ -203,6 +203,8 @@ restarted automatically, whatever its priority.")]
     User(crate::commands::user::Command),
     #[command(skip)]
     Endpoint(endpoint::Command),
+    #[command(skip)]
+    LoadBalancer(crate::commands::load_balancer::Command),
     #[command(skip)]
     BackupSchedule(backup_schedule::Command),
     #[command(skip)]

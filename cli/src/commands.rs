@@ -18,6 +18,7 @@ pub(crate) mod host;
 pub(crate) mod image;
 pub(crate) mod import;
 pub(crate) mod launch;
+pub(crate) mod load_balancer;
 pub(crate) mod mcp;
 pub(crate) mod migration;
 pub(crate) mod model;

@@ -140,8 +140,8 @@ pub fn keep_spelling(kind: &Type, known: &Value, found: Value, from: &Urn) -> Va
 /// Splits a reference into its explicit tenant, workspace, network and collection, and its name.
 fn parts(reference: &str) -> ([Option<&str>; 4], &str) {
     let mut segments: Vec<&str> = reference.split('/').collect();
-    if let [provider, "v1", _, ..] = segments[..]
-        && Provider::from_name(provider).is_some()
+    if let [provider, version, _, ..] = segments[..]
+        && Provider::from_name(provider).is_some_and(|provider| provider.version() == version)
     {
         segments.drain(..2);
     }

@@ -79,6 +79,7 @@ fn outputs_of(kind: Kind) -> Vec<Attribute> {
             ("assigned_addresses", "addresses", texts, "Assigned addresses."),
             ("mac_address", "macAddress", Type::Text, "MAC address."),
         ],
+        Kind::LoadBalancer => &[("addresses", "addresses", texts, "The addresses that clients connect to.")],
         Kind::PublicIp => &[("ip_address", "ipAddress", Type::Text, "The allocated address.")],
         Kind::Image => &[("size_mb", "sizeMB", Type::Number, "Size of the image's disk in MB.")],
         Kind::ModelEndpoint => &[

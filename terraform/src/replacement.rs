@@ -284,6 +284,8 @@ fn holds_are_derived_from_the_schemas() {
         "instance primary_nic_ref nic",
         "instance security_group_ref security-group",
         "model-endpoint subnet_ref subnet",
+        "network-load-balancer nic_ref nic",
+        "network-load-balancer security_group_ref security-group",
         "nic public_ip_refs public-ip",
         "nic security_group_refs security-group",
         "nic subnet_ref subnet",

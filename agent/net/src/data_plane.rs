@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 use uuid::Uuid;
 
 use crate::addressing::AddressServers;
+use crate::balancing::health::{HealthMonitor, HealthResults};
 use crate::edge::{Edge, ProviderConfig, WAN, advertised_resolver};
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::connections::transfer::{self, TrackedConnection};
@@ -76,6 +77,7 @@ pub struct DataPlane {
     pub(crate) uplink: Uplink,
     policy: SharedPolicy,
     addressing: AddressServers,
+    health: HealthMonitor,
     pub(crate) tunnels: TunnelFilter,
 }
 
@@ -89,6 +91,7 @@ impl DataPlane {
         let uplink = Uplink::new(host.clone(), policy.clone(), notes.clone());
         let tunnels = TunnelFilter::new(host.namespace.clone(), notes.clone());
         DataPlane {
+            health: HealthMonitor::new(host.rulesets_dir.clone()),
             host,
             rulesets: notes,
             edge,
@@ -136,26 +139,20 @@ impl DataPlane {
     /// # Errors
     /// When the kernel rejects a change. Earlier changes remain, and another call resumes the work.
     pub fn apply(&self, network: &Network) -> Result<(), Error> {
-        // A guest whose public address cannot reach this host still gets out, from the host's address.
-        let network =
-            &network.with_public_addresses(|address| self.edge.is_some() || self.host.uplink.routes(address));
+        let network = &self.served(network);
         let namespace = self.namespace(network.uid);
         if !namespace.exists() {
             self.rulesets.forget(&network.uid.to_string())?;
+            self.health.forget(network.uid)?;
             namespace.create()?;
         }
         let (path, (is_external, _)) = (namespace.path(), self.external_access());
         in_namespace(&path, || {
             SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value))?;
-            self.rulesets.apply(&network.uid.to_string(), &firewall::rules(network, is_external), || {
-                let judge = || connections::reevaluate(&mut Netlink::default(), network);
-                judge().with_action(|| format!("re-evaluate the connections of network {}", network.uid))
-            })
+            self.apply_rules(network)
         })?;
         // Include this host, so that the filter exists as long as any tunnel does.
-        let hosts = network.remote_nics.iter().map(|nic| nic.host).chain([self.host.tunnel_address]);
-        let hosts = hosts.chain(network.nics.iter().filter_map(|nic| nic.migration_peer));
-        self.tunnels.admit(network.vni, &hosts.collect())?;
+        self.tunnels.admit(network.vni, &network.hosts(self.host.tunnel_address))?;
         self.ensure_tunnel(network, &path)?;
         if let Some(edge) = &self.edge {
             edge.join(network, &path)?;
@@ -165,7 +162,48 @@ impl DataPlane {
         in_namespace(&path, || {
             self.apply_devices(network).with_action(|| format!("set the routes of network {}", network.uid))
         })?;
+        self.health.watch(network, &path)?;
         self.addressing.serve(network, &path, self.external_access().1)
+    }
+
+    /// Returns the results of this host's health checks in a network.
+    pub fn health(&self, network: &Network) -> HealthResults {
+        self.health.results(network)
+    }
+
+    /// Waits until the results of health checks have changed, and returns their networks. The results take effect with the next
+    /// [`DataPlane::apply_health`] or [`DataPlane::apply`].
+    pub async fn health_changed(&self) -> BTreeSet<Uuid> {
+        self.health.changed().await
+    }
+
+    /// Updates the members in service of a network that has been applied.
+    ///
+    /// # Errors
+    /// When the kernel rejects the rules.
+    pub fn apply_health(&self, network: &Network) -> Result<(), Error> {
+        in_namespace(&self.path(network.uid), || self.apply_rules(&self.served(network)))
+    }
+
+    /// Returns the network without the public addresses that cannot reach this host. Their guests still get out, from the host's
+    /// address.
+    fn served(&self, network: &Network) -> Network {
+        network.with_public_addresses(|address| self.edge.is_some() || self.host.uplink.routes(address))
+    }
+
+    /// Installs the rules, and re-evaluates the tracked connections if they changed. Runs in the network's namespace.
+    fn apply_rules(&self, network: &Network) -> Result<(), Error> {
+        let health = self.health.results(network);
+        self.health.save(network.uid, &health)?;
+        let rules = firewall::rules(network, &health, self.host.tunnel_address, self.external_access().0);
+        self.rulesets.apply(&network.uid.to_string(), &rules, || {
+            if !network.balancers.is_empty() {
+                // A packet outside the TCP window would otherwise skip the translation, and make the client reset its connection.
+                sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")?;
+            }
+            let judge = || connections::reevaluate(&mut Netlink::default(), network, &health);
+            judge().with_action(|| format!("re-evaluate the connections of network {}", network.uid))
+        })
     }
 
     /// Moves a NIC's tap from the host's namespace into its network, unless it is already there.
@@ -196,14 +234,15 @@ impl DataPlane {
         self.addressing.has_dhcp_request(nic)
     }
 
-    /// Returns the tracked TCP and UDP connections of a NIC.
+    /// Returns the tracked TCP and UDP connections of a NIC whose guest has left this host, and stops translating those that it
+    /// opened to a load balancer.
     ///
     /// # Errors
     /// When the kernel cannot be read.
     pub fn connections(&self, network: &Network, nic: Uuid) -> Result<Vec<TrackedConnection>, Error> {
         let addresses =
             network.nics.iter().find(|local| local.uid == nic).map_or(&[][..], |nic| &nic.addresses);
-        let export = || transfer::export(&mut Netlink::default(), addresses);
+        let export = || transfer::export(&mut Netlink::default(), network, addresses);
         in_namespace(&self.path(network.uid), || {
             export().with_action(|| format!("list the connections of NIC {nic}"))
         })
@@ -245,6 +284,7 @@ impl DataPlane {
             self.addressing.shut_down(network);
             namespace.delete()?;
         }
+        self.health.forget(network)?;
         self.rulesets.forget(&network.to_string())
     }
 

@@ -3,6 +3,7 @@
 //! Rule text is built only from typed values (addresses, numbers, uids), never from a tenant's strings. A packet between two NICs of
 //! one host passes the rules of both: `accept` ends only its own base chain.
 
+pub(crate) mod balancers;
 pub(crate) mod connection_limits;
 pub(crate) mod external;
 
@@ -10,6 +11,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use crate::balancing::health::HealthResults;
 use crate::edge::{RESOLVER, RESOLVER_V6, RESOLVERS};
 use crate::network::{Direction, IpVersion, LocalNic, Network, Peers, PortRange, Rule, SecurityGroup};
 use crate::routing;
@@ -45,8 +47,8 @@ const HOST: [&str; 6] = [
     "meta l4proto { icmp, ipv6-icmp } limit rate 50/second accept",
 ];
 
-/// Builds the ruleset of a network on this host. `outside` is true if the network is connected to the edge.
-pub(crate) fn rules(network: &Network, has_edge: bool) -> Ruleset {
+/// Builds the ruleset of a network on this host, whose tunnel address is `host`.
+pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has_edge: bool) -> Ruleset {
     let mut rules = Ruleset::default();
     let owned = |version| {
         let of_nic = move |nic: &LocalNic| {
@@ -90,23 +92,25 @@ pub(crate) fn rules(network: &Network, has_edge: bool) -> Ruleset {
     let names = RESOLVERS.map(|resolver| {
         format!("{} daddr {resolver} meta l4proto {{ tcp, udp }} th dport 53 accept", family(resolver))
     });
-    let from = strings(&[
+    let mut from = strings(&[
         &format!("ct mark {REVOKED_MARK} drop"),
         "tcp flags syn tcp option maxseg size set rt mtu",
         "ct state established,related accept",
         &names[0],
         &names[1],
+    ]);
+    from.extend(balancers::forwarding(network));
+    from.extend(strings(&[
         "iifname vmap @out",
         // Drop traffic from a tap that belongs to no NIC.
         "iifname != { \"vx\", \"wan\" } drop",
-    ]);
+    ]));
     rules.chain("from", "type filter hook forward priority 0; policy accept;", from);
-    let to = strings(&[
-        "ct state established,related accept",
-        "oifname vmap @in",
-        "oifname != { \"vx\", \"wan\" } drop",
-    ]);
+    let mut to = strings(&["ct state established,related accept"]);
+    to.extend(balancers::check_admission(network));
+    to.extend(strings(&["oifname vmap @in", "oifname != { \"vx\", \"wan\" } drop"]));
     rules.chain("to", "type filter hook forward priority 10; policy accept;", to);
+    balancers::add(&mut rules, network, health, host);
     add_pace(&mut rules, network);
     connection_limits::limit_nics(&mut rules);
     if has_edge {

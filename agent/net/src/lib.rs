@@ -8,6 +8,7 @@
 //! it).
 
 mod addressing;
+mod balancing;
 mod check;
 mod connect;
 mod data_plane;
@@ -28,6 +29,7 @@ mod tunnels;
 mod uplink;
 mod verdict;
 
+pub use balancing::health::{Health, HealthResults};
 pub use check::{CheckFailure, CheckPeer};
 pub use data_plane::{DataPlane, HostConfig};
 pub use edge::ProviderConfig;
@@ -35,10 +37,11 @@ pub use error::Error;
 pub use kernel::connections::transfer::TrackedConnection;
 pub use mac::Mac;
 pub use network::{
-    Direction, Gateway, IcmpType, InvalidNetwork, IpVersion, LocalNic, Network, NetworkSpec, Peers,
-    PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet, tap,
+    Balancer, Direction, Frontend, Gateway, HealthCheck, IcmpType, InvalidNetwork, IpVersion, LocalNic,
+    Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
+    tap,
 };
 pub use policy::HostPolicy;
 pub use survey::{HostSurvey, firewall_problems};
-pub use traffic::{ConnectionUsage, Traffic};
+pub use traffic::{BalancerTraffic, ConnectionUsage, Traffic};
 pub use uplink::UplinkConfig;

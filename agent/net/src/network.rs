@@ -3,11 +3,13 @@
 //! It mirrors the controllers' `Network` message and is stored in the agent's ledger. A [`Network`] has passed `NetworkSpec::check`,
 //! even when read from a ledger, so kernel configuration can be generated from it without further validation.
 
+mod balancer;
 mod check;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Deref;
 
@@ -15,6 +17,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use balancer::{Balancer, Frontend, HealthCheck};
 pub use check::InvalidNetwork;
 
 use crate::Mac;
@@ -58,6 +61,25 @@ impl Network {
         network
     }
 
+    /// Returns the tunnel addresses of the hosts that carry the network, including `own`, which is this host's.
+    pub(crate) fn hosts(&self, own: IpAddr) -> BTreeSet<IpAddr> {
+        let peers = self.nics.iter().filter_map(|nic| nic.migration_peer);
+        self.remote_nics.iter().map(|nic| nic.host).chain(peers).chain([own]).collect()
+    }
+
+    /// Returns the load balancer that has a virtual address.
+    pub(crate) fn balancer_at(&self, address: IpAddr) -> Option<&Balancer> {
+        self.balancers.iter().find(|balancer| balancer.addresses.contains(&address))
+    }
+
+    pub(crate) fn frontends(&self) -> impl Iterator<Item = &Frontend> {
+        self.balancers.iter().flat_map(|balancer| &balancer.frontends)
+    }
+
+    pub(crate) fn has_health_checks(&self) -> bool {
+        self.frontends().any(|frontend| frontend.check.is_some())
+    }
+
     /// Returns the public addresses that this host answers for.
     pub fn announced_addresses(&self) -> impl Iterator<Item = IpAddr> + Clone + '_ {
         self.nics
@@ -92,13 +114,16 @@ pub struct NetworkSpec {
     pub subnets: Vec<Subnet>,
     /// NICs on other hosts.
     pub remote_nics: Vec<RemoteNic>,
-    /// The security groups of local NICs, and the groups that their rules refer to.
+    /// The security groups of local NICs and of balancers, and the groups that their rules refer to.
     pub groups: Vec<SecurityGroup>,
     /// NICs of guests on this host.
     pub nics: Vec<LocalNic>,
     /// Whether connections to TCP port 25 outside the network are refused.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub blocks_smtp: bool,
+    /// The network's load balancers.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub balancers: Vec<Balancer>,
 }
 
 /// A subnet and its egress routes.

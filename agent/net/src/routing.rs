@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 
 use crate::Mac;
+use crate::balancing::check_sources;
 use crate::edge::{EDGE, RESOLVERS, WAN};
 use crate::kernel::links::Link;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
@@ -60,6 +61,20 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
         // Inserted after the routes to the taps, to override them.
         let standby = standby.filter_map(|nic| Some((nic.migration_peer?, &nic.addresses)));
         let remote = network.remote_nics.iter().map(|nic| (nic.host, &nic.addresses)).chain(standby);
+        let remote = remote.map(|(host, addresses)| (host, addresses.as_slice()));
+        // The replies to another host's health checks return to it.
+        let mut checkers = if network.has_health_checks() {
+            check_sources::by_host(network, own.local)
+        } else {
+            BTreeMap::new()
+        };
+        checkers.remove(&own.local);
+        let remote = remote.chain(checkers.iter().map(|(host, sources)| (*host, sources.as_slice())));
+        // Proxy ARP answers only for an address that has a route. No packet takes this one: it is translated or refused first.
+        let virtual_addresses = network.balancers.iter().flat_map(|balancer| &balancer.addresses);
+        tables
+            .routes
+            .extend(virtual_addresses.map(|address| (IpNet::from(*address), NextHop::Device(tunnel))));
         for (host, addresses) in remote.filter(|(host, _)| host.is_ipv4() == own.local.is_ipv4()) {
             let mac = Mac::of_host(host);
             let router = router(mac);
@@ -95,6 +110,7 @@ pub(crate) fn gateway(network: &Network, nic: &LocalNic) -> Option<Ipv4Addr> {
 /// tunnel device, which has no neighbour for it and reports the host as unreachable.
 fn add_gateways(tables: &mut ForwardingTables, network: &Network, loopback: u32, tunnel: Option<u32>) {
     let remote = network.remote_nics.iter().flat_map(|nic| &nic.addresses);
+    let remote = remote.chain(network.balancers.iter().flat_map(|balancer| &balancer.addresses));
     let taken: HashSet<&IpAddr> = network.nics.iter().flat_map(|nic| &nic.addresses).chain(remote).collect();
     let blocks = network.subnets.iter().flat_map(|subnet| &subnet.blocks);
     let lowest = blocks.filter_map(|block| block.hosts().next().filter(IpAddr::is_ipv4));

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
+use crate::firewall::balancers::COUNTERS;
 use crate::firewall::connection_limits::DROPPED;
 use crate::kernel::links::with_links;
 use crate::kernel::namespace::in_namespace;
@@ -30,6 +31,15 @@ pub struct Traffic {
     pub spoofed_packets: u64,
     /// Packets that would have opened a connection beyond the NIC's limit, in either direction. Counted like `spoofed_packets`.
     pub over_limit_packets: u64,
+}
+
+/// The connections that the guests of this host have opened to a load balancer.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct BalancerTraffic {
+    /// Those that the security groups of the client and the balancer admitted.
+    pub connections: u64,
+    /// Those among them that were refused, because their port had no frontend or no member in service.
+    pub refused: u64,
 }
 
 /// Usage of a host's conntrack tables.
@@ -67,6 +77,30 @@ impl DataPlane {
         }
     }
 
+    /// Returns the counters of each load balancer of a network.
+    ///
+    /// # Errors
+    /// When the network does not exist.
+    pub fn balancer_traffic(&self, network: &Network) -> Result<BTreeMap<Uuid, BalancerTraffic>, Error> {
+        if network.balancers.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        in_namespace(&self.path(network.uid), || {
+            let read = |prefix: &str| {
+                let [v4, v6] = [4, 6].map(|version| nft::elements(MAIN_TABLE, &format!("{prefix}{version}")));
+                let both = v4.and_then(|v4| Ok([v4, v6?].concat()));
+                both.with_action(|| format!("read the counters of network {}", network.uid))
+            };
+            let (opened, refused) = (read(COUNTERS[0])?, read(COUNTERS[1])?);
+            let counters = network.balancers.iter().map(|balancer| {
+                let sum =
+                    |set| balancer.addresses.iter().map(|address| packets(set, &address.to_string())).sum();
+                (balancer.uid, BalancerTraffic { connections: sum(&opened), refused: sum(&refused) })
+            });
+            Ok(counters.collect())
+        })
+    }
+
     /// Returns the counters of each attached NIC of a network.
     ///
     /// # Errors
@@ -92,8 +126,8 @@ impl DataPlane {
     }
 }
 
-/// Returns the packet counter of a device among the elements of a set.
-fn packets(elements: &[Value], device: &str) -> u64 {
-    let element = elements.iter().map(|element| &element["elem"]).find(|element| element["val"] == device);
+/// Returns the packet counter of a device or an address among the elements of a set.
+fn packets(elements: &[Value], key: &str) -> u64 {
+    let element = elements.iter().map(|element| &element["elem"]).find(|element| element["val"] == key);
     element.and_then(|element| element["counter"]["packets"].as_u64()).unwrap_or_default()
 }

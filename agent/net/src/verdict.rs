@@ -4,8 +4,12 @@
 
 use std::net::IpAddr;
 
+use uuid::Uuid;
+
+use crate::balancing::check_sources;
 use crate::edge::{RESOLVERS, transit};
-use crate::network::{Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Rule};
+use crate::network::{Balancer, Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Rule};
+use crate::routing::{HOST, HOST_V6};
 
 pub(crate) const ICMP: u8 = 1;
 pub(crate) const TCP: u8 = 6;
@@ -18,16 +22,29 @@ pub(crate) const SMTP_PORT: u16 = 25;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Connection {
     pub(crate) from: IpAddr,
-    /// The destination after NAT of public addresses.
+    /// The destination after NAT of public and virtual addresses.
     pub(crate) to: IpAddr,
     /// The source after NAT, if the connection leaves the network.
     pub(crate) leaves_as: Option<IpAddr>,
-    /// The destination before NAT: a public address, or a resolver address that the agent serves.
+    /// The destination before NAT: a public address, a balancer's address, or a resolver address that the agent serves.
     pub(crate) original_destination: Option<IpAddr>,
     pub(crate) protocol: u8,
-    /// The destination port.
+    /// The destination port before NAT.
     pub(crate) port: Option<u16>,
+    /// The destination port after NAT, which differs only behind a balancer.
+    pub(crate) target_port: Option<u16>,
+    /// Whether the other end has replied.
+    pub(crate) is_answered: bool,
     pub(crate) icmp: Option<IcmpType>,
+}
+
+impl Connection {
+    /// Returns whether a host opened the connection, for a health check or for an authorised user. No security group applies then.
+    pub(crate) fn is_from_host(&self) -> bool {
+        self.from == HOST
+            || self.from == HOST_V6
+            || check_sources::BLOCKS.iter().any(|block| block.contains(&self.from))
+    }
 }
 
 impl Network {
@@ -37,6 +54,9 @@ impl Network {
             && connection.port == Some(53)
         {
             return true;
+        }
+        if let Some(balancer) = self.balancer_of(connection) {
+            return self.allows_balanced(balancer, connection);
         }
         if self.blocks_smtp
             && connection.leaves_as.is_some()
@@ -51,12 +71,32 @@ impl Network {
         if connection.original_destination.is_some() && !self.is_open(connection.to) {
             return false;
         }
-        let nic_at = |address: IpAddr| self.nics.iter().find(|nic| nic.addresses.contains(&address));
-        nic_at(connection.from).is_none_or(|nic| self.nic_allows(nic, Direction::Egress, connection))
-            && nic_at(connection.to).is_none_or(|nic| self.nic_allows(nic, Direction::Ingress, connection))
+        self.nic_allows(connection.from, Direction::Egress, connection)
+            && self.nic_allows(connection.to, Direction::Ingress, connection)
     }
 
-    /// Returns whether a connection's NAT mapping uses a public address that its guest no longer has.
+    /// Judges a balanced connection: by its virtual address for the client and the balancer, and by its target for the member.
+    fn allows_balanced(&self, balancer: &Balancer, connection: &Connection) -> bool {
+        let to_balancer =
+            Connection { to: connection.original_destination.unwrap_or(connection.to), ..*connection };
+        let to_member = Connection { port: connection.target_port, ..*connection };
+        self.nic_allows(connection.from, Direction::Egress, &to_balancer)
+            && (balancer.groups.is_empty()
+                || self.groups_allow(&balancer.groups, Direction::Ingress, &to_balancer))
+            && self.nic_allows(connection.to, Direction::Ingress, &to_member)
+    }
+
+    /// Returns the balancer that has translated a connection of a guest on this host.
+    pub(crate) fn balancer_of(&self, connection: &Connection) -> Option<&Balancer> {
+        self.balancer_at(connection.original_destination?).filter(|_| self.nic_at(connection.from).is_some())
+    }
+
+    fn nic_at(&self, address: IpAddr) -> Option<&LocalNic> {
+        self.nics.iter().find(|nic| nic.addresses.contains(&address))
+    }
+
+    /// Returns whether a connection's NAT mapping uses a public address that its guest no longer has, or the address of a deleted
+    /// balancer.
     pub(crate) fn has_lost_address(&self, connection: &Connection) -> bool {
         let lost = |public, private| {
             let mut pairs = self.nics.iter().flat_map(|nic| &nic.public_addresses);
@@ -79,11 +119,17 @@ impl Network {
         own.flat_map(|subnet| &subnet.routes)
     }
 
-    fn nic_allows(&self, nic: &LocalNic, direction: Direction, connection: &Connection) -> bool {
+    /// Applies the groups of the NIC that has `address`. Those of a NIC on another host are applied there.
+    fn nic_allows(&self, address: IpAddr, direction: Direction, connection: &Connection) -> bool {
+        let Some(nic) = self.nic_at(address) else { return true };
         if nic.groups.is_empty() {
             return direction == Direction::Egress;
         }
-        let mut rules = nic.groups.iter().filter_map(|uid| self.group(*uid)).flat_map(|group| &group.rules);
+        self.groups_allow(&nic.groups, direction, connection)
+    }
+
+    fn groups_allow(&self, groups: &[Uuid], direction: Direction, connection: &Connection) -> bool {
+        let mut rules = groups.iter().filter_map(|uid| self.group(*uid)).flat_map(|group| &group.rules);
         rules.any(|rule| rule.direction == direction && self.rule_allows(rule, connection))
     }
 

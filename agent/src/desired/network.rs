@@ -3,8 +3,8 @@
 use super::hostname::short;
 use super::wire::uid;
 use rempart_net::{
-    Direction, Gateway, IcmpType, IpVersion, LocalNic, Network, NetworkSpec, Peers, PortRange, PublicAddress,
-    RemoteNic, Route, Rule, SecurityGroup, Subnet,
+    Balancer, Direction, Frontend, Gateway, HealthCheck, IcmpType, IpVersion, LocalNic, Network, NetworkSpec,
+    Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
 };
 use rempart_proto::agent::v1 as wire;
 use std::str::FromStr;
@@ -42,6 +42,7 @@ pub(super) fn network(message: wire::Network) -> Result<DesiredNetwork, String> 
         })?,
         groups: all(message.groups, group)?,
         nics: all(message.nics, local_nic)?,
+        balancers: all(message.balancers, balancer)?,
     };
     let network = Network::try_from(spec).map_err(|invalid| invalid.to_string())?;
     Ok(DesiredNetwork { uid: network_uid, network: Some(Arc::new(network)) })
@@ -106,6 +107,34 @@ fn local_nic(nic: wire::LocalNic) -> Result<LocalNic, String> {
         packets_per_second: nic.packets_per_second,
         migration_peer: (!nic.migration_peer.is_empty()).then(|| parse(&nic.migration_peer)).transpose()?,
         standby: nic.standby,
+    })
+}
+
+fn balancer(balancer: wire::Balancer) -> Result<Balancer, String> {
+    let check = |check: wire::HealthCheck| {
+        let wire::HealthCheck { port, interval_seconds, timeout_seconds, retries } = check;
+        Ok::<_, String>(HealthCheck {
+            port: narrow(port)?,
+            interval_seconds,
+            timeout_seconds,
+            retries: narrow(retries)?,
+        })
+    };
+    let frontend = |frontend: wire::Frontend| {
+        Ok(Frontend {
+            protocols: all(frontend.protocols, narrow)?,
+            port: narrow(frontend.port)?,
+            target_port: narrow(frontend.target_port)?,
+            members: parsed(&frontend.members)?,
+            check: frontend.check.map(check).transpose()?,
+        })
+    };
+    Ok(Balancer {
+        uid: uid(&balancer.uid)?,
+        hostname: short(&balancer.hostname),
+        addresses: parsed(&balancer.addresses)?,
+        groups: all(balancer.groups, |one| uid(&one))?,
+        frontends: all(balancer.frontends, frontend)?,
     })
 }
 

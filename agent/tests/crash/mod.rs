@@ -381,6 +381,7 @@ fn network(nics: &[Nic]) -> Network {
         packets_per_second: 1000,
     };
     let spec = NetworkSpec {
+        balancers: Vec::new(),
         blocks_smtp: false,
         uid: TENANT_NETWORK,
         vni: 4711,

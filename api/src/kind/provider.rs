@@ -22,11 +22,13 @@ pub enum Provider {
     Snapshots,
     /// Rempart's own: endpoints that serve language models.
     Inference,
+    /// SECA's extension for network load balancers.
+    LoadBalancer,
 }
 
 impl Provider {
-    /// Every provider, SECA's first.
-    pub const ALL: [Provider; 12] = [
+    /// Every provider, those of SECA's foundation first.
+    pub const ALL: [Provider; 13] = [
         Provider::Region,
         Provider::Authorization,
         Provider::Workspace,
@@ -39,6 +41,7 @@ impl Provider {
         Provider::Catalogue,
         Provider::Snapshots,
         Provider::Inference,
+        Provider::LoadBalancer,
     ];
 
     /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
@@ -56,6 +59,7 @@ impl Provider {
             Provider::Catalogue => "rempart.catalogue",
             Provider::Snapshots => "rempart.storage",
             Provider::Inference => "rempart.inference",
+            Provider::LoadBalancer => "seca.loadbalancer",
         }
     }
 
@@ -74,14 +78,24 @@ impl Provider {
             Provider::Catalogue => "rempart.catalogue/v1",
             Provider::Snapshots => "rempart.storage/v1",
             Provider::Inference => "rempart.inference/v1",
+            Provider::LoadBalancer => "seca.loadbalancer/v1beta1",
         }
     }
 
-    /// Returns the SECA provider whose permissions also apply to this one, because SECA's roles know only SECA's providers.
+    /// Returns the version, as in paths and `metadata.apiVersion`: `v1`.
+    pub const fn version(self) -> &'static str {
+        match self {
+            Provider::LoadBalancer => "v1beta1",
+            _ => "v1",
+        }
+    }
+
+    /// Returns the SECA provider whose permissions also apply to this one, because SECA's roles know only its foundation.
     pub const fn granted_with(self) -> Option<Provider> {
         match self {
             Provider::Snapshots => Some(Provider::Storage),
             Provider::Inference => Some(Provider::Compute),
+            Provider::LoadBalancer => Some(Provider::Network),
             _ => None,
         }
     }

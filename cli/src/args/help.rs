@@ -21,6 +21,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "nic",
             "public-ip",
             "security-group",
+            "load-balancer",
             "ssh-key",
             "model",
             "endpoint",

@@ -12,8 +12,9 @@ use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArg
 use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
-    backup, backup_schedule, cluster, console, create, endpoint, failover, host, image, launch, migration,
-    model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot, ssh, ssh_key, user, volume,
+    backup, backup_schedule, cluster, console, create, endpoint, failover, host, image, launch,
+    load_balancer, migration, model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot,
+    ssh, ssh_key, user, volume,
 };
 use crate::plumbing::kinds::KindName;
 #[cfg(test)]
@@ -58,6 +59,9 @@ pub(crate) enum Invocation {
     /// Manage security groups
     #[command(subcommand, visible_alias = "sg")]
     SecurityGroup(SecurityGroupVerb),
+    /// Manage load balancers
+    #[command(subcommand, visible_alias = "lb")]
+    LoadBalancer(WithOwn<load_balancer::Command>),
     /// Manage SSH keys
     #[command(subcommand)]
     SshKey(WithOwn<ssh_key::Command>),
@@ -255,6 +259,7 @@ impl From<Invocation> for Command {
                 verb.resolve(Kind::SecurityGroup, |new| Command::Create(Create::SecurityGroup(new)))
             }
             Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
+            Invocation::LoadBalancer(verb) => verb.resolve(Kind::LoadBalancer, Command::LoadBalancer),
             Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Model(verb) => verb.resolve(Kind::Model, Command::Model),
             Invocation::User(verb) => verb.resolve(Kind::User, Command::User),

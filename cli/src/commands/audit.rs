@@ -112,7 +112,11 @@ fn row(entry: &AuditEntry) -> Vec<Cell> {
     let subject = match entry.subject.split_once(": ") {
         // In a tenant's trail, an event of an account names that account first.
         Some((user, _)) if user.starts_with(rempart_api::user::SUBJECT_PREFIX) => user,
-        _ => entry.subject.split_once("/v1/").map_or(entry.subject.as_str(), |(_, path)| path),
+        _ => {
+            let parts =
+                ["/v1/", "/v1beta1/"].into_iter().find_map(|version| entry.subject.split_once(version));
+            parts.map_or(entry.subject.as_str(), |(_, path)| path)
+        }
     };
     let (result, tone) = match (&entry.reason, entry.accepted) {
         (_, true) => ("accepted".to_owned(), Tone::Good),

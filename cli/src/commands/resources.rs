@@ -180,9 +180,9 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let (kind, delete) = (delete.kind.0, &delete.args);
     let DryRunOption { dry_run } = delete.dry_run;
     let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
-    let has_parts = matches!(kind, Kind::Network | Kind::Workspace);
+    let has_parts = matches!(kind, Kind::Network | Kind::Workspace | Kind::LoadBalancer);
     if dry_run && !has_parts {
-        return Err(Failure::usage("--dry-run applies only to networks and workspaces")
+        return Err(Failure::usage("--dry-run applies only to networks, workspaces and load balancers")
             .next("For an instance with its parts: rempart remove NAME --dry-run"));
     }
     preflight::check_exist(session, "delete", &urns).await?;
@@ -198,7 +198,7 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     };
     wait_for_deletions(session, &deleted, delete.wait_options).await?;
     // The released output lists the parts of a network, but not those of a workspace.
-    if kind == Kind::Network {
+    if kind != Kind::Workspace {
         urns = deleted;
     }
     output::deleted(session.screen, format, &urns, !delete.wait_options.no_wait)

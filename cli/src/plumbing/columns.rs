@@ -3,6 +3,7 @@
 //! Fields are looked up by their JSON names, not through the types, so a field that an older or newer server lacks shows as a dash
 //! instead of causing an error.
 
+pub(crate) mod balancers;
 mod rules;
 
 use rempart_api::backup::RESTORED_FROM;
@@ -387,6 +388,15 @@ fn columns(kind: Kind) -> &'static [Column] {
                 row.status("/file/sizeBytes").as_u64().map(super::quantity::bytes).unwrap_or_default().into()
             }),
             ("LICENSE", |row| format_value(row.status("/license")).into()),
+            AGE,
+            REASON,
+        ],
+        Kind::LoadBalancer => &[
+            NAME,
+            STATE,
+            ADDRESSES,
+            ("PORTS", |row| balancers::ports(row.view)),
+            ("HEALTHY", |row| balancers::healthy(row.view)),
             AGE,
             REASON,
         ],

@@ -65,6 +65,8 @@ pub(crate) async fn run(
             Err(Failure::new(Exit::Refused, "model endpoints need cluster version 5")
                 .next("Ask the operator to upgrade all controllers"))
         }
+        Workflow::Configure(_) => Err(Failure::new(Exit::Refused, "load balancers need cluster version 5")
+            .next("Ask the operator to upgrade all controllers")),
         _ => Err(unsupported("this command")),
     };
     let Err(failure) = result else { return Ok(runner.plan) };

@@ -49,12 +49,13 @@ pub(crate) fn list_across(
     }
 }
 
-/// Prints one resource. A table is followed by the message of the newest condition, if any, and by the resources that are left
+/// Prints one resource. A table is followed by a load balancer's members, by the message of the newest condition, if any, and by the resources that are left
 /// on a draining or failed host.
 pub(crate) fn one(screen: &Screen, format: Format, kind: Kind, view: &ResourceView) -> Result<()> {
     match format {
         Format::Table => {
             let mut text = table(screen, kind, std::slice::from_ref(view), false);
+            text.push_str(&super::columns::balancers::members(screen, view));
             if let Some(why) = status_message(view) {
                 text.push_str(&format!("\n{}\n", sanitise(&why)));
             }

@@ -48,6 +48,7 @@ fn explain_own_condition(state: &State, object: &Object, verdicts: &VerdictCache
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))
+        .or_else(|| network::balancers::status::explain(state, object))
         .or_else(explain_dangling)
         .or_else(|| network::explain::explain(state, object))
         .or_else(|| explain_overlap(state, object));

@@ -39,7 +39,8 @@ pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, 
 pub use self::core::command::images::{DownloadCommand, DownloadEvent};
 pub use self::core::command::inference::ModelCommand;
 pub use self::core::command::network::{
-    CheckResult, CheckRound, FleetNetworkState, HostUplink, NetworkCommand, ServerAddresses,
+    CheckResult, CheckRound, FleetNetworkState, HealthResult, HealthResults, HostUplink, NetworkCommand,
+    ServerAddresses,
 };
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
@@ -102,6 +103,7 @@ pub use fleet::orphans::orphans;
 pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
 pub use inference::endpoint::{check_certificate, without_byte_order_mark};
+pub use network::balancers::desired::{DesiredBalancer, DesiredFrontend};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
 };

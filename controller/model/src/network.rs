@@ -1,7 +1,8 @@
-//! Tenant networks: their blocks, addresses, routes and security groups, and the installation's network policy.
+//! Tenant networks: their blocks, addresses, routes, security groups and load balancers, and the installation's network policy.
 
 mod address_pools;
 mod addresses;
+pub(crate) mod balancers;
 mod blocks;
 pub(crate) mod desired;
 pub(crate) mod explain;

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use rempart_api::backup::BackupBucketSpec;
 use rempart_api::fleet::{HostResources, HostStatus};
-use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Reference, ResourceView, Status, Urn};
+use rempart_api::{Kind, Metadata, MetadataVariant, Phase, Provider, Reference, ResourceView, Status, Urn};
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
@@ -142,7 +142,7 @@ fn metadata(state: &State, object: &Object, requested_urn: &Urn, verb: &str) -> 
     let regional = !matches!(variant, MetadataVariant::Global | MetadataVariant::GlobalTenant);
     let mut metadata = Metadata {
         name: requested_urn.name().to_owned(),
-        api_version: "v1".to_owned(),
+        api_version: info.provider.version().to_owned(),
         kind: info.name.to_owned(),
         provider: info.provider.id().to_owned(),
         resource: requested_urn.resource(),
@@ -172,7 +172,7 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
                 .iter()
                 .map(|provider| rempart_api::region::RegionProvider {
                     name: (*provider).to_owned(),
-                    version: "v1".to_owned(),
+                    version: Provider::from_name(provider).map_or("v1", Provider::version).to_owned(),
                     url: format!("{}/providers/{provider}", show.public_url),
                 })
                 .collect();
@@ -265,6 +265,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
             }
         }
         (Spec::ModelEndpoint(spec), _) => members = endpoint_status(state, object, spec),
+        (Spec::LoadBalancer(_), _) => members = network::balancers::status::fields(state, object),
         (Spec::BackupSchedule(_), _) => {
             let outlook = Outlook::of(state, object);
             members.extend(outlook.next_run.map(|time| ("nextRunAt".to_owned(), json!(time))));

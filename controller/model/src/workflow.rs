@@ -7,6 +7,7 @@
 //!
 //! The log holds only the steps, so the rules here may change in any release. A dry run is the same plan without the proposal.
 
+mod balancers;
 mod delete;
 mod endpoints;
 mod launch;
@@ -78,6 +79,8 @@ pub fn plan(
         (Workflow::Serve(serve), Kind::ModelEndpoint) => planner.serve(urn, serve),
         (Workflow::AddKey(key), Kind::ModelEndpoint) => planner.add_key(urn, key),
         (Workflow::RevokeKey(key), Kind::ModelEndpoint) => planner.revoke_key(urn, key),
+        (Workflow::Configure(request), Kind::LoadBalancer) => planner.configure_balancer(urn, request),
+        (Workflow::Delete(_), Kind::LoadBalancer) => planner.delete_balancer(urn),
         _ => Err(Refusal::conflict(format!("{urn} does not support the workflow {}", workflow.name()))),
     }?;
     planner.finish()

@@ -10,6 +10,7 @@
 //! Omission from a message deletes nothing: an object to be removed is pushed as absent until its host reports it gone.
 
 mod addresses;
+mod balancers;
 mod desired;
 mod fencing;
 mod in_flight;

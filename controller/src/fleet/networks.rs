@@ -96,6 +96,7 @@ fn message(network: DesiredNetwork) -> proto::Network {
         mtu: network.mtu,
         blocks_smtp: network.blocks_smtp,
         blocks: network.blocks,
+        balancers: network.balancers.into_iter().map(super::balancers::message).collect(),
         subnets: network.subnets.into_iter().map(subnet).collect(),
         remote_nics: network.remote_nics.into_iter().map(remote_nic).collect(),
         groups: network.groups.into_iter().map(group).collect(),
@@ -179,6 +180,6 @@ fn check_order(state: &State, host: &str) -> Option<proto::NetworkCheck> {
     })
 }
 
-fn to_strings(all: impl IntoIterator<Item: ToString>) -> Vec<String> {
+pub(super) fn to_strings(all: impl IntoIterator<Item: ToString>) -> Vec<String> {
     all.into_iter().map(|item| item.to_string()).collect()
 }

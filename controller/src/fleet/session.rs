@@ -23,6 +23,7 @@ use tracing::Instrument as _;
 use uuid::Uuid;
 
 use super::addresses::ReportedAddresses;
+use super::balancers::ReportedHealth;
 use super::desired::{
     delta, departures, empty_message, full_state, inventory_request, orders, policy_update, stamp,
 };
@@ -163,6 +164,7 @@ async fn serve(
         Box::pin(open.propose(Command::Report(ReportCommand { host: host.to_owned(), objects })))
     });
     let mut controllers = Vec::new();
+    let mut health = ReportedHealth::default();
     let mut has_withheld_locks = false;
     loop {
         tokio::select! {
@@ -182,6 +184,7 @@ async fn serve(
                         answer_heartbeat(outgoing, fleet.inner.node.members().borrow().addresses.values(), &mut controllers);
                         // The cluster version may have been raised since.
                         addresses.record(open).await?;
+                        health.record(open).await?;
                         if !opening.is_awaited() && let Some(update) = policy_update(fleet, host, &mut sent, &mut carried)? {
                             send(outgoing, MessageToAgent::Desired(update)).await?;
                         }
@@ -193,6 +196,10 @@ async fn serve(
                     Some(MessageFromAgent::PublicAddresses(public)) => {
                         addresses.set_public(&public)?;
                         addresses.record(open).await?;
+                    }
+                    Some(MessageFromAgent::MemberHealth(report)) => {
+                        health.set(&report);
+                        health.record(open).await?;
                     }
                     Some(MessageFromAgent::FencingReply(reply)) => fleet.inner.fencing.deliver(host, reply),
                     None => {}

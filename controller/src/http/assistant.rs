@@ -257,7 +257,7 @@ impl rempart_mcp::Assistant for InProcessClient {
 }
 
 fn path_of(urn: &Urn) -> String {
-    format!("/providers/{}/v1/{}", urn.kind().info().provider.name(), urn.path())
+    format!("/providers/{}/{}", urn.kind().info().provider.id(), urn.path())
 }
 
 fn explanation_of(urn: &Urn) -> String {

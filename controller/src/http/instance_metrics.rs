@@ -19,17 +19,23 @@ use super::{HttpSettings, caller};
 use crate::instance_metrics::to_prometheus;
 
 pub(super) fn current() -> MethodRouter<Arc<HttpSettings>> {
-    latest_samples(|_, items| axum::Json(InstanceMetricsList { items }).into_response())
+    latest_samples(|_, items, _| axum::Json(InstanceMetricsList { items }).into_response())
 }
 
 pub(super) fn prometheus() -> MethodRouter<Arc<HttpSettings>> {
-    latest_samples(|tenant, items| {
-        ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], to_prometheus(tenant, &items))
+    latest_samples(|tenant, items, balancer_gauges| {
+        (
+            [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
+            to_prometheus(tenant, &items) + &balancer_gauges(),
+        )
             .into_response()
     })
 }
 
-fn latest_samples(render: fn(&str, Vec<InstanceMetrics>) -> Response) -> MethodRouter<Arc<HttpSettings>> {
+/// Renders a tenant's samples. The last argument returns the gauges of its load balancers.
+type Render = fn(&str, Vec<InstanceMetrics>, &dyn Fn() -> String) -> Response;
+
+fn latest_samples(render: Render) -> MethodRouter<Arc<HttpSettings>> {
     let list = move |Shared(settings): Shared<Arc<HttpSettings>>,
                      Path(tenant): Path<String>,
                      request: HttpRequest<Body>| async move {
@@ -41,6 +47,7 @@ fn latest_samples(render: fn(&str, Vec<InstanceMetrics>) -> Response) -> MethodR
             Ok(render(
                 &tenant,
                 instances.iter().filter_map(|instance| settings.metrics.current(instance)).collect(),
+                &|| settings.service.balancer_gauges(&caller, &tenant),
             ))
         })
         .await

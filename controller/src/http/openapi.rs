@@ -123,7 +123,7 @@ fn path_parameter(name: &str, max: u32) -> Value {
 }
 
 fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut SchemaGenerator) {
-    let mut path = format!("/providers/{}/v1", row.provider.name());
+    let mut path = format!("/providers/{}", row.provider.id());
     let mut parents = Vec::new();
     for (collection, parameter) in segments(row.scope) {
         path.push_str(&format!("/{collection}/{{{parameter}}}"));

@@ -189,7 +189,9 @@ impl Route {
             ["rempart.fleet", "v1", "orphans", ref rest @ ..] => {
                 return Some(Route { target: orphans(rest)?, alias: None, is_shared_tenant_by_alias: false });
             }
-            [provider, "v1", ref rest @ ..] => (Provider::from_name(provider)?, rest),
+            [provider, version, ref rest @ ..] => {
+                (Provider::from_name(provider).filter(|provider| provider.version() == version)?, rest)
+            }
             _ => return None,
         };
         let alias = match rest {

@@ -34,6 +34,7 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
         "move" => read_shape("", body).map(Workflow::Move),
         "serve" => read_shape("", body).map(|serve| Workflow::Serve(Box::new(serve))),
         "add-key" => read_shape("", body).map(Workflow::AddKey),
+        "configure" => read_shape("", body).map(Workflow::Configure),
         "revoke-key" => read_shape("", body).map(Workflow::RevokeKey),
         _ => return Err(super::route::no_route()),
     };

@@ -69,6 +69,15 @@ impl Service {
             .collect())
     }
 
+    /// Returns the gauges of the load balancers that a caller may read. Call it after [`Service::readable_instances`], which has
+    /// brought this replica up to date.
+    pub(crate) fn balancer_gauges(&self, caller: &Caller, tenant: &str) -> String {
+        let state = self.inner.replica.state();
+        crate::balancer_metrics::to_prometheus(&state, tenant, |balancer| {
+            state.is_allowed(&caller.subject, &balancer.urn, VerbSet::GET)
+        })
+    }
+
     /// Returns a resource of a tenant to a caller who may read it.
     pub(crate) async fn readable(&self, caller: &Caller, urn: &Urn) -> Result<Arc<Object>, ServiceError> {
         self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;

@@ -18,7 +18,7 @@ pub(crate) const DELETE_WITH_PARTS: &str = "delete-with-parts";
 type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
 /// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
-const ACTIONS: [WorkflowAction; 9] = [
+const ACTIONS: [WorkflowAction; 10] = [
     (
         "launch",
         "Create and start an instance with its volumes and NIC, from one of image, bootVolume, snapshot and backup",
@@ -27,11 +27,20 @@ const ACTIONS: [WorkflowAction; 9] = [
     ("restore", "Recreate an instance from a backup; name is the new instance", schema::<api::Restore>),
     ("resize", "Change an instance's SKU", schema::<api::Resize>),
     ("rebuild", "Replace an instance's boot volume with a new one", schema::<api::Rebuild>),
-    (DELETE_WITH_PARTS, "Delete an instance, network or workspace with its parts", schema::<api::Delete>),
+    (
+        DELETE_WITH_PARTS,
+        "Delete an instance, load balancer, network or workspace with its parts",
+        schema::<api::Delete>,
+    ),
     ("create-network", "Create a network with a subnet and a gateway", schema::<api::CreateNetwork>),
     ("attach-nic", "Attach a new or existing NIC to an instance", schema::<api::AttachNic>),
     ("detach-nic", "Detach a NIC from a stopped instance", schema::<api::DetachNic>),
     ("move", "Move a public IP; without a destination, detach it", schema::<api::MoveAddress>),
+    (
+        "configure",
+        "Create a load balancer, or change its ports, members or health checks",
+        schema::<api::ConfigureBalancer>,
+    ),
 ];
 
 /// Returns the names of the actions that are workflows.

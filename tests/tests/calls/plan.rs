@@ -82,8 +82,9 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 32] = [
+    const ORDER: [Kind; 33] = [
         Kind::ModelEndpoint,
+        Kind::LoadBalancer,
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -171,7 +172,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 24] = [
+    const TENANT_KINDS: [(usize, Kind); 25] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
@@ -185,6 +186,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::BackupSchedule),
         (2, Kind::BackupBucket),
         (2, Kind::ModelEndpoint),
+        (3, Kind::LoadBalancer),
         (2, Kind::Image),
         (2, Kind::Network),
         (4, Kind::Subnet),
@@ -236,6 +238,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::BackupTarget | Kind::Model => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
+        Kind::LoadBalancer => &["l0"],
         Kind::Migration => &["g0"],
     }
 }

@@ -185,6 +185,12 @@ fn network(rng: &mut SeededRng, kind: Kind) -> Value {
             }
             spec
         }
+        Kind::LoadBalancer => {
+            let target = json!({ "members": Vec::from_iter(rng.one_in(3).then(|| rng.pick(&["c0", "c5"]))) });
+            let frontend =
+                json!({ "port": rng.pick(&[80, 80, 443, 0]), "protocol": "tcp", "target": target });
+            json!({ "nicRef": rng.pick(&["c5", "c5", "c5", "c4"]), "frontends": [frontend] })
+        }
         Kind::PublicIp => {
             let mut spec = json!({ "version": rng.pick(&["IPv4", "IPv4", "IPv4", "IPv6"]) });
             if rng.one_in(4) {

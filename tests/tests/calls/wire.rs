@@ -33,7 +33,7 @@ impl HttpDriver {
     }
 
     fn path(call: &Call) -> String {
-        let item = format!("/providers/{}/v1/{}", call.urn.kind().info().provider.name(), call.urn.path());
+        let item = format!("/providers/{}/{}", call.urn.kind().info().provider.id(), call.urn.path());
         match &call.operation {
             Operation::List { .. } => {
                 item.rsplit_once('/').map(|(collection, _)| collection.to_owned()).expect("a path")

@@ -88,7 +88,9 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             _ => known.iter().chain(&pages).any(|open| *open == path).then_some(AccessClass::Public),
         };
     }
-    let (provider, rest) = path.strip_prefix("/providers/")?.split_once("/v1/")?;
+    let (provider, rest) = ["/v1/", "/v1beta1/"]
+        .into_iter()
+        .find_map(|version| path.strip_prefix("/providers/")?.split_once(version))?;
     let rest = rest.strip_prefix("tenants/{tenant}/").unwrap_or(rest);
     let in_workspace = rest.strip_prefix("workspaces/{workspace}/");
     let rest = in_workspace.unwrap_or(rest);
@@ -126,8 +128,12 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         )
         | ("rempart.workflow", true, "networks", "/create-network")
         | ("rempart.workflow", true, "model-endpoints", "/serve" | "/add-key" | "/revoke-key")
+        | ("rempart.workflow", true, "network-load-balancers", "/configure")
         | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
-        ("rempart.workflow", true, "instances" | "networks", "/delete") => AccessClass::WorkspaceResource,
+        ("rempart.workflow", true, "instances" | "networks" | "network-load-balancers", "/delete") => {
+            AccessClass::WorkspaceResource
+        }
+        ("seca.loadbalancer", true, "network-load-balancers", "") => AccessClass::WorkspaceResource,
         ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         (

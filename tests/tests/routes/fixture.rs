@@ -25,7 +25,11 @@ impl Operation {
     /// Returns the path of the explained resource, if this is an explain operation.
     pub(crate) fn explained_path(&self) -> Option<String> {
         let (provider, rest) = self.path.strip_prefix(EXPLAIN)?.split_once('/')?;
-        Some(format!("/providers/{provider}/v1/{rest}"))
+        Some(format!(
+            "/providers/{}/{rest}",
+            rempart_api::Provider::from_name(provider)
+                .map_or(format!("{provider}/v1"), |known| known.id().to_owned())
+        ))
     }
 }
 
@@ -85,7 +89,7 @@ impl Fixture {
     /// Returns whether all resources still exist unchanged.
     pub(crate) async fn is_intact(&self) -> bool {
         for (urn, _) in sample_resources() {
-            let path = format!("/providers/{}/v1/{}", urn.kind().info().provider.name(), urn.path());
+            let path = format!("/providers/{}/{}", urn.kind().info().provider.id(), urn.path());
             let caller = if urn.tenant().is_empty() { Caller::Operator } else { Caller::Owner };
             let answer = self.request("get", &path).bearer_auth(caller.token(self).expect("it has one"));
             let view: Value = answer.send().await.expect("an answer").json().await.expect("JSON");
@@ -194,6 +198,10 @@ fn sample_resources() -> Vec<(Urn, Value)> {
             json!({ "cidr": { "ipv4": "10.0.1.0/29" }, "routeTableRef": ITEM, "zone": "a" }),
         ),
         (in_workspace(Kind::Nic), json!({ "subnetRef": "networks/nw/subnets/item" })),
+        (
+            in_workspace(Kind::LoadBalancer),
+            json!({ "nicRef": ITEM, "frontends": [{ "port": 1, "protocol": "tcp", "target": {} }] }),
+        ),
         (in_workspace(Kind::PublicIp), json!({ "version": "IPv4" })),
         (in_workspace(Kind::SecurityGroupRule), json!({ "direction": "egress", "ports": { "from": 1 } })),
         (in_workspace(Kind::SecurityGroup), json!({ "ruleRefs": [ITEM] })),
@@ -254,7 +262,13 @@ pub(crate) async fn operations(fixture: &Fixture) -> Vec<Operation> {
     let explained: Vec<Operation> = resources
         .map(|one| Operation {
             method: "get".to_owned(),
-            path: format!("{EXPLAIN}{}", one.path.trim_start_matches("/providers/").replacen("/v1/", "/", 1)),
+            path: format!(
+                "{EXPLAIN}{}",
+                one.path
+                    .trim_start_matches("/providers/")
+                    .replacen("/v1beta1/", "/v1/", 1)
+                    .replacen("/v1/", "/", 1)
+            ),
             is_public: false,
         })
         .collect();

@@ -3,6 +3,7 @@
 //!
 //! The servers are emulated and take minutes to start, so cases share a test where they can.
 
+mod balancer;
 mod ceph;
 pub(crate) mod emulator;
 mod endpoint;
@@ -71,6 +72,14 @@ async fn endpoint_answers_under_kvm_and_apparmor() {
 async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
     let Some(servers) = StockServers::start_with(["host", "host"], &gpus::DEVICES).await else { return };
     gpus::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with two guests, for 15 minutes: make soak PART=stock-balancer"]
+async fn balancer_works_on_stock_kernels() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    balancer::check(&servers).await;
     assert_no_denials(&servers);
 }
 

@@ -31,7 +31,7 @@ fn samples() -> Vec<Sample> {
     let key = json!({ "kid": "k", "kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" });
     let permission = |verb: &str| json!({ "provider": "seca.compute", "resources": ["*"], "verb": [verb] });
     let quota = json!({
-        "addresses": 90, "gpus": 90, "instances": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
+        "addresses": 90, "gpus": 90, "instances": 90, "loadBalancers": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
     });
     let bucket = |region: &str, key: &str, secret: &str| {
         let endpoint = format!("https://{region}.example");
@@ -195,6 +195,21 @@ fn samples() -> Vec<Sample> {
                 "skuRef": "skus/DXS", "zone": "a", "bootVolume": { "deviceRef": "item", "type": "virtio" }, "userData": "#!/bin/sh",
                 "dataVolumes": [{ "deviceRef": "other" }], "primaryNicRef": "item", "additionalNicRefs": ["other"],
                 "securityGroupRef": "item", "antiAffinityGroup": "g", "sshKeys": [SSH_KEY],
+            }),
+        ),
+        sample(
+            in_workspace(Kind::Nic, "front"),
+            json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.11"] }),
+            json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.12"] }),
+        ),
+        sample(
+            in_workspace(Kind::LoadBalancer, "item"),
+            json!({ "nicRef": "front", "frontends": [{ "port": 80, "protocol": "tcp", "target": {
+                "members": ["item"], "memberLabels": { "app": "web" }, "healthCheck": { "interval": 2, "timeout": 1, "retry": 0 },
+            } }] }),
+            json!({
+                "nicRef": "front", "securityGroupRef": "item", "frontendPort": 1, "backendPort": 1,
+                "frontends": [{ "port": 53, "protocol": "both", "target": { "members": ["other"], "port": 5353 } }],
             }),
         ),
         sample(

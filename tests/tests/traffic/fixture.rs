@@ -282,7 +282,7 @@ impl Host {
     }
 
     /// Namespaces of the networks that the agent keeps.
-    fn networks(&self) -> Vec<String> {
+    pub(crate) fn networks(&self) -> Vec<String> {
         let prefix = format!("{}-", rempart_agent::config::namespace_prefix(&self.agent.data_dir));
         let all = std::fs::read_dir("/run/netns").into_iter().flatten().flatten();
         let names = all.map(|entry| entry.file_name().to_string_lossy().into_owned());

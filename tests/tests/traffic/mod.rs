@@ -1,5 +1,6 @@
 //! Tests guest networking with real hypervisors: two linked hosts, and an external network with a peer on it.
 
+mod balancers;
 mod control_plane;
 mod debian;
 pub(crate) mod fixture;

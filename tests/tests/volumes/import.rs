@@ -40,6 +40,13 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
         let spec = json!({ "subnetRef": "networks/default/subnets/default", "addresses": ["0.0.0.0", "::"] });
         put(&lab, Kind::Nic, name, spec).await;
     }
+    put(&lab, Kind::Nic, "zz", json!({ "subnetRef": "networks/default/subnets/default" })).await;
+    succeeds(
+        &lab,
+        home,
+        "lb create front --port 80:8080 --member web --member zz --member-label app=web -w w",
+    );
+    succeeds(&lab, home, "nic delete zz -w w --yes");
     create_sku(&lab.operator, "zz-safe", &[("encryption", "luks")]).await;
     put(&lab, Kind::BlockStorage, "data", json!({ "sizeGB": 1, "skuRef": "skus/zz-safe" })).await;
     let disk = content("confidential");
@@ -53,6 +60,15 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
     fails(&lab, home, "import out -w back", "no storage SKU here supports encryption");
     create_sku(&lab.operator, "zz-safer", &[("encryption", "luks")]).await;
     assert!(succeeds(&lab, home, "import out -w back").contains("\"gone\" in acme/back does not exist"));
+    let [before, after] =
+        ["w", "back"].map(|workspace| json_of(&lab, home, &format!("lb front -w {workspace}")));
+    assert_eq!(after["status"]["addresses"][0], before["status"]["addresses"][0]);
+    let target = &after["spec"]["frontends"][0]["target"];
+    assert_eq!(
+        (&target["members"], &target["memberLabels"]),
+        (&json!([{ "resource": "nics/web" }]), &json!({ "app": "web" }))
+    );
+    assert!(succeeds(&lab, home, "lb delete front -w back --dry-run").contains("front-lb"));
     let rules = &json_of(&lab, home, "security-group a -w back")["spec"]["rules"];
     assert!(
         rules.as_array().is_some_and(|rules| rules.len() == 1)

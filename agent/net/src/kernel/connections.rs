@@ -5,7 +5,7 @@
 //! re-establish a TCP connection. The mark is cleared if the connection is allowed again.
 //!
 //! An entry also keeps the NAT mapping of its first packet. The entry is deleted when its guest loses that public address, so the
-//! next packet gets the current mapping.
+//! next packet gets the current mapping. The same holds for a balanced connection that should move to another member.
 
 pub(crate) mod transfer;
 
@@ -15,6 +15,8 @@ use std::net::IpAddr;
 use netlink_bindings::traits::{NetlinkRequest, Protocol};
 use netlink_bindings::utils::{find_attr, push_header};
 
+use crate::balancing::health::HealthResults;
+use crate::balancing::in_service::MembersInService;
 use crate::firewall::REVOKED_MARK;
 use crate::kernel::netlink::Netlink;
 use crate::network::{IcmpType, Network};
@@ -37,7 +39,11 @@ const HEADER: usize = 4;
 /// Attributes of a connection.
 const ORIGINAL: u16 = 1;
 const REPLY: u16 = 2;
+const STATUS: u16 = 3;
 const MARK: u16 = 8;
+
+/// The status bit of a connection that has seen a reply.
+const SEEN_REPLY: u32 = 0b10;
 
 /// Attributes of a tuple (one direction of a connection).
 const ADDRESSES: u16 = 1;
@@ -66,10 +72,11 @@ fn sysctl(name: &str) -> io::Result<u64> {
 }
 
 /// Re-evaluates all connections of the calling thread's namespace against the rules of `network`.
-pub(crate) fn reevaluate(netlink: &mut Netlink, network: &Network) -> io::Result<()> {
+pub(crate) fn reevaluate(netlink: &mut Netlink, network: &Network, health: &HealthResults) -> io::Result<()> {
+    let members = MembersInService::of(network, health);
     let mut changes = Vec::new();
     netlink.dump(&ConntrackRequest { kind: GET, payload: vec![0; HEADER] }, |entry| {
-        changes.extend(change(network, entry))
+        changes.extend(change(network, &members, entry))
     })?;
     for change in changes {
         match netlink.change(&change) {
@@ -82,7 +89,7 @@ pub(crate) fn reevaluate(netlink: &mut Netlink, network: &Network) -> io::Result
 }
 
 /// Returns the message that deletes a conntrack entry or changes its mark, if either is needed.
-fn change(network: &Network, entry: &[u8]) -> Option<ConntrackRequest> {
+fn change(network: &Network, members: &MembersInService, entry: &[u8]) -> Option<ConntrackRequest> {
     let (header, attributes) = entry.split_at_checked(HEADER)?;
     let message = |kind, attributes: &[(u16, &[u8])]| {
         let mut payload = header.to_vec();
@@ -93,8 +100,12 @@ fn change(network: &Network, entry: &[u8]) -> Option<ConntrackRequest> {
         Some(ConntrackRequest { kind, payload })
     };
     let tuple = (ORIGINAL, find_attr(attributes, ORIGINAL)?);
-    let connection = connection(attributes)?;
-    if network.has_lost_address(&connection) {
+    let connection = connection(attributes).filter(|connection| !connection.is_from_host())?;
+    let is_obsolete = match network.balancer_of(&connection) {
+        Some(balancer) => !members.keep(balancer, &connection),
+        None => network.has_lost_address(&connection),
+    };
+    if is_obsolete {
         return message(DELETE, &[tuple]);
     }
     let mark = if network.allows(&connection) { 0 } else { REVOKED_MARK }.to_be_bytes();
@@ -110,8 +121,11 @@ fn connection(attributes: &[u8]) -> Option<Connection> {
     let byte = |kind| find_attr(protocol, kind)?.first().copied();
     // Type and code of ICMP, for IPv4 and IPv6.
     let icmp = byte(5).or_else(|| byte(8)).zip(byte(6).or_else(|| byte(9)));
-    let port = find_attr(protocol, 3).and_then(|port| port.try_into().ok()).map(u16::from_be_bytes);
+    let port = |tuple, kind| {
+        Some(u16::from_be_bytes(find_attr(find_attr(tuple, PROTOCOL)?, kind)?.try_into().ok()?))
+    };
     let reply = find_attr(attributes, REPLY)?;
+    let status = find_attr(attributes, STATUS).and_then(|bits| bits.try_into().ok()).map(u32::from_be_bytes);
     let (from, to) = (address(original, SOURCE)?, address(reply, SOURCE)?);
     Some(Connection {
         from,
@@ -119,7 +133,9 @@ fn connection(attributes: &[u8]) -> Option<Connection> {
         leaves_as: address(reply, DESTINATION).filter(|address| *address != from),
         original_destination: address(original, DESTINATION).filter(|address| *address != to),
         protocol: byte(1)?,
-        port,
+        port: port(original, 3),
+        target_port: port(reply, 2),
+        is_answered: status.is_some_and(|bits| bits & SEEN_REPLY != 0),
         icmp: icmp.map(|(kind, code)| IcmpType { kind, code }),
     })
 }

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::{LocalNic, NetworkSpec, Peers, Rule};
+use super::{Balancer, LocalNic, NetworkSpec, Peers, Rule};
+use crate::verdict::{TCP, UDP};
 
 /// The reason why a network is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +55,7 @@ impl NetworkSpec {
             })?;
         }
         self.check_nics()?;
+        self.balancers.iter().try_for_each(|balancer| self.check_balancer(balancer))?;
         for rule in self.groups.iter().flat_map(|group| &group.rules) {
             self.check_rule(rule)?;
         }
@@ -64,7 +66,10 @@ impl NetworkSpec {
         let mut addresses = HashSet::new();
         let (mut macs, mut taps) = (HashSet::new(), HashSet::new());
         let local = self.nics.iter().flat_map(|nic| &nic.addresses);
-        for address in local.chain(self.remote_nics.iter().flat_map(|nic| &nic.addresses)) {
+        let virtual_addresses = self.balancers.iter().flat_map(|balancer| &balancer.addresses);
+        for address in
+            local.chain(virtual_addresses).chain(self.remote_nics.iter().flat_map(|nic| &nic.addresses))
+        {
             ensure(addresses.insert(address), || format!("two NICs have the address {address}"))?;
             ensure(self.subnet_block(*address).is_some(), || {
                 format!("address {address} is not in any subnet")
@@ -83,6 +88,32 @@ impl NetworkSpec {
                 })?;
             }
             check_public(nic)?;
+        }
+        Ok(())
+    }
+
+    fn check_balancer(&self, balancer: &Balancer) -> Result<(), String> {
+        let uid = balancer.uid;
+        for group in &balancer.groups {
+            ensure(self.group(*group).is_some(), || {
+                format!("balancer {uid} is in unknown security group {group}")
+            })?;
+        }
+        let mut ports = HashSet::new();
+        for frontend in &balancer.frontends {
+            let port = frontend.port;
+            let is_valid = |protocol: &u8| [TCP, UDP].contains(protocol) && ports.insert((*protocol, port));
+            ensure(frontend.protocols.iter().all(is_valid), || {
+                format!("balancer {uid} has an unknown or repeated protocol on port {port}")
+            })?;
+            ensure(frontend.check.is_none_or(|check| check.interval_seconds > 0), || {
+                format!("balancer {uid} has a health check without an interval on port {port}")
+            })?;
+            for member in &frontend.members {
+                ensure(self.subnet_block(*member).is_some(), || {
+                    format!("member {member} of balancer {uid} is not in any subnet")
+                })?;
+            }
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ pub(crate) fn spec() -> NetworkSpec {
         uid: Uuid::from_u128(1),
         vni: 301,
         mtu: 1450,
+        balancers: Vec::new(),
         blocks_smtp: false,
         subnets: vec![Subnet { blocks: blocks.clone(), routes: Vec::new() }],
         blocks,

@@ -1,4 +1,4 @@
-//! DNS records of a network's instances: `web-1.internal`, `web-1` alone, and the reverse names of their addresses.
+//! DNS records of a network's instances and load balancers: `web-1.internal`, `web-1` alone, and the reverse names of their addresses.
 //!
 //! The agent is authoritative for all of `internal`, so no query for a name in it leaves the host.
 
@@ -43,7 +43,11 @@ impl DnsRecords {
         let mut names = DnsRecords::default();
         let local = network.nics.iter().map(|nic| (&nic.hostname, &nic.addresses));
         let remote = network.remote_nics.iter().map(|nic| (&nic.hostname, &nic.addresses));
-        for (hostname, addresses) in local.chain(remote) {
+        let guests: Vec<_> = local.chain(remote).collect();
+        // An instance keeps its name to itself, so that a new balancer cannot divert its traffic.
+        let balancers = network.balancers.iter().map(|balancer| (&balancer.hostname, &balancer.addresses));
+        let balancers = balancers.filter(|(name, _)| !guests.iter().any(|(guest, _)| guest == name));
+        for (hostname, addresses) in guests.iter().copied().chain(balancers) {
             let host = hostname.to_ascii_lowercase();
             let fqdn = format!("{host}.{DOMAIN}");
             // Older controllers send no host name for remote NICs.

@@ -5,6 +5,7 @@
 #![allow(unreachable_pub, missing_docs, clippy::unwrap_used)]
 
 mod addresses;
+mod balancers;
 mod check;
 mod connection_limits;
 mod dns;

@@ -3,7 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rempart_net::{
-    DataPlane, Direction, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Rule, SecurityGroup, Subnet,
+    Balancer, DataPlane, Direction, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Rule, SecurityGroup,
+    Subnet,
 };
 use uuid::Uuid;
 
@@ -16,6 +17,7 @@ pub struct Tenant {
     pub nics: Vec<(u8, LocalNic)>,
     pub subnet: Subnet,
     pub blocks_smtp: bool,
+    pub balancers: Vec<Balancer>,
     /// Tunnel addresses of hosts.
     pub tunnels: fn(u8) -> IpAddr,
 }
@@ -32,6 +34,7 @@ impl Tenant {
             nics: Vec::new(),
             subnet,
             blocks_smtp: false,
+            balancers: Vec::new(),
             tunnels: tunnel_address,
         }
     }
@@ -78,6 +81,7 @@ impl Tenant {
             vni: self.vni,
             mtu: 1500,
             blocks_smtp: self.blocks_smtp,
+            balancers: self.balancers.clone(),
             blocks: self.subnet.blocks.clone(),
             subnets: vec![self.subnet.clone()],
             remote_nics: remote_nics.into_iter().map(remote).collect(),

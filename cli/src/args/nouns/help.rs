@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 20] = [
+pub(super) const NOUNS: [&str; 21] = [
     "instance",
     "volume",
     "snapshot",
@@ -18,6 +18,7 @@ pub(super) const NOUNS: [&str; 20] = [
     "nic",
     "public-ip",
     "security-group",
+    "load-balancer",
     "ssh-key",
     "model",
     "endpoint",
@@ -39,7 +40,7 @@ pub(crate) fn equivalent(noun: &str, verb: &str) -> Option<String> {
         ("controller", _) => format!("cluster {verb}"),
         ("network", "trace") => "net trace".to_owned(),
         ("instance", "create") => "run".to_owned(),
-        ("snapshot" | "backup", "create") => return None,
+        ("snapshot" | "backup" | "load-balancer", "create") => return None,
         (_, "show") => format!("get {noun}"),
         (_, "create" | "list" | "explain" | "edit" | "label" | "delete" | "protect" | "unprotect") => {
             format!("{verb} {noun}")

@@ -84,7 +84,7 @@ fn batch(wanted: &[DesiredResource], create_only: bool) -> Batch {
         let info = one.urn.kind().info();
         let mut write = BatchWrite::default();
         write.path =
-            format!("/providers/{}/v1/{}", info.kept_under.unwrap_or(info.provider).name(), one.urn.path());
+            format!("/providers/{}/{}", info.kept_under.unwrap_or(info.provider).id(), one.urn.path());
         write.body = Some(one.body.clone());
         write.if_unmodified_since = one.version.filter(|_| !create_only);
         write.create_only = create_only;

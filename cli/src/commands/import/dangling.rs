@@ -74,6 +74,12 @@ fn prune(urn: &Urn, spec: &mut Value, is_missing: &mut dyn FnMut(Urn) -> bool) -
             retain(spec, "routes", |route| exists(&route["targetRef"], &peers));
             true
         }
+        Kind::LoadBalancer => {
+            for frontend in spec["frontends"].as_array_mut().into_iter().flatten() {
+                retain(&mut frontend["target"], "members", |member| exists(member, &[Kind::Nic]));
+            }
+            true
+        }
         _ => true,
     }
 }

@@ -67,6 +67,8 @@ fn verb(workflow: &Workflow) -> &'static str {
         Workflow::Serve(_) => "set up",
         Workflow::AddKey(_) => "add a key to",
         Workflow::RevokeKey(_) => "revoke a key of",
+        Workflow::Configure(request) if request.create => "create",
+        Workflow::Configure(_) => "change",
         other => other.name(),
     }
 }
@@ -103,8 +105,19 @@ fn explain_option(workflow: &Workflow, problem: &Problem, failure: Failure) -> F
         Workflow::Serve(_) | Workflow::AddKey(_) | Workflow::RevokeKey(_) => {
             Failure { text: with_endpoint_options(&failure.text), ..failure }
         }
+        Workflow::Configure(_) => Failure { text: without_pointers(&failure.text), ..failure },
         _ => failure,
     }
+}
+
+/// Removes the JSON Pointers from the refusal of a load balancer. Its messages name the port or the member themselves.
+fn without_pointers(message: &str) -> String {
+    let is_redundant = |word: &&str| {
+        let is_named =
+            ["/addMembers/", "/removeMembers/", "/removePorts/"].iter().any(|field| word.starts_with(field));
+        is_named || word.starts_with("/spec/frontends/") && word.ends_with("/port:")
+    };
+    message.split(' ').filter(|word| !is_redundant(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// The fields of an endpoint's spec and of the workflow `serve`, with the options that set them.

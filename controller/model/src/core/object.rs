@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::command::OrphanAction;
-use super::command::network::{CheckResult, HostUplink};
+use super::command::network::{CheckResult, HealthResults, HostUplink};
 use super::spec::Spec;
 use super::transition::Overdue;
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
@@ -320,6 +320,9 @@ pub struct NicDetail {
     /// The tenant chose the MAC address. It is then unique in its network only.
     #[serde(rename = "macRequested", skip_serializing_if = "std::ops::Not::not", default)]
     pub mac_requested: bool,
+    /// The results of load balancers' health checks, as its host last reported them. Empty before cluster version 5.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub health: HealthResults,
 }
 
 impl NicDetail {

@@ -1,6 +1,6 @@
 //! Owners and their parts, and deletion protection.
 //!
-//! A workflow records the instance, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
+//! A workflow records the instance, load balancer, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
 //! a plain DELETE keeps the parts, and a later resource of the owner's name does not inherit them. `core/tx/owners.rs` records the
 //! uids. The parts of a composite resource are *managed* instead (`composite.rs`).
 
@@ -14,6 +14,17 @@ use super::object::Object;
 use super::refusal::Refusal;
 use super::spec::Spec;
 use super::state::State;
+
+const BALANCER_PREFIX: &str = "network-load-balancers/";
+
+/// Returns the annotation that a workflow gives the parts of `owner`, if they get one.
+pub(crate) fn annotation_for(owner: &Urn) -> Option<String> {
+    match owner.kind() {
+        Kind::Instance | Kind::Workspace => Some(owner.name().to_owned()),
+        Kind::LoadBalancer => Some(format!("{BALANCER_PREFIX}{}", owner.name())),
+        _ => None,
+    }
+}
 
 /// Replaces the owner in the annotations of a resource of `kind`. An empty name disowns it.
 pub(crate) fn annotate(annotations: &mut StringMap, kind: Kind, owner: Option<&str>) {
@@ -38,6 +49,11 @@ impl Object {
         };
         if let Some(network) = name.strip_prefix("networks/") {
             return rempart_api::check_name(network).ok().map(|()| self.urn.sibling(Kind::Network, network));
+        }
+        if let Some(balancer) = name.strip_prefix(BALANCER_PREFIX) {
+            return rempart_api::check_name(balancer)
+                .ok()
+                .map(|()| self.urn.sibling(Kind::LoadBalancer, balancer));
         }
         rempart_api::check_name(name).ok()?;
         Some(match self.urn.kind() {

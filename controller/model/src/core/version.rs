@@ -185,6 +185,8 @@ impl ClusterVersion {
     pub const WITH_IMAGE_DOWNLOADS: ClusterVersion = ClusterVersion(5);
     /// Audit rows record what a PUT has changed.
     pub const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
+    /// The first version with load balancers, their provider in roles, their quota, and the health of their members.
+    pub const WITH_LOAD_BALANCERS: ClusterVersion = ClusterVersion(5);
 
     /// Returns the next version.
     #[must_use]
@@ -330,6 +332,12 @@ impl Spec {
             Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::Gpus) => ClusterVersion::WITH_GPUS,
             Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::Gpus) => {
                 ClusterVersion::WITH_GPUS
+            }
+            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::LoadBalancers) => {
+                ClusterVersion::WITH_LOAD_BALANCERS
+            }
+            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::LoadBalancers) => {
+                ClusterVersion::WITH_LOAD_BALANCERS
             }
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,

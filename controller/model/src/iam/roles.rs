@@ -34,8 +34,10 @@ impl SpecRules for RoleSpec {
 fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, permission: &Permission) {
     let at = format!("{pointer}/provider");
     check_text(faults, &*at, &permission.provider, 64);
-    let is_offered = |provider: &Provider| {
-        *provider != Provider::Inference || state.core.version >= ClusterVersion::WITH_MODEL_ENDPOINTS
+    let is_offered = |provider: &Provider| match provider {
+        Provider::Inference => state.core.version >= ClusterVersion::WITH_MODEL_ENDPOINTS,
+        Provider::LoadBalancer => state.core.version >= ClusterVersion::WITH_LOAD_BALANCERS,
+        _ => true,
     };
     if provider_of(&permission.provider).filter(is_offered).is_none() {
         let offered: Vec<_> = tenant_providers().filter(is_offered).map(Provider::name).collect();

@@ -38,6 +38,7 @@ impl Tx {
         };
         let subnet = subnet.ok().and_then(|subnet| self.state.get(&subnet).cloned());
         let subnet = subnet.ok_or_else(|| Refusal::conflict("the subnet no longer exists"))?;
+        let health = before.as_ref().map(|nic| nic.health.clone()).unwrap_or_default();
         let blocks = subnet.blocks();
         let mut requested = requested_addresses(new);
         if requested.is_empty() {
@@ -94,7 +95,7 @@ impl Tx {
             (None, None) => (self.free_mac(object.uid.as_u128(), &network)?, false),
         };
         let subnet = subnet.urn.clone();
-        let detail = NicDetail { subnet, addresses: assigned, mac, mac_requested };
+        let detail = NicDetail { subnet, addresses: assigned, mac, mac_requested, health };
         if let Some(before) = &before {
             self.check_leases(object, before, &detail)?;
         }

@@ -15,6 +15,7 @@ use rempart_api::fleet::HostNetwork;
 use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
+use super::balancers::desired::DesiredBalancer;
 use super::routes::target_of;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{Detail, Mac, NicDetail, Object};
@@ -45,6 +46,8 @@ pub struct DesiredNetwork {
     pub nics: Vec<LocalNic>,
     /// Whether connections to TCP port 25 outside the network are refused.
     pub blocks_smtp: bool,
+    /// The network's load balancers.
+    pub balancers: Vec<DesiredBalancer>,
 }
 
 /// The desired state of a subnet.
@@ -127,6 +130,9 @@ impl State {
             Some(RemoteNic { addresses: Vec::new(), host, hostname: String::new() })
         };
         let subnets = self.collection(&collection_in(network, Kind::Subnet));
+        let balancers = self.balancers_in(network);
+        let local_groups = local_members.iter().flat_map(|member| &member.groups);
+        let enforced = local_groups.chain(balancers.iter().flat_map(|balancer| &balancer.groups)).collect();
         Some(DesiredNetwork {
             uid: object.uid,
             vni,
@@ -139,7 +145,8 @@ impl State {
                 .filter_map(remote)
                 .chain(remote_members.iter().filter_map(target))
                 .collect(),
-            groups: self.groups(&local_members, &members, &object.blocks()),
+            groups: self.groups(enforced, &members, &balancers, &object.blocks()),
+            balancers: balancers.iter().map(|balancer| self.desired_balancer(balancer, &members)).collect(),
             nics: local_members.iter().map(|member| self.local_nic(member, object, host)).collect(),
         })
     }
@@ -314,7 +321,7 @@ pub(super) fn collection_in(network: &Urn, kind: Kind) -> Urn {
 }
 
 /// The network of a NIC.
-pub(super) fn network_of(nic: &Object) -> Option<Urn> {
+pub(crate) fn network_of(nic: &Object) -> Option<Urn> {
     match &nic.detail {
         Detail::Nic(nic) => nic.subnet.parent(),
         _ => None,

@@ -3,6 +3,7 @@
 //! A trace passes only if the configuration allows the connection and its replies, and the guests at its ends are known to run.
 //! `agent/net/tests/packets/trace.rs` compares it with real packets.
 
+mod balancer;
 mod external;
 mod filter;
 mod liveness;
@@ -25,7 +26,7 @@ use filter::Traffic;
 /// Traces a connection from `instance`, or to it if the connection is inbound.
 ///
 /// # Errors
-/// `to` is neither an address nor an instance of the workspace.
+/// `to` is neither an address nor an instance or a load balancer of the workspace.
 pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Result<Trace, Refusal> {
     let refuse = |why: String| Refusal::invalid(vec![FieldError::new("/to", why)]);
     let (to, address) = (&connection.to, parse_address(&connection.to));
@@ -36,7 +37,12 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
         return Ok(Tracer::follow(state, connection, |path| path.send(instance, address, None)));
     }
     let Some(peer) = state.get(&instance.urn.sibling(Kind::Instance, to)) else {
-        return Err(refuse(format!("{to:?} is neither an IP address nor an instance in this workspace")));
+        let balancer = state
+            .get(&instance.urn.sibling(Kind::LoadBalancer, to))
+            .and_then(|object| state.balancer(object));
+        let unknown = || refuse(format!("{to:?} is neither an IP address nor an instance in this workspace"));
+        let balancer = balancer.ok_or_else(unknown)?;
+        return Ok(Tracer::follow(state, connection, |path| path.send_to_balancer(instance, &balancer)));
     };
     if state.targets(peer, Kind::Nic).next().is_none() {
         return Err(refuse(format!("{to} has no network interface")));
@@ -196,18 +202,29 @@ impl<'a> Tracer<'a> {
         if !is_internal {
             return self.leave(own, &nic.network, to);
         }
+        if let Some(balancer) =
+            state.balancers_in(&nic.network).iter().find(|balancer| balancer.addresses.contains(&to))
+        {
+            return self.balance(balancer, own, &members, [source, to]);
+        }
         let Some(peer) = members.iter().find(|member| member.detail.addresses.contains(&to)) else {
             let why = format!("no instance in the network has the address {to}");
             return Err(blocked(Some(&nic.network), why));
         };
+        self.check_tunnel(own, peer)?;
+        self.arrive(peer, &members, source, to)
+    }
+
+    fn check_tunnel(&self, own: &PlacedNic<'_>, peer: &PlacedNic<'_>) -> TraceResult {
         // A tunnel has one IP version.
-        let version = |host| state.network_settings(host).map(|carrier| carrier.tunnel_address.is_ipv4());
+        let version =
+            |host| self.state.network_settings(host).map(|carrier| carrier.tunnel_address.is_ipv4());
         if version(own.host).is_none() || version(own.host) != version(peer.host) {
             let why = "there is no tunnel between the hosts of the two instances; an operator must check their tunnel-address \
                 settings";
             return Err(blocked(None, why.to_owned()));
         }
-        self.arrive(peer, &members, source, to)
+        Ok(())
     }
 
     /// Follows the packet out of its network, and back in if `to` is a public address of the same workspace.

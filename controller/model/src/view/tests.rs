@@ -120,7 +120,10 @@ fn populated() -> (World, Vec<Urn>) {
     let image = urns.iter().find(|urn| urn.kind() == Kind::Image).unwrap().name();
     world.workflow(&endpoint(), "serve", json!({"model": "m", "image": image})).unwrap();
     world.run_endpoint();
-    urns.push(endpoint());
+    world.created(&in_w1(Kind::Nic, "front"), json!({"subnetRef": "networks/n1/subnets/s"}));
+    let frontend = json!({"port": 80, "protocol": "tcp", "target": {"members": ["nic"]}});
+    world.created(&in_w1(Kind::LoadBalancer, "lb"), json!({"nicRef": "front", "frontends": [frontend]}));
+    urns.extend([endpoint(), in_w1(Kind::LoadBalancer, "lb")]);
     (world, urns)
 }
 
@@ -154,7 +157,7 @@ fn every_kind_has_matching_metadata() {
         expected.sort_unstable();
         let fields: Vec<&String> = metadata.as_object().unwrap().keys().collect();
         assert_eq!(fields, expected, "{}", row.name);
-        assert_eq!(metadata["apiVersion"], "v1");
+        assert_eq!(metadata["apiVersion"], if row.kind == Kind::LoadBalancer { "v1beta1" } else { "v1" });
         assert_eq!(metadata["kind"], row.name);
         assert_eq!(metadata["provider"], row.provider.id());
         assert_eq!(metadata["ref"], urn.to_string());
@@ -202,6 +205,7 @@ fn every_status_matches_its_api_type() {
             Kind::User => status_round_trip::<rempart_api::user::UserStatus>(&view),
             Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
             Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
+            Kind::LoadBalancer => status_round_trip::<rempart_api::load_balancer::LoadBalancerStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::BackupSchedule => status_round_trip::<ScheduleStatus>(&view),

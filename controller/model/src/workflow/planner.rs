@@ -215,8 +215,11 @@ impl<'a> Planner<'a> {
         let urn = put.urn.clone();
         self.authorise(&urn, VerbSet::PUT, "create")?;
         self.check_free(&urn)?;
-        let annotated = owner.filter(|owner| matches!(owner.kind(), Kind::Instance | Kind::Workspace));
-        ownership::annotate(&mut put.annotations, urn.kind(), annotated.map(Urn::name));
+        ownership::annotate(
+            &mut put.annotations,
+            urn.kind(),
+            owner.and_then(ownership::annotation_for).as_deref(),
+        );
         let mut check = || {
             self.check_request(&put)?;
             self.seal(&urn, &mut put.spec)

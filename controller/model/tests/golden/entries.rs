@@ -111,6 +111,7 @@ labels!(spec_label, SPECS, Spec {
     Model => "model",
     ModelEndpoint => "model-endpoint",
     User => "user",
+    LoadBalancer => "load-balancer",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -403,6 +404,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::images::commands())
         .chain(crate::users::commands())
         .chain([crate::workflows::restore_in_place()])
+        .chain(crate::balancers::commands())
         .map(envelope)
         .collect()
 }
@@ -809,7 +811,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             owners: vec!["alice@example.eu".into()],
             subjects: None,
             suspended: true,
-            quota: Countable::ALL.into_iter().filter(|item| *item != Countable::Gpus).zip(1..).collect(),
+            quota: Countable::ALL.into_iter().filter(|item| !matches!(item, Countable::Gpus | Countable::LoadBalancers)).zip(1..).collect(),
         }),
         Spec::from(TenantSpec {
             owners: vec!["alice@example.eu".into()],

@@ -240,6 +240,7 @@ fn objects() -> Vec<Object> {
                     fence_obstacle: None,
                 })),
                 Kind::Nic => Detail::Nic(Box::new(NicDetail {
+                    health: Default::default(),
                     mac_requested: false,
                     subnet: Urn::in_network(Kind::Subnet, "t1", "w1", "n1", "s"),
                     addresses: vec!["10.0.0.1".parse().unwrap(), "fd00:1::5".parse().unwrap()],
@@ -436,6 +437,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::fleet_network::host_row(&objects));
     objects.push(crate::gpus::instance(&objects));
     objects.extend(crate::images::rows(&objects));
+    objects.extend(crate::balancers::rows(&objects));
     objects
 }
 

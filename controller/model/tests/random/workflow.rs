@@ -27,9 +27,11 @@ use crate::spec::{name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 28] = [
+pub(crate) const EXERCISED: [&str; 30] = [
     "serve",
     "add-key",
+    "configure",
+    "create a load balancer",
     "parts reconciled",
     "launch from an image",
     "launch from a volume",

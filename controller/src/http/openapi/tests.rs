@@ -57,7 +57,7 @@ fn every_route_is_in_the_document() {
     };
     for row in Kind::table() {
         let urn = Urn::in_network(row.kind, "x", "x", "x", "x").sibling(row.kind, "x");
-        let item = format!("/providers/{}/v1/{}", row.provider.name(), urn.path());
+        let item = format!("/providers/{}/{}", row.provider.id(), urn.path());
         let collection = item.strip_suffix("/x").unwrap();
         assert!(known("get", collection), "{collection}");
         for method in ["get", "put", "delete"] {

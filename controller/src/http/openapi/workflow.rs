@@ -3,8 +3,8 @@
 use rempart_api::Scope;
 use rempart_api::inference::ApiKey;
 use rempart_api::workflow::{
-    AttachNic, BATCHES, Batch, CreateNetwork, Delete, DetachNic, Launch, MoveAddress, PROVIDER, Plan,
-    Rebuild, Resize, Restore, RevokeKey, Serve, Workflow,
+    AttachNic, BATCHES, Batch, ConfigureBalancer, CreateNetwork, Delete, DetachNic, Launch, MoveAddress,
+    PROVIDER, Plan, Rebuild, Resize, Restore, RevokeKey, Serve, Workflow,
 };
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
@@ -61,6 +61,10 @@ fn describe(name: &str, schemas: &mut SchemaGenerator) -> (&'static str, Schema)
         }
         "add-key" => ("Add an API key to a model endpoint", schemas.subschema_for::<ApiKey>()),
         "revoke-key" => ("Revoke an API key of a model endpoint", schemas.subschema_for::<RevokeKey>()),
+        "configure" => (
+            "Create a load balancer, or change its ports, members or health checks",
+            schemas.subschema_for::<ConfigureBalancer>(),
+        ),
         other => unreachable!("the workflow {other} has no description"),
     }
 }

@@ -36,7 +36,7 @@ fn check(method: Method, path: &str) -> String {
 fn every_kind_has_only_item_and_collection_routes() {
     for row in Kind::table() {
         let urn = Urn::in_network(row.kind, "t", "w", "n", "x").sibling(row.kind, "x");
-        let path = format!("/providers/{}/v1/{}", row.provider.name(), urn.path());
+        let path = format!("/providers/{}/{}", row.provider.id(), urn.path());
         let collection = path.strip_suffix("/x").unwrap();
         assert_eq!(check(Method::GET, &path), format!("get {urn}"));
         assert_eq!(check(Method::GET, collection), format!("list {} {}", row.kind, urn.tenant()));
@@ -108,7 +108,7 @@ fn actions_aliases_and_invalid_paths_are_routed() {
     for row in Kind::table() {
         let urn = Urn::in_network(row.kind, "t", "w", "n", "x").sibling(row.kind, "x");
         for action in row.actions {
-            let path = format!("/providers/{}/v1/{}/{action}", row.provider.name(), urn.path());
+            let path = format!("/providers/{}/{}/{action}", row.provider.id(), urn.path());
             let answer = check(Method::POST, &path).to_lowercase();
             let named = action.replace('-', "");
             assert_eq!(answer, format!("{named} {urn}"), "an action of the table without a route");

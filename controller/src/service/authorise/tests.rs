@@ -124,6 +124,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::BackupSchedule
         | Kind::BackupBucket
         | Kind::ModelEndpoint
+        | Kind::LoadBalancer
         | Kind::Network
         | Kind::Subnet
         | Kind::RouteTable

@@ -2,7 +2,11 @@
 //!
 //! Without its entry, a connection would be judged as a new one in the direction of its next packet, which security groups may deny.
 //! Sequence numbers cannot be copied, so the new entries accept any.
+//!
+//! Only the client's host translates a balanced connection. The member's host tracks it as a direct one, so the entry changes its form
+//! when a migration separates the two guests or brings them together.
 
+use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,15 +15,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ADDRESSES, ConntrackRequest, DELETE, DESTINATION, GET, HEADER, MARK, NEW, ORIGINAL, PROTOCOL, REPLY,
-    SOURCE, address,
+    SOURCE, STATUS, address,
 };
 use crate::kernel::netlink::Netlink;
+use crate::network::Network;
 
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 
 /// More attributes of a connection.
-const STATUS: u16 = 3;
 const PROTOCOL_STATE: u16 = 4;
 const SOURCE_NAT: u16 = 6;
 const TIMEOUT: u16 = 7;
@@ -46,35 +50,65 @@ pub struct TrackedConnection {
     mark: u32,
 }
 
-/// Returns the connections of `addresses` in the calling thread's namespace.
-pub(crate) fn export(netlink: &mut Netlink, addresses: &[IpAddr]) -> io::Result<Vec<TrackedConnection>> {
+/// Returns the connections of `addresses` in the calling thread's namespace, in the form that their next host needs.
+pub(crate) fn export(
+    netlink: &mut Netlink,
+    network: &Network,
+    addresses: &[IpAddr],
+) -> io::Result<Vec<TrackedConnection>> {
     let is_own = |entry: &TrackedConnection| {
         [entry.original[0], entry.translated[1]].iter().any(|end| addresses.contains(&end.ip()))
     };
+    let mut entries = list(netlink, is_own)?;
+    for entry in entries.iter_mut().filter(|entry| network.balancer_at(entry.original[1].ip()).is_some()) {
+        let direct = TrackedConnection { original: entry.translated, ..entry.clone() };
+        if addresses.contains(&entry.original[0].ip()) {
+            // The client leaves. Its packets now arrive translated, and would collide with the old entry.
+            replace(netlink, &direct)?;
+        } else {
+            *entry = direct;
+        }
+    }
+    Ok(entries)
+}
+
+fn list(
+    netlink: &mut Netlink,
+    is_wanted: impl Fn(&TrackedConnection) -> bool,
+) -> io::Result<Vec<TrackedConnection>> {
     let mut entries = Vec::new();
     netlink.dump(&ConntrackRequest { kind: GET, payload: vec![0; HEADER] }, |entry| {
-        entries.extend(entry.get(HEADER..).and_then(parse).filter(is_own));
+        entries.extend(entry.get(HEADER..).and_then(parse).filter(&is_wanted));
     })?;
     Ok(entries)
 }
 
 /// Creates the entries in the calling thread's namespace, replacing those that the guest's first packets or an earlier stay created.
 pub(crate) fn import(netlink: &mut Netlink, entries: &[TrackedConnection]) -> io::Result<()> {
-    for entry in entries {
-        let [from, to] = entry.translated;
-        for ends in [entry.original, [to, from]] {
-            match netlink.change(&entry.request(DELETE, attribute(ORIGINAL, &entry.tuple(ends)))) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                result => result?,
-            }
-        }
-        match netlink.change(&entry.request(NEW, entry.attributes())) {
-            // A packet came between the two requests.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+    let is_redirected = |entry: &TrackedConnection| entry.original[1] != entry.translated[1];
+    let key = |entry: &TrackedConnection| (entry.tcp_state.is_some(), entry.translated);
+    let present = list(netlink, is_redirected)?;
+    let redirected: HashSet<_> =
+        present.iter().chain(entries).filter(|entry| is_redirected(entry)).map(key).collect();
+    // A member that joins its client must not replace the client's translation.
+    let mut wanted = entries.iter().filter(|entry| is_redirected(entry) || !redirected.contains(&key(entry)));
+    wanted.try_for_each(|entry| replace(netlink, entry))
+}
+
+/// Creates an entry in place of those that match the same packets.
+fn replace(netlink: &mut Netlink, entry: &TrackedConnection) -> io::Result<()> {
+    let [from, to] = entry.translated;
+    for ends in [entry.original, [to, from]] {
+        match netlink.change(&entry.request(DELETE, attribute(ORIGINAL, &entry.tuple(ends)))) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             result => result?,
         }
     }
-    Ok(())
+    match netlink.change(&entry.request(NEW, entry.attributes())) {
+        // A packet came between the two requests.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
 }
 
 fn parse(attributes: &[u8]) -> Option<TrackedConnection> {

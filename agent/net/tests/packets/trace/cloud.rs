@@ -227,6 +227,7 @@ fn network(desired: DesiredNetwork) -> net::Network {
         uid: desired.uid,
         vni: desired.vni,
         mtu: desired.mtu,
+        balancers: Vec::new(),
         blocks_smtp: desired.blocks_smtp,
         blocks: parsed(&desired.blocks),
         subnets: subnets.collect(),

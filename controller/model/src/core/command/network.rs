@@ -1,4 +1,4 @@
-//! The commands and stored types of the network policy and of network checks.
+//! The commands and stored types of the network policy, of network checks and of health checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use rempart_api::Timestamp;
 use rempart_api::fleet_network::{CheckFailure, NetworkPolicy, NetworkPolicyChange};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// See [`super::Command::Network`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,23 @@ pub enum NetworkCommand {
     Check,
     /// The host with this name reports its result.
     Checked(String, CheckResult),
+    /// The host with this name replaces the health check results of some of its NICs, which are given by uid.
+    Health(String, BTreeMap<Uuid, HealthResults>),
+}
+
+/// The results of the load balancers' health checks of one NIC, by the address and port that were checked.
+pub type HealthResults = BTreeMap<SocketAddr, HealthResult>;
+
+/// The result of a health check, after its retries.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HealthResult {
+    /// The guest accepted the connection.
+    Healthy,
+    /// Nothing listens on the port.
+    Refused,
+    /// The guest did not answer in time.
+    Unresponsive,
 }
 
 /// The part of the core state that concerns the network.

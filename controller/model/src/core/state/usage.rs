@@ -66,6 +66,7 @@ impl UsageSums {
                 let bytes = image.content.as_ref().map_or(1, |content| content.size_bytes);
                 count(Countable::StorageGb, bytes.div_ceil(1 << 30));
             }
+            (Spec::LoadBalancer(_), _) => count(Countable::LoadBalancers, 1),
             (Spec::PublicIp(_), _) => count(Countable::PublicIps, 1),
             (_, Detail::Nic(nic)) => count(Countable::Addresses, nic.addresses.len() as u64),
             _ => {}
@@ -172,7 +173,9 @@ impl State {
             (countable, Usage { used: sums.amount(countable), limit })
         };
         let is_shown = |(countable, usage): &(Countable, Usage)| {
-            *countable != Countable::Gpus || usage.used > 0 || usage.limit.is_some()
+            !matches!(countable, Countable::Gpus | Countable::LoadBalancers)
+                || usage.used > 0
+                || usage.limit.is_some()
         };
         Countable::ALL.into_iter().map(usage).filter(is_shown).collect()
     }

@@ -15,7 +15,7 @@ impl State {
     /// Returns the affected hosts, each with a network whose desired state may have changed there. `self` is the state after the
     /// change.
     pub fn hosts_to_notify(&self, change: &ObjectChange) -> BTreeSet<(Name, Urn)> {
-        if !concerns_networks(change) {
+        if !concerns_networks(self, change) {
             return BTreeSet::new();
         }
         let versions = || change.before.iter().chain(&change.after);
@@ -36,11 +36,14 @@ impl State {
     }
 
     /// Returns the networks that an object belongs to or affects.
-    fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
+    pub(in crate::network) fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
         match object.urn.kind() {
             Kind::Network => [object.urn.clone()].into(),
             Kind::Subnet | Kind::RouteTable => object.urn.parent().into_iter().collect(),
             Kind::Nic => network_of(object).into_iter().collect(),
+            Kind::LoadBalancer => {
+                self.balancer_nic(object).and_then(|nic| network_of(nic)).into_iter().collect()
+            }
             Kind::Instance => self.networks_of_instance(object),
             Kind::SecurityGroup => {
                 let users = self.referrers(&object.urn);
@@ -70,7 +73,7 @@ impl State {
 }
 
 /// Returns whether a change can affect a network. Most cannot: they change only a status, or an instance without a NIC.
-fn concerns_networks(change: &ObjectChange) -> bool {
+fn concerns_networks(state: &State, change: &ObjectChange) -> bool {
     let (Some(before), Some(after)) = (&change.before, &change.after) else { return true };
     match (&before.detail, &after.detail) {
         (Detail::Host(before), Detail::Host(after)) => before.report.network != after.report.network,
@@ -81,7 +84,10 @@ fn concerns_networks(change: &ObjectChange) -> bool {
                 || old.primary_nic_ref != new.primary_nic_ref
                 || old.additional_nic_refs != new.additional_nic_refs
                 || old.security_group_ref != new.security_group_ref
+                || state.changes_membership(before, after)
         }
+        // Hosts act on their own health checks, not on the recorded results.
+        (Detail::Nic(old), Detail::Nic(new)) => before.spec != after.spec || old.addresses != new.addresses,
         _ if after.urn.kind() == Kind::Tenant => is_smtp_allowed(before) != is_smtp_allowed(after),
         (old, new) => before.spec != after.spec || old != new,
     }

@@ -14,6 +14,7 @@ use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
 use crate::core::object::Object;
 use crate::core::spec::{ReferenceTarget, Spec};
 use crate::core::state::State;
+use crate::network::balancers::members::Balancer;
 use crate::network::security_groups::PEERS;
 
 /// A security group on one host.
@@ -59,15 +60,15 @@ pub enum Peers {
 }
 
 impl State {
-    /// Returns the groups of the local NICs `here` with their rules, and the groups that those rules reference with only their
+    /// Returns the groups `own` with their rules, and the groups that those rules reference with only their
     /// members.
     pub(in crate::network) fn groups(
         &self,
-        local: &[&PlacedNic<'_>],
+        own: BTreeSet<&Urn>,
         members: &[PlacedNic<'_>],
+        balancers: &[Balancer<'_>],
         blocks: &[CidrBlock],
     ) -> Vec<DesiredGroup> {
-        let own: BTreeSet<&Urn> = local.iter().flat_map(|member| &member.groups).collect();
         let mut referenced = BTreeSet::new();
         let mut rules = BTreeMap::new();
         for urn in &own {
@@ -80,10 +81,15 @@ impl State {
         let all: BTreeSet<&Urn> = own.into_iter().chain(&referenced).collect();
         let group = |urn: &Urn| {
             let of_group = members.iter().filter(|member| member.groups.contains(urn));
+            let balancers = balancers.iter().filter(|balancer| balancer.groups.contains(urn));
+            let addresses = of_group.flat_map(|member| &member.detail.addresses);
             Some(DesiredGroup {
                 uid: self.get(urn)?.uid,
                 rules: rules.get(urn).cloned().unwrap_or_default(),
-                members: of_group.flat_map(|member| member.detail.addresses.iter().copied()).collect(),
+                members: addresses
+                    .chain(balancers.flat_map(|balancer| balancer.addresses))
+                    .copied()
+                    .collect(),
             })
         };
         all.into_iter().filter_map(group).collect()

@@ -21,6 +21,7 @@ impl Tx {
                 self.network_state().policy = Some(changed(self.state.network_policy(), change)?)
             }
             NetworkCommand::Controllers(addresses) => self.network_state().controllers.clone_from(addresses),
+            NetworkCommand::Health(host, changes) => self.record_health(host, changes),
             NetworkCommand::Check => self.network_state().check = Some(self.state.new_check(self.now)),
             NetworkCommand::Checked(host, result) => {
                 if self.state.awaits_check_result(host, result) {

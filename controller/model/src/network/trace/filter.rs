@@ -1,5 +1,6 @@
 //! Applies a NIC's security groups to a traced connection.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::Urn;
@@ -44,7 +45,17 @@ impl Traffic {
     }
 
     pub(super) fn includes_tcp(&self, port: u16) -> bool {
-        self.protocol == TCP && !intersection(&self.ports, &[(port, port)]).is_empty()
+        self.includes(&[TCP], port)
+    }
+
+    /// Returns whether the traffic includes `port` in one of `protocols`.
+    pub(super) fn includes(&self, protocols: &[u32], port: u16) -> bool {
+        protocols.contains(&self.protocol) && !intersection(&self.ports, &[(port, port)]).is_empty()
+    }
+
+    /// Continues the trace with the port to which a load balancer has translated the connection.
+    pub(super) fn redirect(&mut self, port: u16) {
+        self.ports = vec![(port, port)];
     }
 
     /// Narrows TCP traffic down to the sorted ranges `open`, and lists the remaining ports. Returns `None`, and changes nothing, if
@@ -74,7 +85,6 @@ impl Tracer<'_> {
         peer: IpAddr,
     ) -> TraceResult {
         let name = member.instance.urn.name();
-        let way = if direction == Direction::Egress { "from" } else { "to" };
         if member.groups.is_empty() {
             if direction == Direction::Ingress {
                 return Err(blocked(
@@ -85,10 +95,26 @@ impl Tracer<'_> {
             self.pass(None, format!("{name} has no security group, so all outbound traffic is allowed"));
             return Ok(());
         }
-        let blocks = network_of(member.nic).map(|network| self.blocks(&network)).unwrap_or_default();
-        let groups = self.state.groups(&[member], members, &blocks);
+        let network =
+            network_of(member.nic).ok_or_else(|| blocked(None, format!("{name} has no network")))?;
+        self.filter_by_groups(name, &member.groups, &network, members, direction, peer)
+    }
+
+    /// Passes the connection through the groups `own`, which protect the instance or load balancer called `name`.
+    pub(super) fn filter_by_groups(
+        &mut self,
+        name: &str,
+        own: &BTreeSet<Urn>,
+        network: &Urn,
+        members: &[PlacedNic<'_>],
+        direction: Direction,
+        peer: IpAddr,
+    ) -> TraceResult {
+        let way = if direction == Direction::Egress { "from" } else { "to" };
+        let balancers = self.state.balancers_in(network);
+        let groups = self.state.groups(own.iter().collect(), members, &balancers, &self.blocks(network));
         let (mut allowing, mut open) = (Vec::new(), Vec::new());
-        for urn in &member.groups {
+        for urn in own {
             let uid = self.state.get(urn).map(|group| group.uid);
             let rules = groups.iter().filter(|group| Some(group.uid) == uid).flat_map(|group| &group.rules);
             let rules = rules.filter(|rule| {
@@ -103,9 +129,9 @@ impl Tracer<'_> {
             }
         }
         let Some(first) = allowing.first().copied() else {
-            let names = member.groups.iter().map(Urn::name).collect::<Vec<_>>().join(", ");
+            let names = own.iter().map(Urn::name).collect::<Vec<_>>().join(", ");
             let why = format!("no rule in security group {names} allows this traffic {way} {name}");
-            return Err(blocked(member.groups.first(), why));
+            return Err(blocked(own.first(), why));
         };
         let names = allowing.into_iter().map(Urn::name).collect::<Vec<_>>().join(", ");
         let open = merged(open);

@@ -49,6 +49,7 @@ fn request() -> impl Strategy<Value = WorkflowOperation> {
         2 => Just("move"),
         4 => Just("serve"),
         1 => Just("add-key"),
+        4 => Just("configure"),
     ];
     (name, any::<u8>(), any::<u16>(), prop::bool::weighted(0.3)).prop_map(
         |(name, pick, choice, is_deferred)| WorkflowOperation::Request { name, pick, choice, is_deferred },

@@ -120,6 +120,7 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
             let key = json!({"name": pick.to_string(), "sha256": format!("{pick:064x}")});
             (existing(state, Kind::ModelEndpoint, pick)?, key)
         }
+        "configure" => return Some(configure(state, pick, choice)),
         unknown => panic!("no requests are generated for the workflow {unknown}"),
     };
     Some(WorkflowRequest::new(urn, name, body))
@@ -162,6 +163,22 @@ fn restore(backup: &Urn, pick: u8, choice: Choice) -> WorkflowRequest {
     });
     let event = if workspace == backup.workspace() { "restore" } else { "restore in another workspace" };
     WorkflowRequest::new(instance_in(workspace, pick), "restore", body).counted_as(event)
+}
+
+fn configure(state: &State, pick: u8, choice: Choice) -> WorkflowRequest {
+    let members = Vec::from_iter(existing(state, Kind::Instance, pick / 8).map(|urn| urn.name().to_owned()));
+    let Some(urn) = existing(state, Kind::LoadBalancer, pick) else {
+        let urn = Urn::in_workspace(Kind::LoadBalancer, "t1", choice.workspace(), "lb");
+        let body = json!({"create": true, "addPorts": [{"port": 80}], "addMembers": members});
+        return WorkflowRequest::new(urn, "configure", body).counted_as("create a load balancer");
+    };
+    let body = match choice.bits(3, 3) {
+        0..3 => json!({"addMembers": members}),
+        3 => json!({"removeMembers": members}),
+        4..7 => json!({"addPorts": [{"port": pick, "protocol": "both"}]}),
+        _ => return WorkflowRequest::new(urn, "delete", json!({})).counted_as("delete with parts"),
+    };
+    WorkflowRequest::new(urn, "configure", body)
 }
 
 fn delete(state: &State, pick: u8, choice: Choice) -> Option<WorkflowRequest> {

@@ -1,0 +1,14 @@
+//! Load balancers: the host of a client translates its connections to a member, so no packet takes a detour.
+//!
+//! ```text
+//!   client ──> virtual address ──(DNAT on the client's host)──> member, which sees the client's address
+//! ```
+//!
+//! Every host checks the members itself and acts on its own results. Balancing therefore needs neither the controllers nor any
+//! particular host. The rules are in `firewall/balancers.rs`, and the reasons in `docs/design/0044-load-balancers.md`.
+
+pub(crate) mod check_sources;
+pub(crate) mod health;
+pub(crate) mod in_service;
+pub(crate) mod prober;
+pub(crate) mod slots;

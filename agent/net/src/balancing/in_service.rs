@@ -1,0 +1,57 @@
+//! Decides which members get new connections, and which connections stay with their member.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
+
+use uuid::Uuid;
+
+use super::health::{Health, HealthResults};
+use crate::network::{Balancer, Frontend, Network};
+use crate::verdict::{Connection, TCP};
+
+/// Returns the members of a frontend that get new connections.
+///
+/// These are the healthy ones. A member without a result stands in only if its IP version has no healthy member, so that a new
+/// balancer works at once, and a new member gets no connection before it listens.
+pub(crate) fn members_in_service(frontend: &Frontend, results: &HealthResults) -> Vec<IpAddr> {
+    let Some(check) = frontend.check else { return frontend.members.clone() };
+    let health = |member: &IpAddr| results.get(&SocketAddr::new(*member, check.port));
+    let healthy = frontend.members.iter().filter(|member| health(member) == Some(&Health::Healthy));
+    let served_versions: BTreeSet<bool> = healthy.map(IpAddr::is_ipv4).collect();
+    let is_in_service = |member: &&IpAddr| match health(member) {
+        Some(health) => *health == Health::Healthy,
+        None => !served_versions.contains(&member.is_ipv4()),
+    };
+    frontend.members.iter().filter(is_in_service).copied().collect()
+}
+
+/// The addresses and ports that get new connections, by balancer, protocol and frontend port.
+pub(crate) struct MembersInService(HashMap<(Uuid, u8, u16), HashSet<SocketAddr>>);
+
+impl MembersInService {
+    pub(crate) fn of(network: &Network, results: &HealthResults) -> MembersInService {
+        let mut all = HashMap::new();
+        for balancer in &network.balancers {
+            for frontend in &balancer.frontends {
+                let members = members_in_service(frontend, results).into_iter();
+                let targets: HashSet<_> =
+                    members.map(|member| SocketAddr::new(member, frontend.target_port)).collect();
+                let keys = frontend.protocols.iter().map(|protocol| (balancer.uid, *protocol, frontend.port));
+                all.extend(keys.map(|key| (key, targets.clone())));
+            }
+        }
+        MembersInService(all)
+    }
+
+    /// Returns whether a balanced connection stays with its member.
+    ///
+    /// An established TCP connection stays for as long as its frontend exists, which is how a member drains. A UDP flow or an
+    /// unanswered SYN leaves a member that is out of service, so that its next packet reaches another.
+    pub(crate) fn keep(&self, balancer: &Balancer, connection: &Connection) -> bool {
+        let Some((port, target_port)) = connection.port.zip(connection.target_port) else { return false };
+        self.0.get(&(balancer.uid, connection.protocol, port)).is_some_and(|targets| {
+            (connection.protocol == TCP && connection.is_answered)
+                || targets.contains(&SocketAddr::new(connection.to, target_port))
+        })
+    }
+}

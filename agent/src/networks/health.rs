@@ -1,0 +1,90 @@
+//! Puts the results of health checks in force, and publishes those of this host's own guests for the controllers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rempart_net::{BalancerTraffic, Health, Network};
+use rempart_proto::agent::v1 as wire;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::{Networks, lock};
+use crate::stop::StopSignal;
+
+/// The pause after a round of changes. It bounds the work and the log entries that flapping members cause.
+const PAUSE: Duration = Duration::from_millis(250);
+
+impl Networks {
+    /// Returns a receiver of the health of the members on this host.
+    pub fn member_health(&self) -> watch::Receiver<Option<wire::MemberHealth>> {
+        self.health.subscribe()
+    }
+
+    /// Returns the counters per load balancer. Blocks.
+    pub fn balancer_traffic(&self) -> BTreeMap<Uuid, BalancerTraffic> {
+        let networks = self.ledger.lock().snapshot().networks;
+        networks
+            .values()
+            .flatten()
+            .filter_map(|network| self.plane.balancer_traffic(network).ok())
+            .flatten()
+            .collect()
+    }
+
+    /// Follows the results of the health checks until the agent stops.
+    pub(super) async fn follow_health(self: Arc<Self>, stop: StopSignal) {
+        loop {
+            let changed = tokio::select! {
+                changed = self.plane.health_changed() => changed,
+                () = stop.wait() => return,
+            };
+            let networks = self.clone();
+            let work = tokio::task::spawn_blocking(move || {
+                changed.into_iter().for_each(|uid| networks.apply_health(uid));
+                networks.publish_health();
+            });
+            work.await.unwrap_or_else(|error| tracing::error!(%error, "applying health checks failed"));
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn apply_health(&self, uid: Uuid) {
+        let slot = self.slot(uid);
+        let mut applied = lock(&slot);
+        // A network that is not applied gets the results with its next reconciliation.
+        if let Some(Err(error)) = applied.as_ref().map(|network| self.plane.apply_health(network)) {
+            tracing::warn!(network = %uid, %error, "failed to update the members of a load balancer; retrying");
+            *applied = None;
+            self.notify();
+        }
+    }
+
+    /// Publishes the results of the NICs on this host, if they have changed. Blocks.
+    pub(super) fn publish_health(&self) {
+        // Reading under the channel's lock keeps an older report from replacing a newer one.
+        self.health.send_if_modified(|known| {
+            let networks = self.ledger.lock().snapshot().networks;
+            let results =
+                networks.values().flatten().flat_map(|network| self.local_results(network)).collect();
+            let report = Some(wire::MemberHealth { results });
+            std::mem::replace(known, report) != *known
+        });
+    }
+
+    fn local_results(&self, network: &Network) -> Vec<wire::HealthResult> {
+        let nics =
+            network.nics.iter().flat_map(|nic| nic.addresses.iter().map(|address| (*address, nic.uid)));
+        let nics: BTreeMap<_, _> = nics.collect();
+        let results = self.plane.health(network).into_iter().filter_map(|(target, health)| {
+            let health = match health {
+                Health::Healthy => wire::Health::Healthy,
+                Health::Refused => wire::Health::Refused,
+                Health::Unresponsive => wire::Health::Unresponsive,
+            };
+            let nic_uid = nics.get(&target.ip())?.to_string();
+            Some(wire::HealthResult { nic_uid, target: target.to_string(), health: health.into() })
+        });
+        results.collect()
+    }
+}

@@ -1,0 +1,254 @@
+//! Network load balancers: the resource of SECA's extension provider `seca.loadbalancer`, version `v1beta1`.
+//!
+//! Rempart adds `target.memberLabels`, `healthCheck.port`, and the status fields `addresses` and `members`. It also accepts an empty
+//! list of members.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{Reference, Status, StringMap};
+
+/// Desired state of a load balancer for TCP and UDP.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LoadBalancerSpec {
+    /// The NIC whose addresses clients connect to; immutable. No instance may use it, and it may have no public IP.
+    #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true, "x-immutable" = true))]
+    pub nic_ref: Reference,
+    /// A security group that admits clients, in addition to those of the NIC. Without any group, every client in the network is
+    /// admitted. The members' own groups always apply.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-reference" = ["security-group"]))]
+    pub security_group_ref: Option<Reference>,
+    /// The ports on which the balancer accepts connections: 1 to 50, with up to 5000 members in all.
+    #[schemars(length(min = 1, max = 50))]
+    pub frontends: Vec<Frontend>,
+    /// Accepted for compatibility, without effect.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub frontend_port: Option<u32>,
+    /// Accepted for compatibility, without effect.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub backend_port: Option<u32>,
+}
+
+/// A port of a load balancer, and the destination of its connections.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Frontend {
+    /// The port that clients connect to. It may appear once for each protocol.
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: u32,
+    /// The transport protocol.
+    pub protocol: FrontendProtocol,
+    /// The members and their port.
+    pub target: FrontendTarget,
+}
+
+impl Frontend {
+    /// Returns the port on which the members listen.
+    pub fn target_port(&self) -> u32 {
+        self.target.port.unwrap_or(self.port)
+    }
+}
+
+/// The transport protocols of a frontend.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs)]
+pub enum FrontendProtocol {
+    #[default]
+    Tcp,
+    Udp,
+    Both,
+}
+
+impl FrontendProtocol {
+    /// Returns whether the two have a protocol in common.
+    pub fn overlaps(self, other: FrontendProtocol) -> bool {
+        self == other || self == FrontendProtocol::Both || other == FrontendProtocol::Both
+    }
+
+    /// Returns the name in specs.
+    pub const fn name(self) -> &'static str {
+        match self {
+            FrontendProtocol::Tcp => "tcp",
+            FrontendProtocol::Udp => "udp",
+            FrontendProtocol::Both => "both",
+        }
+    }
+}
+
+/// The members that serve a frontend.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FrontendTarget {
+    /// Up to 1000 NICs in the balancer's network. A member that is removed keeps its established TCP connections.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(max = 1000), extend("x-reference" = ["nic"]))]
+    pub members: Option<Vec<Reference>>,
+    /// Up to 16 labels. Every instance of the workspace that has all of them, and a NIC in the balancer's network, is a member too.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub member_labels: Option<StringMap>,
+    /// The port on which the members listen; defaults to the frontend's.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<u32>,
+    /// The distribution of connections. The members get even shares, but not strictly in turn.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub algorithm: Option<BalancingAlgorithm>,
+    /// Must be `none`. Members see the client's address without the PROXY protocol.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub proxy_protocol: Option<ProxyProtocol>,
+    /// The health check. Without one, every member whose instance is started gets connections.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub health_check: Option<HealthCheck>,
+}
+
+/// A method of distributing connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[allow(missing_docs)]
+#[non_exhaustive]
+pub enum BalancingAlgorithm {
+    RoundRobin,
+}
+
+/// A version of the PROXY protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs)]
+pub enum ProxyProtocol {
+    None,
+    V2,
+}
+
+/// A health check that opens a TCP connection to each member, also for a UDP frontend. It needs no security group rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct HealthCheck {
+    /// Seconds between two checks.
+    #[schemars(range(min = 1, max = 86400))]
+    pub interval: u32,
+    /// Seconds within which the member must accept the connection.
+    #[schemars(range(min = 1, max = 600))]
+    pub timeout: u32,
+    /// The number of further attempts, a second apart, that must fail before the member gets no more connections.
+    #[schemars(range(min = 0, max = 10))]
+    pub retry: u32,
+    /// The kind of check.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none", default)]
+    pub kind: Option<HealthCheckType>,
+    /// The TCP port to check; defaults to the target's port.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<u32>,
+}
+
+impl Default for HealthCheck {
+    /// Returns the check that the workflow `configure` gives a new TCP frontend.
+    fn default() -> HealthCheck {
+        HealthCheck { interval: 2, timeout: 1, retry: 1, kind: None, port: None }
+    }
+}
+
+/// A kind of health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs)]
+#[non_exhaustive]
+pub enum HealthCheckType {
+    Connect,
+}
+
+/// Status of a load balancer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LoadBalancerStatus {
+    /// State and history.
+    #[serde(flatten)]
+    pub status: Status,
+    /// The addresses that clients connect to.
+    #[serde(default)]
+    pub addresses: Vec<String>,
+    /// The NICs that are in service for each of their frontends, in at least one IP version. At most 1000 are listed.
+    #[serde(default)]
+    pub healthy_members: Vec<Reference>,
+    /// The state of every member, for each frontend and IP version.
+    #[serde(default)]
+    pub members: Vec<MemberStatus>,
+}
+
+/// The state of one address of a member, behind one frontend.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// The position of the frontend in the spec, from 0.
+    pub frontend: usize,
+    /// The member's NIC.
+    pub nic_ref: Reference,
+    /// The name of the instance that has the NIC.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub instance: Option<String>,
+    /// The address to which connections go. A member in the state `unusable` has none.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<String>,
+    /// The member is selected by `memberLabels`, and not listed in `members`.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub by_label: bool,
+    /// The member's state, as its own host finds it.
+    pub state: MemberState,
+}
+
+/// The state of a member.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum MemberState {
+    /// The member passes its health check.
+    Healthy,
+    /// The frontend has no health check, and the member gets connections.
+    Unchecked,
+    /// The first health check has no result yet.
+    Checking,
+    /// The health check fails, because nothing listens on its port.
+    Refused,
+    /// The health check fails, because the guest does not answer in time.
+    Unresponsive,
+    /// The instance is stopped or being deleted.
+    Stopped,
+    /// The NIC does not exist, is in another network, has no address in an IP version of the balancer, or has no placed instance.
+    Unusable,
+    /// The member's host does not report. The clients' hosts still act on their own health checks.
+    #[default]
+    Unknown,
+}
+
+impl MemberState {
+    /// Returns whether the member is known to get new connections.
+    pub const fn is_in_service(self) -> bool {
+        matches!(self, MemberState::Healthy | MemberState::Unchecked)
+    }
+
+    /// Returns the name in statuses.
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// Returns the state as a predicate of the member: "passes its health check".
+    pub const fn describe(self) -> &'static str {
+        match self {
+            MemberState::Healthy => "passes its health check",
+            MemberState::Unchecked => "has no health check",
+            MemberState::Checking => "awaits its first health check",
+            MemberState::Refused => "fails its health check, because nothing listens on the port",
+            MemberState::Unresponsive => "fails its health check, because the guest does not answer",
+            MemberState::Stopped => "is stopped",
+            MemberState::Unusable => "is not the NIC of an instance that the balancer can reach",
+            MemberState::Unknown => "is on a host that does not report",
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! The request body of the workflow `configure`, for load balancers. Resources are given by name.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::StringMap;
+use crate::load_balancer::FrontendProtocol;
+
+/// Request body of `configure`. An omitted field has its default in a new balancer, and keeps its value in an existing one.
+///
+/// Changes of members and health checks apply to every frontend. Use a PUT for frontends that differ in these.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct ConfigureBalancer {
+    /// Creates the balancer and its NIC. The request is refused if the balancer exists.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub create: bool,
+    /// Name of a new balancer's network; defaults to that of its first member, or else to `default`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
+    /// Name of the security group that admits clients. An empty text removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security_group: Option<String>,
+    /// Frontends to add, with the members of the first existing one. An existing frontend only gets the new target port.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
+    pub add_ports: Vec<PortMapping>,
+    /// Ports whose frontends are removed, for all protocols.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 50))]
+    pub remove_ports: Vec<u32>,
+    /// Names of instances, or else of NICs, to add as members.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1000))]
+    pub add_members: Vec<String>,
+    /// Names of instances, or else of NICs, to remove. They keep their established TCP connections.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 1000))]
+    pub remove_members: Vec<String>,
+    /// The labels that select further members. An empty object selects none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member_labels: Option<StringMap>,
+    /// Changes of the health checks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health_check: Option<HealthCheckChange>,
+}
+
+/// A port of a balancer, and the port of its members.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PortMapping {
+    /// The port that clients connect to.
+    pub port: u32,
+    /// The port on which the members listen; defaults to the same.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub target_port: Option<u32>,
+    /// The transport protocol; defaults to `tcp`.
+    #[serde(default)]
+    pub protocol: FrontendProtocol,
+}
+
+/// Changes of a balancer's health checks. A frontend without a check gets one; a UDP frontend does so only if `port` is given.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct HealthCheckChange {
+    /// Removes the checks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub off: bool,
+    /// Seconds between two checks; defaults to 2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<u32>,
+    /// Seconds within which a member must accept the connection; defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<u32>,
+    /// The number of further attempts after a failure; defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<u32>,
+    /// The TCP port to check. With 0, and by default, each frontend checks its target port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u32>,
+}

@@ -1,0 +1,56 @@
+//! The ports and the members of a load balancer, as text.
+
+use std::collections::BTreeSet;
+
+use rempart_api::ResourceView;
+use rempart_api::load_balancer::{Frontend, LoadBalancerSpec, LoadBalancerStatus, MemberState, MemberStatus};
+
+use crate::plumbing::screen::{Screen, Tone};
+use crate::plumbing::table::{Cell, render};
+
+fn read(view: &ResourceView) -> Option<(LoadBalancerSpec, LoadBalancerStatus)> {
+    serde_json::from_value(view.spec.clone()).ok().zip(view.status_as().ok())
+}
+
+/// Formats a frontend as the option `--port` takes it.
+fn port(frontend: &Frontend) -> String {
+    let target = frontend.target.port.map(|port| format!(":{port}")).unwrap_or_default();
+    format!("{}{target}/{}", frontend.port, frontend.protocol.name())
+}
+
+pub(super) fn ports(view: &ResourceView) -> Cell {
+    let ports: Vec<String> = read(view).iter().flat_map(|(spec, _)| &spec.frontends).map(port).collect();
+    ports.join(",").into()
+}
+
+/// Formats the number of healthy members, and of all.
+pub(super) fn healthy(view: &ResourceView) -> Cell {
+    let Some((_, status)) = read(view) else { return "".into() };
+    let all: BTreeSet<&str> = status.members.iter().map(|member| &*member.nic_ref.resource).collect();
+    format!("{} of {}", status.healthy_members.len(), all.len()).into()
+}
+
+/// Returns the table of a balancer's members; empty for a balancer without any, and for other kinds.
+pub(crate) fn members(screen: &Screen, view: &ResourceView) -> String {
+    let Some((spec, status)) = read(view).filter(|(_, status)| !status.members.is_empty()) else {
+        return String::new();
+    };
+    let row = |member: &MemberStatus| {
+        let nic = member.nic_ref.resource.rsplit('/').next().unwrap_or_default();
+        let tone = match member.state {
+            state if state.is_in_service() => Tone::Good,
+            MemberState::Checking | MemberState::Unknown => Tone::Busy,
+            MemberState::Stopped => Tone::Plain,
+            _ => Tone::Bad,
+        };
+        vec![
+            spec.frontends.get(member.frontend).map(port).unwrap_or_default().into(),
+            member.instance.as_deref().unwrap_or(nic).into(),
+            member.address.as_deref().unwrap_or_default().into(),
+            if member.by_label { "label" } else { "name" }.into(),
+            Cell { tone, ..member.state.name().into() },
+        ]
+    };
+    let rows: Vec<Vec<Cell>> = status.members.iter().map(row).collect();
+    format!("\n{}", render(screen, &["PORT", "MEMBER", "ADDRESS", "SELECTED BY", "STATE"], &rows))
+}

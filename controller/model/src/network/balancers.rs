@@ -1,0 +1,13 @@
+//! Load balancers: their rules, their members, and the members' health.
+//!
+//! A balancer is not placed. Every host that carries its network balances the connections of its own guests, and checks the members
+//! itself. The health that `State` holds only informs the tenant; no host acts on it.
+
+pub(crate) mod desired;
+mod health;
+pub(crate) mod members;
+mod rules;
+pub(crate) mod status;
+
+#[cfg(test)]
+mod tests;

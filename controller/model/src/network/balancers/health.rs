@@ -1,0 +1,46 @@
+//! Records the results of health checks on the NICs that were checked. Only a NIC's own host reports them.
+
+use std::collections::BTreeMap;
+
+use rempart_api::Kind;
+use uuid::Uuid;
+
+use crate::core::command::network::HealthResults;
+use crate::core::object::{Detail, Object};
+use crate::core::state::State;
+use crate::core::tx::Tx;
+
+impl State {
+    /// Returns the entries that bring the NICs on `host` up to its report. A NIC that the report omits has no results.
+    pub fn health_changes(
+        &self,
+        host: &str,
+        report: &BTreeMap<Uuid, HealthResults>,
+    ) -> BTreeMap<Uuid, HealthResults> {
+        let none = HealthResults::new();
+        let change = |nic: &Object| {
+            let (Detail::Nic(detail), results) = (&nic.detail, report.get(&nic.uid).unwrap_or(&none)) else {
+                return None;
+            };
+            (detail.health != *results).then(|| (nic.uid, results.clone()))
+        };
+        self.on_host(host).flat_map(|object| self.linked(object, Kind::Nic)).filter_map(change).collect()
+    }
+}
+
+impl Tx {
+    /// Stores the results of the NICs whose instances are still on `host`.
+    pub(crate) fn record_health(&mut self, host: &str, changes: &BTreeMap<Uuid, HealthResults>) {
+        for (uid, results) in changes {
+            let Some(nic) = self.state.by_uid(*uid) else { continue };
+            let mut placements = self.state.referrers(&nic.urn).filter_map(|user| user.placement());
+            let is_on_host = placements.any(|placement| *placement.host == *host);
+            drop(placements);
+            let mut nic = (**nic).clone();
+            if let (Detail::Nic(detail), true) = (&mut nic.detail, is_on_host) {
+                detail.health.clone_from(results);
+                self.write(nic);
+            }
+        }
+    }
+}

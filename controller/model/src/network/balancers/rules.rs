@@ -1,0 +1,135 @@
+//! Validates load balancers, and the NICs that they use.
+
+use rempart_api::load_balancer::{Frontend, LoadBalancerSpec, ProxyProtocol};
+use rempart_api::{Kind, Urn};
+
+use super::members::{MAX_MEMBERS, MAX_TOTAL_MEMBERS};
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Link, LinkStrength, SpecRules, check_count, check_range};
+use crate::core::state::State;
+use crate::core::tx::Tx;
+use crate::network::desired::network_of;
+
+const MAX_FRONTENDS: usize = 50;
+const MAX_LABELS: usize = 16;
+/// The longest key or value of a label.
+const MAX_LABEL_LENGTH: usize = 63;
+
+impl SpecRules for LoadBalancerSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_count(faults, "/spec/frontends", self.frontends.len(), 1, MAX_FRONTENDS);
+        let members: usize =
+            self.frontends.iter().map(|frontend| frontend.target.members.iter().flatten().count()).sum();
+        if members > MAX_TOTAL_MEMBERS {
+            let why = format!("must have at most {MAX_TOTAL_MEMBERS} members in all; got {members}");
+            faults.push(FieldError::new("/spec/frontends", why));
+        }
+        for (position, frontend) in self.frontends.iter().enumerate().take(MAX_FRONTENDS) {
+            let pointer = format!("/spec/frontends/{position}");
+            let collides =
+                |other: &Frontend| other.port == frontend.port && other.protocol.overlaps(frontend.protocol);
+            if self.frontends[..position].iter().any(collides) {
+                let why = format!("port {} already has a frontend for this protocol", frontend.port);
+                faults.push(FieldError::new(format!("{pointer}/port"), why));
+            }
+            check_frontend(faults, &pointer, frontend);
+        }
+    }
+
+    fn links(&self) -> Vec<Link<'_>> {
+        let mut links = vec![
+            Link::new("/spec/nicRef", &self.nic_ref, Kind::Nic, LinkStrength::Strong).exclusive().fixed(),
+        ];
+        let group =
+            |group| Link::new("/spec/securityGroupRef", group, Kind::SecurityGroup, LinkStrength::Strong);
+        links.extend(self.security_group_ref.as_ref().map(group));
+        for (frontend, Frontend { target, .. }) in self.frontends.iter().enumerate() {
+            // A member may be deleted while it is listed, so that an instance can be replaced.
+            links.extend(target.members.iter().flatten().enumerate().map(|(position, member)| {
+                let pointer = format!("/spec/frontends/{frontend}/target/members/{position}");
+                Link::new(pointer, member, Kind::Nic, LinkStrength::AtPut)
+            }));
+        }
+        links
+    }
+}
+
+fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Frontend) {
+    let (target, check) = (&frontend.target, frontend.target.health_check);
+    for (field, value, low, high) in [
+        ("port", Some(frontend.port), 1, 65_535),
+        ("target/port", target.port, 1, 65_535),
+        ("target/healthCheck/port", check.and_then(|check| check.port), 1, 65_535),
+        ("target/healthCheck/interval", check.map(|check| check.interval), 1, 86_400),
+        ("target/healthCheck/timeout", check.map(|check| check.timeout), 1, 600),
+        ("target/healthCheck/retry", check.map(|check| check.retry), 0, 10),
+    ] {
+        value
+            .into_iter()
+            .for_each(|value| check_range(faults, &format!("{pointer}/{field}"), value.into(), low, high));
+    }
+    let members = target.members.iter().flatten().count();
+    check_count(faults, &format!("{pointer}/target/members"), members, 0, MAX_MEMBERS);
+    if let Some(labels) = &target.member_labels {
+        let pointer = format!("{pointer}/target/memberLabels");
+        check_count(faults, &pointer, labels.len(), 0, MAX_LABELS);
+        let is_long = |text: &String| text.chars().count() > MAX_LABEL_LENGTH;
+        if labels.iter().any(|(key, value)| key.is_empty() || is_long(key) || is_long(value)) {
+            let why = format!(
+                "keys must have 1 to {MAX_LABEL_LENGTH} characters, and values at most {MAX_LABEL_LENGTH}"
+            );
+            faults.push(FieldError::new(pointer, why));
+        }
+    }
+    if target.proxy_protocol == Some(ProxyProtocol::V2) {
+        let why = "v2 is not supported; use none, with which members see the client's address as the source";
+        faults.push(FieldError::new(format!("{pointer}/target/proxyProtocol"), why));
+    }
+}
+
+impl Tx {
+    /// Checks that a balancer's NIC is internal, and that its members are other NICs of the same network.
+    pub(crate) fn check_balancer(&self, balancer: &Object) -> Result<(), Refusal> {
+        let state = &self.state;
+        let Some(own) = state.balancer_nic(balancer) else { return Ok(()) };
+        if state.targets(own, Kind::PublicIp).next().is_some() {
+            let why = format!(
+                "{} has a public IP, but load balancers are internal; detach the public IP first",
+                own.urn
+            );
+            return Err(Refusal::conflict_at("/spec/nicRef", why));
+        }
+        let network = network_of(own);
+        let members = balancer.spec.links().into_iter().filter(|link| link.strength == LinkStrength::AtPut);
+        let fault = |link: Link<'_>| {
+            let nic = state.get(&state.target(balancer, &link).ok()?)?;
+            let why = if nic.uid == own.uid {
+                "is the balancer's own NIC; list the NICs of instances".to_owned()
+            } else if network_of(nic) != network {
+                format!(
+                    "NIC {} is not in the balancer's network {}",
+                    nic.urn.name(),
+                    network.as_ref().map_or("", Urn::name)
+                )
+            } else {
+                return None;
+            };
+            Some(FieldError::new(link.pointer, why))
+        };
+        let faults: Vec<FieldError> = members.filter_map(fault).collect();
+        if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    }
+
+    /// Refuses a public IP on the NIC of a balancer.
+    pub(crate) fn check_nic_of_balancer(&self, nic: &Object) -> Result<(), Refusal> {
+        let balancer = self.state.referrers(&nic.urn).find(|user| user.urn.kind() == Kind::LoadBalancer);
+        match balancer.filter(|_| self.state.targets(nic, Kind::PublicIp).next().is_some()) {
+            Some(balancer) => Err(Refusal::conflict_at(
+                "/spec/publicIpRefs",
+                format!("the NIC belongs to {}, and a load balancer cannot have a public IP", balancer.urn),
+            )),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The status of a load balancer, which is derived from its members whenever it is read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use rempart_api::load_balancer::{Frontend, MemberState, MemberStatus};
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::{Map, Value, json};
+
+use super::members::{Balancer, MAX_MEMBERS, Member, checked_port, is_started};
+use crate::core::command::network::HealthResult;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
+use crate::core::state::State;
+use crate::core::tx::ObjectChange;
+
+impl State {
+    /// Returns the state of one address of a member.
+    pub(in crate::network) fn member_state(
+        &self,
+        frontend: &Frontend,
+        member: &Member<'_>,
+        address: IpAddr,
+    ) -> MemberState {
+        let Some(placed) = member.placed else { return MemberState::Unusable };
+        if !member.is_started() {
+            return MemberState::Stopped;
+        }
+        let Some(port) = checked_port(frontend) else { return MemberState::Unchecked };
+        if !self.host_detail(placed.host).is_some_and(|host| host.reachable) {
+            return MemberState::Unknown;
+        }
+        match placed.detail.health.get(&SocketAddr::new(address, port)) {
+            None => MemberState::Checking,
+            Some(HealthResult::Healthy) => MemberState::Healthy,
+            Some(HealthResult::Refused) => MemberState::Refused,
+            Some(HealthResult::Unresponsive) => MemberState::Unresponsive,
+        }
+    }
+
+    /// Returns the state of every member of a balancer, for each frontend and IP version; empty for any other object.
+    pub fn member_statuses(&self, object: &Object) -> Vec<MemberStatus> {
+        let Some(balancer) = self.balancer(object) else { return Vec::new() };
+        let nics = self.members(&balancer.network);
+        let mut statuses = Vec::new();
+        for (position, frontend) in balancer.spec.frontends.iter().enumerate() {
+            for member in self.frontend_members(&balancer, frontend, &nics) {
+                let status = |address: Option<&IpAddr>| {
+                    let mut status = MemberStatus::default();
+                    (status.frontend, status.by_label) = (position, member.by_label);
+                    status.nic_ref = Reference::to_urn(&member.nic);
+                    status.instance = member.placed.map(|placed| placed.instance.urn.name().to_owned());
+                    status.address = address.map(IpAddr::to_string);
+                    status.state = address.map_or(MemberState::Unusable, |address| {
+                        self.member_state(frontend, &member, *address)
+                    });
+                    status
+                };
+                statuses.extend(
+                    member
+                        .addresses
+                        .iter()
+                        .map(Some)
+                        .chain(member.addresses.is_empty().then_some(None))
+                        .map(status),
+                );
+            }
+        }
+        statuses
+    }
+
+    /// Returns the balancers whose status a change can affect.
+    pub(crate) fn balancers_affected_by(&self, change: &ObjectChange) -> Vec<Urn> {
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let is_reachable = |host: Option<&Object>| matches!(host.map(|host| &host.detail), Some(Detail::Host(host)) if host.reachable);
+        let is_relevant = match change.urn.kind() {
+            Kind::Host => {
+                is_reachable(before) != is_reachable(after)
+                    && self.of_kind(Kind::LoadBalancer).next().is_some()
+            }
+            Kind::Nic | Kind::Instance => self.has_balancers(change.urn.tenant()),
+            _ => false,
+        };
+        let versions = before.into_iter().chain(after).filter(|_| is_relevant);
+        let networks: BTreeSet<Urn> = versions.flat_map(|object| self.networks_with(object)).collect();
+        networks
+            .iter()
+            .flat_map(|network| self.balancers_in(network))
+            .map(|balancer| balancer.object.urn.clone())
+            .collect()
+    }
+
+    /// Returns whether a change of an instance, other than of its NICs or its host, can change the members of a balancer.
+    pub(in crate::network) fn changes_membership(&self, before: &Object, after: &Object) -> bool {
+        (before.labels != after.labels || is_started(before) != is_started(after))
+            && self.has_balancers(after.urn.tenant())
+    }
+}
+
+/// Returns the kind-specific status fields of a balancer.
+pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
+    let members = state.member_statuses(object);
+    let mut in_service: BTreeMap<(&str, usize), bool> = BTreeMap::new();
+    for member in &members {
+        *in_service.entry((&member.nic_ref.resource, member.frontend)).or_default() |=
+            member.state.is_in_service();
+    }
+    let mut healthy: BTreeMap<&str, bool> = BTreeMap::new();
+    in_service.into_iter().for_each(|((nic, _), serves)| *healthy.entry(nic).or_insert(true) &= serves);
+    let healthy = healthy.into_iter().filter(|(_, is_healthy)| *is_healthy).take(MAX_MEMBERS);
+    Map::from_iter([
+        (
+            "addresses".to_owned(),
+            json!(state.balancer(object).map(|balancer| balancer.addresses).unwrap_or_default()),
+        ),
+        ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
+        ("members".to_owned(), json!(members)),
+    ])
+}
+
+/// Explains the first frontend that has no member in service; `None` if all have one, and for any other object.
+pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
+    let Balancer { spec, .. } = state.balancer(object)?;
+    let members = state.member_statuses(object);
+    let of_frontend = |position: usize| members.iter().filter(move |member| member.frontend == position);
+    let mut frontends = spec.frontends.iter().enumerate();
+    let (position, Frontend { port, .. }) =
+        frontends.find(|(position, _)| !of_frontend(*position).any(|member| member.state.is_in_service()))?;
+    let (reason, message) = match of_frontend(position).next() {
+        None => (
+            "NoMembers",
+            format!("Port {port} has no members. Add an instance, or give one the member labels."),
+        ),
+        Some(member) => {
+            let name =
+                member.instance.as_deref().or(member.nic_ref.resource.rsplit('/').next()).unwrap_or_default();
+            (
+                "NoHealthyMember",
+                format!("Port {port} has no healthy member: {name} {}.", member.state.describe()),
+            )
+        }
+    };
+    Some(Explanation::new(reason, message.clone(), message))
+}

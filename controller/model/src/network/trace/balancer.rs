@@ -1,0 +1,113 @@
+//! Follows a traced connection through a load balancer to each of its members in service.
+
+use std::net::IpAddr;
+
+use rempart_api::load_balancer::{Frontend, MemberState};
+use rempart_api::network::Direction;
+
+use super::{TraceResult, Tracer, blocked};
+use crate::core::cidr_block::number_of;
+use crate::core::object::Object;
+use crate::network::balancers::desired::protocol_numbers;
+use crate::network::balancers::members::{Balancer, port};
+use crate::network::desired::{GuestRoutes, PlacedNic};
+
+impl Tracer<'_> {
+    /// Sends to the first address of `balancer` in an IP version that `instance` has.
+    pub(super) fn send_to_balancer(&mut self, instance: &Object, balancer: &Balancer<'_>) -> TraceResult {
+        let routes = GuestRoutes::of(self.state, instance);
+        let own = routes.nics().iter().filter(|nic| nic.network == balancer.network);
+        let is_usable = |address: &&IpAddr| own.clone().any(|nic| nic.source_for(**address).is_some());
+        let Some(address) = balancer.addresses.iter().find(is_usable) else {
+            let (name, balancer) = (instance.urn.name(), &balancer.object.urn);
+            let why = format!(
+                "{name} has no address in the network of load balancer {}, which is internal",
+                balancer.name()
+            );
+            return Err(blocked(Some(balancer), why));
+        };
+        self.send(instance, *address, Some(&balancer.network))
+    }
+
+    /// Follows a packet that `client` has sent from `source` to an address of `balancer`. The trace passes only if every member in
+    /// service accepts it, because any of them may get the connection.
+    pub(super) fn balance(
+        &mut self,
+        balancer: &Balancer<'_>,
+        client: &PlacedNic<'_>,
+        nics: &[PlacedNic<'_>],
+        [source, address]: [IpAddr; 2],
+    ) -> TraceResult {
+        let urn = &balancer.object.urn;
+        let name = format!("load balancer {}", urn.name());
+        if !balancer.groups.is_empty() {
+            self.filter_by_groups(
+                &name,
+                &balancer.groups,
+                &balancer.network,
+                nics,
+                Direction::Ingress,
+                source,
+            )?;
+        }
+        let frontends = || balancer.spec.frontends.iter();
+        let is_traced = |frontend: &&Frontend| {
+            self.traffic.includes(protocol_numbers(frontend.protocol), port(frontend.port))
+        };
+        let Some(frontend) = frontends().find(is_traced) else {
+            let ports: Vec<String> =
+                frontends().map(|own| format!("{}/{}", own.port, own.protocol.name())).collect();
+            return Err(blocked(
+                Some(urn),
+                format!("{name} has no frontend for this traffic; its ports are {}", ports.join(", ")),
+            ));
+        };
+        let (mut serving, mut others) = (Vec::new(), Vec::new());
+        for member in self.state.frontend_members(balancer, frontend, nics) {
+            let target = member.addresses.iter().copied().find(|own| own.is_ipv4() == address.is_ipv4());
+            let Some((placed, target)) = member.placed.zip(target) else { continue };
+            match self.state.member_state(frontend, &member, target) {
+                state if state.is_in_service() => serving.push((placed, target)),
+                state => others.push((placed.instance.urn.name(), state)),
+            }
+        }
+        if serving.is_empty() {
+            let is_open = |(_, state): &&(&str, MemberState)| {
+                matches!(state, MemberState::Checking | MemberState::Unknown)
+            };
+            let undecided = others.iter().find(is_open);
+            let cause = undecided
+                .or(others.first())
+                .map(|(member, state)| format!(": {member} {}", state.describe()));
+            let prefix = if undecided.is_some() { rempart_api::trace::TraceStep::UNKNOWN } else { "" };
+            let (version, port) = (number_of(address).0, frontend.port);
+            let why = format!(
+                "{prefix}{name} has no healthy {version} member for port {port}{}",
+                cause.unwrap_or_default()
+            );
+            return Err(blocked(Some(urn), why));
+        }
+        let (from, to, count) = (frontend.port, frontend.target_port(), serving.len() + others.len());
+        self.pass(
+            Some(urn),
+            format!(
+                "{name} forwards port {from} to port {to}; members in service: {} of {count}",
+                serving.len()
+            ),
+        );
+        let steps = self.steps.len();
+        for (member, target) in serving {
+            // The steps of one member stand for all, unless another blocks the connection.
+            self.steps.truncate(steps);
+            self.traffic.redirect(port(to));
+            if member.instance.uid == client.instance.uid {
+                // The guest sees its own connection come from the balancer.
+                self.filter(member, nics, Direction::Ingress, source)?;
+            } else {
+                self.check_tunnel(client, member)?;
+                self.arrive(member, nics, source, target)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,241 @@
+//! The workflows of load balancers: `configure`, which creates or changes one, and `delete`.
+
+use rempart_api::load_balancer::{Frontend, FrontendProtocol, HealthCheck, LoadBalancerSpec};
+use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, KeepReason, PortMapping};
+use rempart_api::{ErrorCode, Kind, Reference, Urn};
+use serde_json::json;
+
+use super::Planner;
+use super::lookup::{absolute, invalid, named, workspace_of};
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::spec::Spec;
+use crate::core::state::permissions::VerbSet;
+use crate::network::desired::network_of;
+
+impl Planner<'_> {
+    pub(super) fn configure_balancer(
+        &mut self,
+        urn: &Urn,
+        request: &ConfigureBalancer,
+    ) -> Result<(), Refusal> {
+        for (pointer, count, max) in [
+            ("/addPorts", request.add_ports.len(), 50),
+            ("/removePorts", request.remove_ports.len(), 50),
+            ("/addMembers", request.add_members.len(), 1000),
+            ("/removeMembers", request.remove_members.len(), 1000),
+        ] {
+            if count > max {
+                return Err(invalid(pointer, format!("must have at most {max} items; got {count}")));
+            }
+        }
+        self.authorise(urn, VerbSet::PUT, if request.create { "create" } else { "change" })?;
+        if request.create {
+            return self.create_balancer(urn, request);
+        }
+        let old = self.read(urn)?;
+        let Some((mut spec, network)) =
+            self.state().balancer(&old).map(|old| (old.spec.clone(), old.network))
+        else {
+            return Err(Refusal::not_found(urn));
+        };
+        if request.network.as_ref().is_some_and(|name| name != network.name()) {
+            return Err(invalid("/network", "cannot be changed; create another load balancer instead"));
+        }
+        self.edit_balancer(urn, &network, &mut spec, request)?;
+        self.update(urn, |put| put.spec = Spec::from(spec))?;
+        self.check_removed(urn, request)
+    }
+
+    fn create_balancer(&mut self, urn: &Urn, request: &ConfigureBalancer) -> Result<(), Refusal> {
+        self.existing(&workspace_of(urn))?;
+        self.check_free(urn)?;
+        if request.add_ports.is_empty() {
+            return Err(invalid("/addPorts", "must have at least one port for a new load balancer"));
+        }
+        let subnet = match request.add_members.first().filter(|_| request.network.is_none()) {
+            Some(member) => {
+                self.nics_named(urn, "/addMembers/0", member)?.first().and_then(|nic| self.subnet_of(nic))
+            }
+            None => None,
+        };
+        let subnet = match subnet {
+            Some(subnet) => subnet,
+            None => self.subnet_for(urn, request.network.as_deref(), &self.default_zone(&[]))?,
+        };
+        // Not `NAME`, which the NIC of a future instance may need.
+        let nic = self.free_name(&urn.sibling(Kind::Nic, &format!("{}-lb", urn.name())));
+        self.create(self.put(&nic, &json!({ "subnetRef": absolute(&subnet) }))?, Some(urn))?;
+        let mut spec = LoadBalancerSpec::default();
+        spec.nic_ref = Reference::to_urn(&nic);
+        self.edit_balancer(
+            urn,
+            &subnet.parent().ok_or_else(|| Refusal::not_found(&subnet))?,
+            &mut spec,
+            request,
+        )?;
+        self.create(self.put_spec(urn, spec.into()), None)
+    }
+
+    fn subnet_of(&self, nic: &Urn) -> Option<Urn> {
+        if let Detail::Nic(detail) = &self.state().get(nic)?.detail {
+            Some(detail.subnet.clone())
+        } else {
+            None
+        }
+    }
+
+    /// Applies the request to the spec of the balancer `urn` in `network`.
+    fn edit_balancer(
+        &self,
+        urn: &Urn,
+        network: &Urn,
+        spec: &mut LoadBalancerSpec,
+        request: &ConfigureBalancer,
+    ) -> Result<(), Refusal> {
+        if let Some(name) = &request.security_group {
+            let group = (!name.is_empty())
+                .then(|| named(urn, Kind::SecurityGroup, "/securityGroup", name))
+                .transpose()?;
+            group.iter().try_for_each(|group| self.existing(group).map(drop))?;
+            spec.security_group_ref = group.as_ref().map(Reference::to_urn);
+        }
+        edit_ports(spec, request)?;
+        let (mut added, mut removed) = (Vec::new(), Vec::new());
+        for (position, name) in request.add_members.iter().enumerate() {
+            let pointer = format!("/addMembers/{position}");
+            let is_inside =
+                |nic: &Urn| self.state().get(nic).and_then(|nic| network_of(nic)).as_ref() == Some(network);
+            let nic = self.nics_named(urn, &pointer, name)?.into_iter().find(is_inside);
+            added.push(nic.ok_or_else(|| {
+                invalid(&pointer, format!("{name} has no NIC in network {}", network.name()))
+            })?);
+        }
+        let target = |member: &Reference| self.state().resolve(member, Kind::Nic, urn).ok();
+        let listed: Vec<Urn> = spec
+            .frontends
+            .iter()
+            .flat_map(|own| own.target.members.iter().flatten())
+            .filter_map(target)
+            .collect();
+        for (position, name) in request.remove_members.iter().enumerate() {
+            let pointer = format!("/removeMembers/{position}");
+            // The NIC of a deleted instance can still be listed.
+            let same_name = named(urn, Kind::Nic, &pointer, name)?;
+            let nics = self.nics_named(urn, &pointer, name).unwrap_or_else(|_| vec![same_name]);
+            if !nics.iter().any(|nic| listed.contains(nic)) {
+                let why = format!(
+                    "{name} is not a listed member; if a label selects it, remove that label from the instance"
+                );
+                return Err(invalid(&pointer, why));
+            }
+            removed.extend(nics);
+        }
+        for frontend in &mut spec.frontends {
+            let members = frontend.target.members.get_or_insert_default();
+            members.retain(|member| target(member).is_none_or(|nic| !removed.contains(&nic)));
+            let mut present: std::collections::BTreeSet<Urn> = members.iter().filter_map(target).collect();
+            members.extend(added.iter().filter(|nic| present.insert((*nic).clone())).map(Reference::to_urn));
+            if let Some(labels) = &request.member_labels {
+                frontend.target.member_labels = Some(labels.clone()).filter(|labels| !labels.is_empty());
+            }
+            request.health_check.iter().for_each(|change| edit_check(frontend, change));
+        }
+        Ok(())
+    }
+
+    /// Returns the NICs of the instance called `name`, or else the NIC of that name.
+    fn nics_named(&self, balancer: &Urn, pointer: &str, name: &str) -> Result<Vec<Urn>, Refusal> {
+        let urn = named(balancer, Kind::Instance, pointer, name)?;
+        self.authorise(&urn, VerbSet::GET, "read")?;
+        match (self.live(&urn), self.live(&urn.sibling(Kind::Nic, name))) {
+            (Some(instance), _) => Ok(self.state().targets(&instance, Kind::Nic).collect()),
+            (None, Some(nic)) => Ok(vec![nic.urn.clone()]),
+            (None, None) => Err(Refusal::new(
+                RefusalClass::NotFound,
+                format!("{urn} does not exist, nor does a NIC of that name"),
+            )
+            .with_code(ErrorCode::NotFound, [urn.clone()])),
+        }
+    }
+
+    /// Warns about removed members that the labels still select.
+    fn check_removed(&mut self, urn: &Urn, request: &ConfigureBalancer) -> Result<(), Refusal> {
+        let members = self.state().member_statuses(&*self.existing(urn)?);
+        for name in &request.remove_members {
+            if members.iter().any(|member| member.by_label && member.instance.as_ref() == Some(name)) {
+                self.warn(format!(
+                    "{name} stays a member, because it has the member labels; remove them from the instance"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a balancer, and its NIC if that was created with it.
+    pub(super) fn delete_balancer(&mut self, urn: &Urn) -> Result<(), Refusal> {
+        let balancer = self.existing(urn)?;
+        let nic: Option<Object> = self.state().balancer_nic(&balancer).map(|nic| (**nic).clone());
+        self.delete(urn)?;
+        match nic {
+            Some(nic) if nic.is_part_of(&balancer, true) => self.delete(&nic.urn)?,
+            Some(nic) => self.keep(&nic.urn, KeepReason::NotOwned),
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+/// Removes and adds frontends.
+fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalancer) -> Result<(), Refusal> {
+    let model = spec.frontends.first().cloned().unwrap_or_default();
+    // The balancer has no checks on purpose if a frontend that could have the default one has none.
+    let first_tcp = spec.frontends.iter().find(|frontend| frontend.protocol != FrontendProtocol::Udp);
+    let check = first_tcp
+        .map_or(Some(model.target.health_check.unwrap_or_default()), |frontend| frontend.target.health_check);
+    for (position, port) in request.remove_ports.iter().enumerate() {
+        if !spec.frontends.iter().any(|frontend| frontend.port == *port) {
+            return Err(invalid(
+                &format!("/removePorts/{position}"),
+                format!("the load balancer has no port {port}"),
+            ));
+        }
+    }
+    spec.frontends.retain(|frontend| !request.remove_ports.contains(&frontend.port));
+    let kept = spec.frontends.len();
+    for PortMapping { port, target_port, protocol, .. } in &request.add_ports {
+        if let Some(same) =
+            spec.frontends[..kept].iter_mut().find(|own| (own.port, own.protocol) == (*port, *protocol))
+        {
+            same.target.port = *target_port;
+            continue;
+        }
+        let mut frontend = model.clone();
+        (frontend.port, frontend.protocol, frontend.target.port) = (*port, *protocol, *target_port);
+        frontend.target.health_check = check.filter(|check| can_check(*protocol, check));
+        spec.frontends.push(frontend);
+    }
+    if spec.frontends.is_empty() {
+        return Err(invalid(
+            "/removePorts/0",
+            "the last port cannot be removed; add another, or delete the load balancer",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether a check suits a frontend by default. A UDP service does not usually listen on the same TCP port.
+fn can_check(protocol: FrontendProtocol, check: &HealthCheck) -> bool {
+    protocol != FrontendProtocol::Udp || check.port.is_some()
+}
+
+fn edit_check(frontend: &mut Frontend, change: &HealthCheckChange) {
+    let old = frontend.target.health_check;
+    let mut check = old.unwrap_or_default();
+    check.interval = change.interval.unwrap_or(check.interval);
+    check.timeout = change.timeout.unwrap_or(check.timeout);
+    check.retry = change.retry.unwrap_or(check.retry);
+    check.port = change.port.or(check.port).filter(|port| *port != 0);
+    let is_kept = can_check(frontend.protocol, &check) || old.is_some_and(|old| old.port.is_none());
+    frontend.target.health_check = Some(check).filter(|_| is_kept && !change.off);
+}

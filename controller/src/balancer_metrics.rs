@@ -1,0 +1,48 @@
+//! The health of a tenant's load balancers in Prometheus's text format.
+
+use std::fmt::Write as _;
+
+use rempart_api::Kind;
+use rempart_model::{Object, Spec, State};
+
+const GAUGES: [(&str, &str); 2] = [
+    ("rempart_load_balancer_members", "Members of a frontend, for one IP version."),
+    ("rempart_load_balancer_members_in_service", "Members that are known to get new connections."),
+];
+
+/// Renders the gauges of those balancers of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
+pub(crate) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Object) -> bool) -> String {
+    let mut samples = Vec::new();
+    for balancer in state.of_tenant(Kind::LoadBalancer, tenant).filter(|balancer| may_read(balancer)) {
+        let Spec::LoadBalancer(spec) = &balancer.spec else { continue };
+        let (urn, members) = (&balancer.urn, state.member_statuses(balancer));
+        for (position, frontend) in spec.frontends.iter().enumerate() {
+            for version in [4, 6] {
+                let has_version = |address: &String| address.contains(':') == (version == 6);
+                let own = members
+                    .iter()
+                    .filter(|member| member.frontend == position && member.address.iter().any(has_version));
+                let labels = format!(
+                    r#"tenant="{tenant}",workspace="{}",name="{}",port="{}",protocol="{}",ip_version="{version}""#,
+                    urn.workspace(),
+                    urn.name(),
+                    frontend.port,
+                    frontend.protocol.name()
+                );
+                samples.push((
+                    labels,
+                    [own.clone().count(), own.filter(|member| member.state.is_in_service()).count()],
+                ));
+            }
+        }
+    }
+    let mut text = String::new();
+    for (position, (gauge, help)) in GAUGES.into_iter().enumerate().filter(|_| !samples.is_empty()) {
+        // Writing to a `String` cannot fail.
+        let _ = writeln!(text, "# HELP {gauge} {help}\n# TYPE {gauge} gauge");
+        for (labels, values) in &samples {
+            let _ = writeln!(text, "{gauge}{{{labels}}} {}", values[position]);
+        }
+    }
+    text
+}

@@ -1,0 +1,84 @@
+//! Load balancers in a host's session: their desired state on the way out, and the health of their members on the way into the log.
+
+use std::collections::BTreeMap;
+
+use rempart_model::{
+    ClusterVersion, Command, DesiredBalancer, DesiredFrontend, HealthResult, HealthResults, NetworkCommand,
+};
+use rempart_proto::agent::v1 as proto;
+use tonic::Status;
+use uuid::Uuid;
+
+use super::SessionGuard;
+use super::networks::to_strings;
+
+/// The most results that are kept for one NIC. Further checks still act, but their status stays `checking`.
+const MAX_RESULTS_PER_NIC: usize = 200;
+/// The most NICs in one log entry, which keeps it below the size limit.
+const NICS_PER_ENTRY: usize = 32;
+
+pub(super) fn message(balancer: DesiredBalancer) -> proto::Balancer {
+    let frontend = |frontend: DesiredFrontend| proto::Frontend {
+        protocols: frontend.protocols,
+        port: frontend.port.into(),
+        target_port: frontend.target_port.into(),
+        members: to_strings(frontend.members),
+        check: frontend.check.map(|(port, check)| proto::HealthCheck {
+            port: port.into(),
+            interval_seconds: check.interval,
+            timeout_seconds: check.timeout,
+            retries: check.retry,
+        }),
+    };
+    proto::Balancer {
+        uid: balancer.uid.to_string(),
+        hostname: balancer.hostname,
+        addresses: to_strings(balancer.addresses),
+        groups: to_strings(balancer.groups),
+        frontends: balancer.frontends.into_iter().map(frontend).collect(),
+    }
+}
+
+/// The latest health that a session's host has reported, by NIC; none until its first report.
+#[derive(Default)]
+pub(super) struct ReportedHealth(Option<BTreeMap<Uuid, HealthResults>>);
+
+impl ReportedHealth {
+    /// Replaces the report. Results that this release cannot read are omitted.
+    pub(super) fn set(&mut self, report: &proto::MemberHealth) {
+        let nics = self.0.insert(BTreeMap::new());
+        for result in &report.results {
+            let health = match result.health() {
+                proto::Health::Healthy => HealthResult::Healthy,
+                proto::Health::Refused => HealthResult::Refused,
+                proto::Health::Unresponsive => HealthResult::Unresponsive,
+                proto::Health::Unspecified => continue,
+            };
+            let (Ok(nic), Ok(target)) = (result.nic_uid.parse(), result.target.parse()) else { continue };
+            let results = nics.entry(nic).or_default();
+            if results.len() < MAX_RESULTS_PER_NIC {
+                results.insert(target, health);
+            }
+        }
+    }
+
+    /// Proposes the results that the state lacks. A report can precede the arrival of its instance, so heartbeats repeat this call.
+    pub(super) async fn record(&self, session: &SessionGuard) -> Result<(), Status> {
+        let state = session.fleet.inner.replica.state();
+        let Some(report) =
+            self.0.as_ref().filter(|_| state.core().version >= ClusterVersion::WITH_LOAD_BALANCERS)
+        else {
+            return Ok(());
+        };
+        // A restored cluster takes no writes until it resumes.
+        if state.read_only().is_some() {
+            return Ok(());
+        }
+        let changes = Vec::from_iter(state.health_changes(&session.host, report));
+        for some in changes.chunks(NICS_PER_ENTRY) {
+            let command = NetworkCommand::Health(session.host.clone(), some.iter().cloned().collect());
+            session.commit(Command::Network(Box::new(command))).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,234 @@
+//! An internal load balancer under load, while its members are drained, migrate and die, and while agents restart.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rempart_api::Kind;
+use rempart_api::metrics::PROMETHEUS;
+use rempart_tests::{WAIT_TIMEOUT, metrics, remove_networks, stdout_of, until_some, volume};
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, Guest};
+use crate::migration::scenario::{host, rempart};
+
+/// Sends about twenty requests a second, and notes the name on each page, or `failed`.
+const LOAD: &str = "(while :; do tiny-fetch web.internal | grep -o 'h1>[a-z]*<' | cut -c4- | tr -d '<' | grep . || echo failed; \
+    usleep 50000; done >>/run/answers 2>/dev/null &)";
+
+/// Two members on different hosts, and a client on the host of `near`.
+struct Service {
+    fixture: Fixture,
+    client: Guest,
+    near: Guest,
+    far: Guest,
+}
+
+/// Starts a guest on the host at this index.
+async fn start(fixture: &Fixture, name: &str, position: usize) -> Guest {
+    let other = host(1 - position);
+    fixture.operator.act(&other, "cordon").await.expect("accepted");
+    fixture.nic(name, json!({})).await;
+    fixture
+        .put(
+            &volume(name),
+            json!({ "sizeGB": 1, "skuRef": "skus/le500", "sourceImageRef": "tenants/public/images/tiny" }),
+        )
+        .await;
+    let guest = fixture
+        .start(name, json!({ "primaryNicRef": format!("nics/{name}"), "antiAffinityGroup": name }))
+        .await;
+    fixture.operator.act(&other, "uncordon").await.expect("accepted");
+    assert_eq!(guest.host, position);
+    guest
+}
+
+impl Service {
+    async fn start() -> Service {
+        let fixture = Fixture::open().await;
+        fixture.create_network("default").await;
+        let (client, near, far) = (
+            start(&fixture, "client", 0).await,
+            start(&fixture, "near", 0).await,
+            start(&fixture, "far", 1).await,
+        );
+        for guest in [&client, &near, &far] {
+            guest.wait_for_console("tiny: address eth0 fd10:").await;
+            guest.wait_for_console("tiny: address eth0 10.").await;
+        }
+        let service = Service { fixture, client, near, far };
+        service.create_balancer().await;
+        service.client.command(LOAD, "").await;
+        service.await_answers(&[&service.near, &service.far]).await;
+        service
+    }
+
+    /// Creates the balancer, with one member by name and one by label, and logs how soon both hosts have its rules.
+    async fn create_balancer(&self) {
+        rempart(&self.fixture, &format!("label instance {} app=web", self.far.name));
+        let create = format!(
+            "lb create web --port 80 --member {} --member-label app=web --check-interval 1 --check-timeout 2",
+            self.near.name
+        );
+        let began = Instant::now();
+        rempart(&self.fixture, &create);
+        while !self.rulesets().iter().all(|rules| rules.contains("jhash")) {
+            assert!(began.elapsed() < WAIT_TIMEOUT, "no host has the balancer");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        self.fixture.log_progress(&format!(
+            "the balancer was ready {:.2} s after the command began",
+            began.elapsed().as_secs_f64()
+        ));
+        self.await_states(["healthy", "healthy"]).await;
+    }
+
+    /// Returns the chains of the network on each host that runs.
+    fn rulesets(&self) -> Vec<String> {
+        let namespaces = self.fixture.hosts.iter().flat_map(|host| host.networks());
+        namespaces
+            .map(|name| {
+                stdout_of(
+                    Command::new("ip").args(["netns", "exec", &name, "nft", "--terse", "list", "ruleset"]),
+                )
+            })
+            .collect()
+    }
+
+    /// Waits until the status has these states for `near` and `far`, in both IP versions.
+    async fn await_states(&self, [near, far]: [&str; 2]) -> Value {
+        let expected = [near, near, far, far];
+        let has_states = |status: &Value| {
+            status["members"].as_array().is_some_and(|all| all.iter().map(|one| &one["state"]).eq(expected))
+        };
+        self.fixture
+            .wait_for_status(
+                &self.fixture.in_workspace(Kind::LoadBalancer, "web"),
+                &format!("to have {expected:?}"),
+                has_states,
+            )
+            .await
+    }
+
+    /// Waits until exactly these members have answered thirty requests in a row.
+    async fn await_answers(&self, members: &[&Guest]) {
+        let expected: BTreeSet<&str> = members.iter().map(|member| member.name.as_str()).collect();
+        let next = "n=$(($(wc -l </run/answers)+30)); until [ $(wc -l </run/answers) -ge $n ]; do sleep 0.2; done; tail -n 30 /run/answers | sort -u";
+        until_some(&format!("answers from {expected:?}"), WAIT_TIMEOUT, || async {
+            let answers = self.client.command(next, "").await;
+            if answers.split_whitespace().collect::<BTreeSet<_>>() == expected {
+                Ok(())
+            } else {
+                Err(answers)
+            }
+        })
+        .await;
+    }
+
+    async fn assert_no_failure(&self, step: &str) {
+        self.client.command("echo failures=$(grep -c failed /run/answers).", "failures=0.").await;
+        self.fixture.log_progress(&format!("no request has failed: {step}"));
+    }
+
+    async fn migrate(&self, guest: &Guest) -> Guest {
+        let urn = rempart_api::Urn::global(Kind::Migration, &format!("{}-from-{}", guest.name, guest.host));
+        self.fixture
+            .operator
+            .put(&urn, &json!({ "spec": { "resource": guest.uid } }))
+            .await
+            .expect("accepted");
+        until_some("the migration to succeed", 2 * WAIT_TIMEOUT, || async {
+            let status = self
+                .fixture
+                .operator
+                .get(&urn)
+                .await
+                .map_err(|error| error.to_string())?
+                .status
+                .unwrap_or_default();
+            if status["phase"] == "finished" && status["outcome"] == "succeeded" {
+                Ok(())
+            } else {
+                Err(status.to_string())
+            }
+        })
+        .await;
+        self.fixture.moved(guest, 1 - guest.host)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
+    let mut service = Service::start().await;
+    let status = service.await_states(["healthy", "healthy"]).await;
+    service
+        .client
+        .command(&format!("tiny-fetch {}", status["addresses"][1].as_str().expect("an IPv6 address")), "<h1>")
+        .await;
+    assert!(rempart(&service.fixture, "net trace client web 80").contains("members in service: 2 of 2"));
+
+    rempart(&service.fixture, &format!("lb remove-member web {}", service.near.name));
+    service.await_answers(&[&service.far]).await;
+    rempart(&service.fixture, &format!("lb add-member web {}", service.near.name));
+    service.await_answers(&[&service.near, &service.far]).await;
+    service.assert_no_failure("a member was drained, and has returned").await;
+
+    service.far.command("kill $(pidof httpd)", "").await;
+    service.await_states(["healthy", "refused"]).await;
+    service.await_answers(&[&service.near]).await;
+    service.client.command(": >/run/answers", "").await;
+    service.fixture.hosts.iter_mut().for_each(super::fixture::Host::restart_agent);
+    service.fixture.wait_until_connected().await;
+    service.await_answers(&[&service.near]).await;
+    service.far.command("httpd -h /run/www", "").await;
+    service.await_answers(&[&service.near, &service.far]).await;
+    service.assert_no_failure("the agents have restarted while a member was down").await;
+
+    let fixture = &service.fixture;
+    let agent = metrics(&fixture.hosts[service.client.host].daemon.as_ref().expect("it runs").log()).await;
+    let counted = agent
+        .lines()
+        .find_map(|line| line.strip_prefix("rempart_agent_balancer_connections_total{")?.rsplit(' ').next());
+    assert!(counted.and_then(|count| count.parse::<u64>().ok()) > Some(100), "{agent}");
+    service.await_states(["healthy", "healthy"]).await;
+    let url = format!("{}{}", fixture.cluster.layout.url(1), PROMETHEUS.replace("{tenant}", "acme"));
+    let header = format!("authorization: Bearer {}", fixture.cluster.layout.token("alice").expect("a token"));
+    let gauges = stdout_of(Command::new("curl").args(["-fsS", "-H", &header, &url]));
+    assert!(
+        gauges.contains(
+            r#"in_service{tenant="acme",workspace="w",name="web",port="80",protocol="tcp",ip_version="4"} 2"#
+        ),
+        "{gauges}"
+    );
+
+    rempart(fixture, "lb delete web --yes");
+    until_some("the balancer's rules to be gone", WAIT_TIMEOUT, || async {
+        service
+            .rulesets()
+            .into_iter()
+            .find(|rules| rules.contains("balancer") || rules.contains("vips"))
+            .map_or(Ok(()), Err)
+    })
+    .await;
+    assert!(!rempart(fixture, "nic list").contains("web-lb"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn service_survives_migrations_and_the_death_of_a_host_without_controllers() {
+    let mut service = Service::start().await;
+    // Each of them leaves or joins the host of another.
+    service.near = service.migrate(&service.near).await;
+    service.client = service.migrate(&service.client).await;
+    service.far = service.migrate(&service.far).await;
+    service.await_states(["healthy", "healthy"]).await;
+    service.await_answers(&[&service.near, &service.far]).await;
+    service.assert_no_failure("both members and the client have migrated").await;
+
+    service.fixture.cluster.kill(1);
+    let host = &mut service.fixture.hosts[service.far.host];
+    host.daemon.take().expect("it runs").kill();
+    host.hypervisor.cut_power().expect("they end");
+    remove_networks(&host.agent.data_dir).expect("they go");
+    service.await_answers(&[&service.near]).await;
+    service.fixture.log_progress("the client avoids the dead host");
+}
