@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 mod accessibility;
 mod backups;
+mod balancers;
 pub(crate) mod chromium;
 mod connection;
 mod documents;

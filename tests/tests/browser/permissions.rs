@@ -28,7 +28,7 @@ pub(super) async fn buttons_show_missing_permissions(fixture: &Fixture) {
         .edit("seca.network/v1\n      resources:", "seca.network/v1\n      resources:\n        - nics/one")
         .await;
     browser.click("Form").await;
-    browser.fill("Networks and IP addresses", "No access").await;
+    browser.fill("Networks, IP addresses and load balancers", "No access").await;
     browser.click("Create").await;
     browser.wait_until("the form to close", super::forms::CLOSED).await;
     let spec = alice.get(&Urn::in_tenant(Kind::Role, "acme", "on-call")).await.expect("a role").spec;

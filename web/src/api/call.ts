@@ -38,7 +38,7 @@ export async function problemOf({ status, statusText }: Pick<Response, "status" 
 
 /** Removes the `ref` that a workflow puts before field errors, if it is that of the workflow's own resource. */
 function withoutOwnRef(detail: string, requestPath = ""): string {
-  const [, path = "", fieldErrors] = /^[a-z.]+\/v\d+(\/.+?): (\/[^]*)$/.exec(detail) ?? [];
+  const [, path = "", fieldErrors] = /^[a-z.]+\/v\d\w*(\/.+?): (\/[^]*)$/.exec(detail) ?? [];
   return fieldErrors && siblings(requestPath).endsWith(encodeURI(path)) ? fieldErrors : detail;
 }
 

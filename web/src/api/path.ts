@@ -7,6 +7,7 @@ import type { Manifest, Reference } from "./resource";
 /** The last path segment of a collection. Each kind has its own, except for SKUs. */
 export type Collection = Exclude<(typeof KINDS)[Kind]["collection"], "skus">;
 
+/** Returns the provider of a collection with its version, which is not `v1` for all. */
 const providerOf = (collection: string) => Object.values(KINDS).find((row) => row.collection === collection)?.provider;
 
 /** A tenant, or one of its workspaces. */
@@ -17,27 +18,27 @@ export interface Scope {
 
 export function collection(kind: Collection, { tenant, workspace }: Scope): string {
   const inside = workspace === undefined ? "" : `/workspaces/${workspace}`;
-  return `${providerOf(kind)}/v1/tenants/${tenant}${inside}/${kind}`;
+  return `${providerOf(kind)}/tenants/${tenant}${inside}/${kind}`;
 }
 
 /** Returns the SKU collection for instances, volumes or networks. */
 export const skusOf = (of: "instances" | "block-storages" | "networks", { tenant }: Scope) =>
-  `${providerOf(of)}/v1/tenants/${tenant}/skus`;
+  `${providerOf(of)}/tenants/${tenant}/skus`;
 
 export const tenantRef = (tenant: string) => `rempart.tenancy/v1/tenants/${tenant}`;
 export const apiPath = (ref: string) => `/providers/${ref}`;
 /** Returns the path of an instance action that is accepted in any state. SECA's own actions are rejected during creation. */
 export const actionPath = (instance: string, action: string) => `${apiPath(instance).replace("seca.", "rempart.")}/${action}`;
-export const explainPath = (ref: string) => `/providers/rempart.explain/v1/${ref.replace("/v1/", "/")}`;
+export const explainPath = (ref: string) => `/providers/rempart.explain/v1/${ref.replace(/\/[^/]+/, "")}`;
 export const nameOf = (ref: string) => ref.slice(ref.lastIndexOf("/") + 1);
 export const siblings = (ref: string) => ref.slice(0, ref.lastIndexOf("/"));
 
 /** Derives a resource's metadata from its `ref`. */
 export function metadataOf(ref: string): Manifest["metadata"] {
-  const [provider = "", , ...path] = ref.split("/");
+  const [provider, version, ...path] = ref.split("/");
   const [collection = "", name = ""] = path.slice(-2);
   const kinds = (Object.keys(KINDS) as Kind[]).filter((kind) => KINDS[kind].collection === collection);
-  const kind = kinds.find((kind) => KINDS[kind].provider === provider) ?? kinds[0] ?? collection;
+  const kind = kinds.find((kind) => KINDS[kind].provider === `${provider}/${version}`) ?? kinds[0] ?? collection;
   const [, tenant, , workspace, , network] = path.slice(0, -2);
   return { kind, name, ...(tenant && { tenant }), ...(workspace && { workspace }), ...(network && { network }) };
 }
@@ -55,11 +56,11 @@ export function resolve(reference: Reference | undefined, scope: Scope, bare?: C
   if (!path) return undefined;
   const from = { tenant: scope.tenant, workspace: reference.workspace || scope.workspace };
   if (bare && !path.includes("/")) return `${collection(bare, from)}/${path}`;
-  if (/^[a-z.]+\/v\d+\//.test(path)) return path;
+  if (/^[a-z.]+\/v\d\w*\//.test(path)) return path;
   const parts = path.split("/");
   const kind = parts.at(-2) as Collection;
-  const provider = providerOf(kind) ?? "seca.network";
-  if (parts[0] === "tenants") return `${provider}/v1/${path}`;
-  if (parts[0] === "workspaces") return `${provider}/v1/tenants/${from.tenant}/${path}`;
+  const provider = providerOf(kind) ?? "seca.network/v1";
+  if (parts[0] === "tenants") return `${provider}/${path}`;
+  if (parts[0] === "workspaces") return `${provider}/tenants/${from.tenant}/${path}`;
   return `${collection(kind, kind === "images" ? { tenant: from.tenant } : from).replace(/[^/]*$/, "")}${path}`;
 }

@@ -17,6 +17,7 @@ interface Bodies {
   serve: api.Serve;
   "add-key": api.ApiKey;
   "revoke-key": api.RevokeKey;
+  configure: api.ConfigureBalancer;
 }
 
 /** The name of the network and security group that a launch uses, and creates if necessary, unless the request names others. */

@@ -45,7 +45,7 @@ export function curl({ method, path, body, headers, file }: Snippets["requests"]
 const attribute = (member: string) => member.replace(/(?<=..)(?<![A-Z])(?=[A-Z])/g, "_").toLowerCase();
 
 /** Fields whose keys are user-defined and must not be converted. */
-const MAPS = ["labels", "annotations", "extensions"];
+const MAPS = ["labels", "annotations", "extensions", "memberLabels"];
 
 function value(json: unknown, indent: string, isMap = false): string {
   if (Array.isArray(json)) return `[${json.map((item) => value(item, indent)).join(", ")}]`;

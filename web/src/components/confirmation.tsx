@@ -12,7 +12,7 @@ type Verb = keyof typeof t.confirmations;
 /** The actions and workflows that share the wording of another verb. */
 const SYNONYMS: Record<string, Verb> = { launch: "create", serve: "create", "create-network": "create" };
 
-function describe({ method, path, headers }: Request): string {
+function describe({ method, path, headers, body }: Request): string {
   const [address = ""] = path.replace("/providers/", "").split("?");
   if (method !== "POST") {
     const verb = method === "DELETE" ? "delete" : headers?.["if-none-match"] ? "create" : "save";
@@ -22,7 +22,9 @@ function describe({ method, path, headers }: Request): string {
   const segments = address.split("/");
   const action = segments.pop()!;
   if (segments.length < 4) return t.requestAccepted;
-  const wording = t.confirmations[SYNONYMS[action] ?? (action as Verb)] ?? t.confirmations.change;
+  // `configure` creates or changes, as its body says.
+  const verb = (body as { create?: boolean } | undefined)?.create ? "create" : (SYNONYMS[action] ?? (action as Verb));
+  const wording = t.confirmations[verb] ?? t.confirmations.change;
   return wording(describeRef(segments.join("/")));
 }
 

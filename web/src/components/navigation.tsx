@@ -36,6 +36,7 @@ export function tenantMenu(tenant: string, workspace: string): Menu {
         [`${inside}/networks`, t.nav.networks, "network"],
         [`${inside}/groups`, t.nav.securityGroups, "shield"],
         [`${inside}/addresses`, t.nav.publicIps, "globe"],
+        [`${inside}/load-balancers`, t.nav.loadBalancers, "balancer"],
       ],
     },
     {

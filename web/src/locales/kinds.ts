@@ -19,6 +19,10 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
   network: { en: ["network", "Networks"], fr: ["réseau", "Réseaux"] },
   nic: { en: ["network interface", "Network interfaces"], fr: ["interface réseau", "Interfaces réseau"] },
   "public-ip": { en: ["public IP", "Public IPs"], fr: ["IP publique", "IP publiques"] },
+  "network-load-balancer": {
+    en: ["load balancer", "Load balancers"],
+    fr: ["répartiteur de charge", "Répartiteurs de charge"],
+  },
   "internet-gateway": { en: ["internet gateway", "Internet gateways"], fr: ["passerelle Internet", "Passerelles Internet"] },
   "security-group": { en: ["security group", "Security groups"], fr: ["groupe de sécurité", "Groupes de sécurité"] },
   "security-group-rule": {

@@ -5,7 +5,7 @@ import { dateTime } from "../components/format";
 import { kindLabel } from "../locales/kinds";
 
 /** A ref, with the word before it. A name never ends with a full stop, which therefore belongs to the sentence. */
-const REF = /([\p{L}’]+ )?\b([a-z]+\.[a-z-]+\/v\d+(?:\/[a-z-]+\/[a-z0-9.-]*[a-z0-9])+)/gu;
+const REF = /([\p{L}’]+ )?\b([a-z]+\.[a-z-]+\/v\d\w*(?:\/[a-z-]+\/[a-z0-9.-]*[a-z0-9])+)/gu;
 const TIMESTAMP = /\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g;
 
 /** Returns a resource's kind and name, such as "volume data". The operator's pages add its tenant and workspace. */

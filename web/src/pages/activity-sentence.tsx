@@ -10,7 +10,7 @@ import { describeRef, forPeople } from "../messages/present";
 const CREATIONS = ["launch", "create-network", "serve"];
 
 /** Matches a ref at the end of a subject, which may begin with the purpose of a connection. */
-const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d+\/\S+)$/;
+const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d\w*\/\S+)$/;
 
 /** Returns the resource that an entry is about, if it names one. */
 export const refOf = ({ subject }: AuditEntry) =>
@@ -55,9 +55,12 @@ function Sentences({ entry }: { entry: AuditEntry }) {
 
 /** Describes the entries of one request, in the order of their steps. The first names the workflow, if there is one. */
 export function RequestSentences({ entries: [first, ...steps] }: { entries: readonly AuditEntry[] }) {
+  // `configure` creates or changes its resource, and only its steps tell which.
+  const isCreation =
+    first?.action === "configure" && steps.some(({ subject, changes }) => subject === first.subject && changes?.[0]?.action === "create");
   return (
     <>
-      {first && <Sentences entry={first} />}
+      {first && <Sentences entry={isCreation ? { ...first, action: "create" } : first} />}
       {steps.length > 0 && (
         <details class="steps">
           <summary>{t.furtherSteps(steps.length)}</summary>

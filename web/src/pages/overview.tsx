@@ -168,6 +168,8 @@ export function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<
 }
 
 const SHOWN: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps"];
+/** The items that usage lists only if they are used or limited. */
+const OPTIONAL: Countable[] = ["gpus", "loadBalancers"];
 
 /** Shows quota usage. It has no events, so it is refetched periodically and when other resources change. */
 function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
@@ -179,7 +181,7 @@ function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
   return (
     <section class="meters" aria-label={t.usage}>
       {view.spec.suspended && <p class="notice bad">{t.tenantSuspended}</p>}
-      {SHOWN.concat(usage.gpus ? "gpus" : []).map((what) => (
+      {SHOWN.concat(OPTIONAL.filter((what) => usage[what])).map((what) => (
         <Meter key={what} label={t.quotas[what]} used={usage[what]?.used ?? 0} limit={usage[what]?.limit} />
       ))}
     </section>

@@ -29,7 +29,7 @@ const isSku = (kind: Kind) => KINDS[kind].collection === "skus";
 
 /** Returns the option for a kind below the path `parent`, which is empty or ends with a slash. */
 const option = (kind: Kind, parent: string, title = kindTitle(kind)): Option => [
-  `${KINDS[kind].provider}/v1/${parent}${KINDS[kind].collection}`,
+  `${KINDS[kind].provider}/${parent}${KINDS[kind].collection}`,
   title,
 ];
 

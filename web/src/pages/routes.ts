@@ -6,6 +6,7 @@ import { Overview } from "./overview";
 
 const tenant = () => import("./tenant");
 const endpoints = () => import("./endpoints/pages");
+const balancers = () => import("./balancers/pages");
 const region = () => import("./region/pages");
 
 let styles: Promise<unknown> | undefined;
@@ -35,6 +36,8 @@ const onDemand: readonly Route[] = [
   ["/t/:tenant/w/:workspace/networks", () => tenant().then((file) => file.Networks)],
   ["/t/:tenant/w/:workspace/groups", () => tenant().then((file) => file.Groups)],
   ["/t/:tenant/w/:workspace/addresses", () => tenant().then((file) => file.Addresses)],
+  ["/t/:tenant/w/:workspace/load-balancers", () => balancers().then((file) => file.Balancers)],
+  ["/t/:tenant/w/:workspace/load-balancers/:name", () => balancers().then((file) => file.BalancerDetail)],
   ["/t/:tenant/w/:workspace/endpoints", () => endpoints().then((file) => file.Endpoints)],
   ["/t/:tenant/w/:workspace/endpoints/:name", () => endpoints().then((file) => file.EndpointDetail)],
   ["/t/:tenant/w/:workspace/resources", () => tenant().then((file) => file.Resources)],

@@ -17,6 +17,7 @@ const verbs: Record<string, readonly [done: string, tried: string]> = {
   detach: ["detached", "detach"],
   "attach-nic": ["attached a network interface to", "attach a network interface to"],
   "detach-nic": ["detached a network interface from", "detach a network interface from"],
+  configure: ["configured", "configure"],
   grow: ["enlarged", "enlarge"],
   label: ["changed the labels of", "change the labels of"],
   protect: ["protected", "protect"],

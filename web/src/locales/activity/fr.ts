@@ -18,6 +18,7 @@ const verbs: typeof en.verbs = {
   detach: ["détaché", "détacher"],
   "attach-nic": ["ajouté une interface réseau sur", "ajouter une interface réseau sur"],
   "detach-nic": ["retiré une interface réseau de", "retirer une interface réseau de"],
+  configure: ["configuré", "configurer"],
   grow: ["agrandi", "agrandir"],
   label: ["modifié les labels de", "modifier les labels de"],
   protect: ["protégé", "protéger"],

@@ -166,7 +166,7 @@ export const tenant = {
   permissionAreas: {
     compute: "Instances",
     storage: "Volumes, snapshots, backups and images",
-    network: "Networks and IP addresses",
+    network: "Networks, IP addresses and load balancers",
   },
   accessLevels: {
     none: "No access",

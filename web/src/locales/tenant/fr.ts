@@ -181,7 +181,7 @@ export const tenant: typeof en = {
   permissionAreas: {
     compute: "Instances",
     storage: "Volumes, instantanés, sauvegardes et images",
-    network: "Réseaux et adresses IP",
+    network: "Réseaux, adresses IP et répartiteurs de charge",
   },
   accessLevels: {
     none: "Aucun accès",

@@ -1,5 +1,6 @@
 // English API messages by id, exactly as the Rust sources have them, with `{}` for each argument. A tidy test compares the two.
 
+import balancers from "./balancers.json";
 import consoles from "./consoles.json";
 import endpoints from "./endpoints.json";
 import errors from "./errors.json";
@@ -17,6 +18,7 @@ import uploads from "./uploads.json";
 export const messages = {
   ...errors,
   ...networks,
+  ...balancers,
   ...permissions,
   ...uploads,
   ...consoles,

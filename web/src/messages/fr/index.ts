@@ -1,5 +1,6 @@
 // French API messages by id. `../translate.ts` describes the placeholders.
 
+import balancers from "./balancers.json";
 import consoles from "./consoles.json";
 import endpoints from "./endpoints.json";
 import errors from "./errors.json";
@@ -17,6 +18,7 @@ import uploads from "./uploads.json";
 export const messages = {
   ...errors,
   ...networks,
+  ...balancers,
   ...permissions,
   ...uploads,
   ...consoles,

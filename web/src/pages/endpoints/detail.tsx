@@ -1,11 +1,11 @@
 // The page of a model endpoint: state, chat, client settings and API keys.
 
-import type { ComponentChildren } from "preact";
 import { collection, metadataOf, nameOf, resolve } from "../../api/path";
 import type { Model, ModelEndpoint } from "../../api/resource";
 import { useResource } from "../../api/watch";
 import { ErrorNotice, Link } from "../../components/button";
 import { CopyButton } from "../../components/commands";
+import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
@@ -64,15 +64,6 @@ export function EndpointDetail({ params: { tenant = "", workspace = "", name = "
     </>
   );
 }
-
-/** A term and its value. It is hidden if there is no value. */
-const Fact = ({ term, children }: { term: string; children: ComponentChildren }) =>
-  children ? (
-    <div>
-      <dt>{term}</dt>
-      <dd>{children}</dd>
-    </div>
-  ) : null;
 
 function Facts({ view, models }: { view: ModelEndpoint; models: readonly Model[] | undefined }) {
   const { metadata, spec, status } = view;

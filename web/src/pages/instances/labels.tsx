@@ -6,16 +6,8 @@ import type { Instance } from "../../api/resource";
 import { writeSnippets } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { TextArea } from "../../components/field";
+import { asLines, parseLabels, type LabelMap } from "../../components/label-lines";
 import { t } from "../../locales/tenant";
-
-type LabelMap = Record<string, string>;
-
-const asLines = (labels: LabelMap) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
-
-function parse(text: string): LabelMap {
-  const lines = text.split("\n").filter((line) => line.trim());
-  return Object.fromEntries(lines.map((line) => line.split(/=(.*)/, 2).map((part) => part.trim())).map(([key, value = ""]) => [key, value]));
-}
 
 export function Labels({ view, isEditable }: { view: Instance; isEditable: boolean }) {
   const labels = view.labels ?? {};
@@ -23,7 +15,7 @@ export function Labels({ view, isEditable }: { view: Instance; isEditable: boole
   const [text, setText] = useState("");
   // Only the lines that were edited are written, so that concurrent changes to other labels are preserved.
   const edit = (now: Instance) =>
-    bodyOf({ ...now, labels: merged(parse(asLines(opened).join("\n")), now.labels ?? {}, parse(text)) });
+    bodyOf({ ...now, labels: merged(parseLabels(asLines(opened).join("\n")), now.labels ?? {}, parseLabels(text)) });
   return (
     <dd>
       {asLines(labels).map((line) => (

@@ -67,9 +67,10 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
       onOpen={() => setNic("")}
       task={() => runWorkflow(request)}
     >
-      <ResourcePicker
+      <ResourcePicker<Nic>
         label={t.existingNic}
         collection={collection("nics", scope)}
+        filter={({ status }) => metadataOf(status.owner ?? "").kind !== "network-load-balancer"}
         value={nic}
         onValue={setNic}
         hint={t.existingNicHint}

@@ -22,6 +22,7 @@ export const COUNTED: Countable[] = [
   "volumes",
   "storageGB",
   "publicIps",
+  "loadBalancers",
   "addresses",
   "resources",
 ];

@@ -1,0 +1,101 @@
+// French UI text for the pages for load balancers.
+
+import type { balancers as en } from "./en";
+
+export const balancers: typeof en = {
+  // List and creation
+  balancersIntro:
+    "Un répartiteur de charge distribue les connexions TCP et UDP entre plusieurs instances. Il est interne : seul son réseau peut le joindre.",
+  noBalancers: "Aucun répartiteur de charge pour le moment. Créez-en un pour réunir plusieurs instances derrière une adresse et un nom DNS.",
+  createBalancer: "Créer un répartiteur",
+  balancerNameHint: (name) => `Les instances du réseau le joignent sous le nom ${name}.internal.`,
+  automatic: "Automatique",
+  balancerNetworkHint: "Les clients et les membres doivent appartenir à ce réseau, par défaut celui du premier membre. Ce choix est définitif.",
+  clientAddressNote:
+    "Les membres voient l’adresse du client : leurs propres groupes de sécurité doivent donc autoriser les clients sur le port cible.",
+  enterName: "Saisissez un nom.",
+  nothingChanged: "Aucune modification à enregistrer.",
+
+  // Details
+  balancerNotFound: (name) => `Le répartiteur de charge ${name} n’existe pas ou a été supprimé.`,
+  dnsName: "Nom DNS",
+  nic: "Interface réseau",
+  deleteBalancerHint: "Les clients ne pourront plus se connecter via ce répartiteur de charge. Ses membres ne sont pas supprimés.",
+
+  // Ports
+  ports: "Ports",
+  port: "Port",
+  portNumber: (position) => `Redirection de port ${position}`,
+  targetPort: "Port cible",
+  samePort: "Identique",
+  protocol: "Protocole",
+  protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP" },
+  portsHint: "Les clients se connectent au port, et les membres écoutent sur le port cible.",
+  enterPort: "Saisissez un port.",
+  addPort: "Ajouter un port",
+  addPortHint: "Un nouveau port reprend les membres du premier. Pour un port existant, seul le port cible change.",
+  remove: "Retirer",
+  removePort: (port) => `Retirer le port ${port} ?`,
+  removePortHint: "Le port est retiré pour tous les protocoles, et ses connexions sont interrompues.",
+
+  // Members
+  members: "Membres",
+  member: "Membre",
+  healthyMembers: "Membres opérationnels",
+  noMembers: "Aucun membre pour le moment. Ajoutez une instance, ou sélectionnez des instances par label.",
+  byLabel: "sélectionné par label",
+  showAll: (count) => `Afficher les ${count} membres`,
+  addMember: "Ajouter un membre",
+  addMemberHint: "Une instance ou une interface du réseau du répartiteur. Elle dessert tous les ports.",
+  drain: "Retirer",
+  drainMember: (name) => `Retirer ${name} du répartiteur ?`,
+  drainHint:
+    "Le membre est retiré de tous les ports et ne reçoit plus de nouvelles connexions. Ses connexions TCP établies restent ouvertes.",
+  drainByLabel: "Cette instance est sélectionnée par ses labels. Pour la retirer, supprimez-lui l’un des labels des membres.",
+  memberLabels: "Labels des membres",
+  memberLabelsHint: "Une paire clé=valeur par ligne. Toute instance du réseau qui porte tous ces labels est également membre.",
+  editMemberLabels: "Modifier les labels des membres",
+  differsByPort: "Les ports ont des réglages différents. Une modification faite ici s’applique à tous.",
+  memberStates: {
+    healthy: "opérationnel",
+    unchecked: "en service",
+    checking: "contrôle en cours",
+    refused: "connexion refusée",
+    unresponsive: "sans réponse",
+    stopped: "arrêté",
+    unusable: "inutilisable",
+    unknown: "indéterminé",
+  },
+  memberStateHints: {
+    healthy: "",
+    unchecked: "Ce port n’a pas de contrôle de santé.",
+    checking: "Le premier contrôle n’a pas encore abouti.",
+    refused: "Aucun service n’écoute sur le port contrôlé.",
+    unresponsive: "Le système invité ne répond pas à temps.",
+    stopped: "",
+    unusable: "Ce n’est pas l’interface d’une instance que le répartiteur peut joindre.",
+    unknown: "L’hôte de l’instance est injoignable.",
+  },
+
+  // Security group
+  securityGroup: "Groupe de sécurité",
+  noSecurityGroup: "Aucun",
+  securityGroupHint: "Restreint les clients du répartiteur. Sans aucun groupe, tous les clients du réseau sont autorisés.",
+  editSecurityGroup: "Changer de groupe de sécurité",
+
+  // Health checks
+  healthCheck: "Contrôle de santé",
+  editHealthCheck: "Modifier le contrôle de santé",
+  checkMembers: "Contrôler les membres",
+  checkHint:
+    "Le contrôle ouvre une connexion TCP et ne nécessite aucune règle de sécurité. Un membre en échec ne reçoit plus de nouvelles connexions.",
+  checkFields: {
+    interval: "Intervalle (secondes)",
+    timeout: "Délai d’attente (secondes)",
+    retry: "Nouvelles tentatives",
+    port: "Port contrôlé",
+  },
+  checkPortHint: "Les ports UDP ne sont contrôlés que si vous indiquez ici un port TCP.",
+  checkSummary: (port, interval, timeout, retries) =>
+    `TCP ${port} toutes les ${interval} s, délai de ${timeout} s, ${retries} ${retries < 2 ? "nouvelle tentative" : "nouvelles tentatives"}`,
+};

@@ -1,0 +1,7 @@
+// The UI text of the pages for load balancers, on top of the common text.
+
+import { withCommonText } from "..";
+import { balancers as en } from "./en";
+import { balancers as fr } from "./fr";
+
+export const t = withCommonText({ en, fr });

@@ -1,0 +1,68 @@
+// The workflow `configure`: its equivalent in the CLI, and the dialog that changes a load balancer with it.
+
+import type { ComponentProps } from "preact";
+import { writePermission } from "../../api/dry-run";
+import { metadataOf } from "../../api/path";
+import type { ConfigureBalancer, NetworkLoadBalancer, PortMapping } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { command, scopeFlags } from "../../components/commands";
+import { asLines } from "../../components/label-lines";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/balancers";
+
+const portArgument = ({ port, targetPort, protocol = "tcp" }: PortMapping) =>
+  `${port}${targetPort ? `:${targetPort}` : ""}${protocol === "tcp" ? "" : `/${protocol}`}`;
+
+const option = (name: string, value: string | number | undefined) => value !== undefined && `${name}=${value}`;
+
+/** Returns the CLI command for a request. In an existing balancer, a request that changes members must change nothing else. */
+export function configureCommand(ref: string, body: ConfigureBalancer): string {
+  const { create, addMembers = [], removeMembers, memberLabels, securityGroup, healthCheck: check } = body;
+  const metadata = metadataOf(ref);
+  const line = (verb: string, ...args: (string | false | undefined)[]) =>
+    command("rempart", "load-balancer", verb, metadata.name, ...args, ...scopeFlags(metadata));
+  if (removeMembers) return line("remove-member", ...removeMembers);
+  if (!create && addMembers.length) return line("add-member", ...addMembers);
+  return line(
+    create ? "create" : "update",
+    option("--network", body.network),
+    ...(body.addPorts ?? []).map((mapping) => option("--port", portArgument(mapping))),
+    ...(body.removePorts ?? []).map((port) => option("--remove-port", port)),
+    ...addMembers.map((name) => option("--member", name)),
+    ...asLines(memberLabels ?? {}).map((label) => option("--member-label", label)),
+    memberLabels && !Object.keys(memberLabels).length && "--no-member-labels",
+    securityGroup === "" ? "--no-security-group" : option("--security-group", securityGroup),
+    check?.off && "--no-check",
+    option("--check-interval", check?.interval),
+    option("--check-timeout", check?.timeout),
+    option("--check-retries", check?.retry),
+    option("--check-port", check?.port),
+  );
+}
+
+type Props = Pick<
+  ComponentProps<typeof WorkflowButton>,
+  "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "onOpen" | "children"
+> & {
+  view: NetworkLoadBalancer;
+  /** The request's body, or `undefined` while there is nothing to send. */
+  body: ConfigureBalancer | undefined;
+  /** The reason shown while `body` is undefined. */
+  missing?: string;
+};
+
+export function ConfigureButton({ view, body, missing = t.nothingChanged, blocked, ...props }: Props) {
+  const { ref, deletedAt } = view.metadata;
+  return (
+    <WorkflowButton
+      {...props}
+      blocked={deletedAt ? t.errors.deleting : blocked}
+      requires={writePermission(ref)}
+      disabledReason={body ? undefined : missing}
+      request={body && workflowRequest(ref, "configure", body)}
+      equivalents={() => ({ rempart: configureCommand(ref, body ?? {}) })}
+      // The plan would list only the balancer itself.
+      renderPlan={() => null}
+    />
+  );
+}

@@ -1,0 +1,110 @@
+// The form for a new load balancer.
+
+import { useState } from "preact/hooks";
+import { createPermission } from "../../api/dry-run";
+import { collection, type Scope } from "../../api/path";
+import type { ConfigureBalancer } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { Button } from "../../components/button";
+import { NameChoices, NameSelect } from "../../components/choices";
+import { NameField } from "../../components/field";
+import { parseLabels } from "../../components/label-lines";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/balancers";
+import { RemainingQuota } from "../quota";
+import { configureCommand } from "./configure";
+import { CheckFields, DEFAULT_CHECK, checkChange } from "./health-check";
+import { EMPTY_PORT, PortFields, mappingOf, type PortForm } from "./ports";
+import { GroupField, LabelsField } from "./settings";
+
+const EXAMPLE_NAME = "web";
+
+export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: (name: string) => void }) {
+  const [name, setName] = useState("");
+  const [network, setNetwork] = useState("");
+  const [ports, setPorts] = useState([{ ...EMPTY_PORT, port: "80" }]);
+  const [members, setMembers] = useState<string[]>([]);
+  const [labels, setLabels] = useState("");
+  const [securityGroup, setSecurityGroup] = useState("");
+  const [check, setCheck] = useState(DEFAULT_CHECK);
+  const balancers = collection("network-load-balancers", scope);
+  const ref = `${balancers}/${encodeURIComponent(name)}`;
+  const healthCheck = checkChange(DEFAULT_CHECK, check);
+  const body: ConfigureBalancer = {
+    create: true,
+    ...(network && { network }),
+    addPorts: ports.map(mappingOf),
+    ...(members.length > 0 && { addMembers: members }),
+    ...(labels.trim() && { memberLabels: parseLabels(labels) }),
+    ...(securityGroup && { securityGroup }),
+    ...(healthCheck && { healthCheck }),
+  };
+  const missing = !name ? t.enterName : ports.some(({ port }) => !port) ? t.enterPort : undefined;
+  return (
+    <WorkflowButton
+      label={t.createBalancer}
+      kind="main"
+      title={t.createBalancer}
+      confirm={t.create}
+      requires={createPermission(balancers)}
+      disabledReason={missing}
+      request={missing ? undefined : workflowRequest(ref, "configure", body)}
+      equivalents={() => ({ rempart: configureCommand(ref, body) })}
+      onDone={() => onCreated(name)}
+    >
+      <NameField
+        label={t.name}
+        value={name}
+        onValue={setName}
+        placeholder={EXAMPLE_NAME}
+        hint={t.balancerNameHint(name || EXAMPLE_NAME)}
+      />
+      <NameSelect
+        label={t.network}
+        collection={collection("networks", scope)}
+        empty={t.automatic}
+        value={network}
+        onValue={setNetwork}
+        hint={t.balancerNetworkHint}
+      />
+      <PortList ports={ports} onPorts={setPorts} />
+      <div class="member-choices">
+        <NameChoices label={t.members} collection={collection("instances", scope)} value={members} onValue={setMembers} />
+      </div>
+      <LabelsField value={labels} onValue={setLabels} />
+      <p class="note">{t.clientAddressNote}</p>
+      <GroupField scope={scope} value={securityGroup} onValue={setSecurityGroup} />
+      <details class="check-settings">
+        <summary>{t.healthCheck}</summary>
+        <CheckFields before={DEFAULT_CHECK} value={check} onValue={setCheck} />
+      </details>
+      <RemainingQuota tenant={scope.tenant} wanted={{ loadBalancers: 1 }} />
+    </WorkflowButton>
+  );
+}
+
+function PortList({ ports, onPorts }: { ports: PortForm[]; onPorts: (ports: PortForm[]) => void }) {
+  return (
+    <fieldset class="port-list">
+      <legend>{t.ports}</legend>
+      {ports.map((port, position) => (
+        <PortFields
+          key={position}
+          label={t.portNumber(position + 1)}
+          value={port}
+          onValue={(changed) => onPorts(ports.map((other, at) => (at === position ? changed : other)))}
+        >
+          {ports.length > 1 && (
+            <Button kind="quiet" onClick={() => onPorts(ports.filter((_, at) => at !== position))}>
+              {t.remove}
+            </Button>
+          )}
+        </PortFields>
+      ))}
+      <small>{t.portsHint}</small>
+      <div class="row">
+        <Button onClick={() => onPorts([...ports, EMPTY_PORT])}>{t.addPort}</Button>
+      </div>
+    </fieldset>
+  );
+}

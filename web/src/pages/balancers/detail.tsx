@@ -1,0 +1,105 @@
+// The page of a load balancer: its addresses, ports, members and settings.
+
+import { deletePermission } from "../../api/dry-run";
+import { collection, metadataOf, nameOf, resolve, type Scope } from "../../api/path";
+import type { NetworkLoadBalancer, Nic } from "../../api/resource";
+import { useResource, useWatch } from "../../api/watch";
+import { workflowRequest } from "../../api/workflow";
+import { ErrorNotice } from "../../components/button";
+import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { Fact } from "../../components/fact";
+import { ago } from "../../components/format";
+import { ResourceLink, deletionBlocker } from "../../components/resource";
+import { navigate, type Params } from "../../components/router";
+import { Explanation, State } from "../../components/state";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/balancers";
+import { HealthyCount, Members } from "./members";
+import { Ports } from "./ports";
+import { MemberLabels, SecurityGroup } from "./settings";
+
+export function BalancerDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
+  const scope = { tenant, workspace };
+  const ref = `${collection("network-load-balancers", scope)}/${name}`;
+  const { view, gone, problem } = useResource<NetworkLoadBalancer>(ref);
+  const list = `/t/${tenant}/w/${workspace}/load-balancers`;
+  if (!view) {
+    return (
+      <>
+        <h1>{name}</h1>
+        <ErrorNotice>{problem?.message}</ErrorNotice>
+        {gone && !problem ? (
+          <p>
+            {t.balancerNotFound(name)} <a href={list}>{t.nav.loadBalancers}</a>
+          </p>
+        ) : (
+          !problem && <p class="waiting">{t.loading}</p>
+        )}
+      </>
+    );
+  }
+  return (
+    <>
+      <div class="row title">
+        <h1>{name}</h1>
+        <State view={view} />
+        <span class="end">
+          <WorkflowButton
+            label={t.delete}
+            kind="danger"
+            danger
+            blocked={deletionBlocker(view)}
+            title={t.deleteTitle(name)}
+            confirm={t.delete}
+            typed={name}
+            requires={deletePermission(ref)}
+            request={workflowRequest(ref, "delete", {})}
+            equivalents={() => ({ rempart: command("rempart", "delete", "load-balancer", name, ...scopeFlags(scope)) })}
+            onDone={() => navigate(list)}
+          >
+            <p>{t.deleteBalancerHint}</p>
+          </WorkflowButton>
+        </span>
+      </div>
+      <Explanation view={view} />
+      <Facts view={view} scope={scope} />
+      <Ports view={view} />
+      <Members view={view} scope={scope} />
+      <p>
+        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+      </p>
+    </>
+  );
+}
+
+function Facts({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
+  const { metadata, spec, status } = view;
+  const nicRef = resolve(spec.nicRef, scope, "nics") ?? "";
+  const nic = useWatch([nicRef]).items.get(nicRef) as Nic | undefined;
+  const dnsName = `${metadata.name}.internal`;
+  return (
+    <dl class="facts balancer-facts">
+      <Fact term={t.dnsName}>
+        <span class="row">
+          <code>{dnsName}</code>
+          <CopyButton text={dnsName} />
+        </span>
+      </Fact>
+      <Fact term={t.ipAddresses}>{status.addresses?.map((address) => <code key={address}>{address}</code>)}</Fact>
+      <Fact term={t.network}>{metadataOf(resolve(nic?.spec.subnetRef, scope) ?? "").network}</Fact>
+      <Fact term={t.nic}>
+        <ResourceLink view={{ metadata: { ref: nicRef, name: nameOf(nicRef) } }} />
+      </Fact>
+      <Fact term={t.healthyMembers}>
+        <HealthyCount view={view} />
+      </Fact>
+      <Fact term={t.memberLabels}>
+        <MemberLabels view={view} />
+      </Fact>
+      <Fact term={t.securityGroup}>
+        <SecurityGroup view={view} scope={scope} />
+      </Fact>
+      <Fact term={t.created}>{ago(metadata.createdAt)}</Fact>
+    </dl>
+  );
+}

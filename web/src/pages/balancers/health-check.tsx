@@ -1,0 +1,92 @@
+// The health check of a load balancer. A request names only the settings that the user changed, so the server supplies the defaults.
+
+import { useState } from "preact/hooks";
+import type { Frontend, HealthCheck, HealthCheckChange, NetworkLoadBalancer } from "../../api/resource";
+import { Checkbox, TextField } from "../../components/field";
+import { t } from "../../locales/balancers";
+import { ConfigureButton } from "./configure";
+
+/** The numeric settings. `initial` is the server's default, and is only shown as a placeholder. */
+const SETTINGS = [
+  { field: "interval", min: 1, max: 86_400, initial: "2" },
+  { field: "timeout", min: 1, max: 600, initial: "1" },
+  { field: "retry", min: 0, max: 10, initial: "1" },
+  { field: "port", min: 1, max: 65_535, initial: undefined },
+] as const;
+
+export type CheckForm = { isOn: boolean } & Record<(typeof SETTINGS)[number]["field"], string>;
+
+export const DEFAULT_CHECK: CheckForm = { isOn: true, interval: "", timeout: "", retry: "", port: "" };
+
+function formOf(check: HealthCheck | undefined): CheckForm {
+  const form = { ...DEFAULT_CHECK, isOn: Boolean(check) };
+  for (const { field } of SETTINGS) form[field] = String(check?.[field] ?? "");
+  return form;
+}
+
+/** Returns the change that turns `before` into `after`, if they differ. */
+export function checkChange(before: CheckForm, after: CheckForm): HealthCheckChange | undefined {
+  if (!after.isOn) return before.isOn ? { off: true } : undefined;
+  // Port 0 stands for each target port. It also turns the check on if no setting is given.
+  const change: HealthCheckChange = before.isOn ? {} : { port: 0 };
+  for (const { field } of SETTINGS) {
+    if (after[field] !== before[field] && (after[field] || field === "port")) change[field] = Number(after[field]);
+  }
+  return Object.keys(change).length ? change : undefined;
+}
+
+export const describeCheck = ({ port, target: { port: targetPort, healthCheck: check } }: Frontend) =>
+  check ? t.checkSummary(check.port ?? targetPort ?? port, check.interval, check.timeout, check.retry) : t.none;
+
+interface CheckFieldsProps {
+  /** The form as it was opened. */
+  before: CheckForm;
+  value: CheckForm;
+  onValue: (value: CheckForm) => void;
+}
+
+export function CheckFields({ before, value, onValue }: CheckFieldsProps) {
+  return (
+    <>
+      <Checkbox label={t.checkMembers} hint={t.checkHint} checked={value.isOn} onValue={(isOn) => onValue({ ...value, isOn })} />
+      {value.isOn && (
+        <div class="columns">
+          {SETTINGS.map(({ field, initial, ...range }) => (
+            // An omitted setting keeps its value, so only the port can be cleared.
+            <TextField
+              key={field}
+              label={t.checkFields[field]}
+              type="number"
+              {...range}
+              required={field !== "port" && Boolean(before[field])}
+              placeholder={initial ?? t.targetPort}
+              hint={field === "port" && t.checkPortHint}
+              value={value[field]}
+              onValue={(text) => onValue({ ...value, [field]: text })}
+            />
+          ))}
+        </div>
+      )}
+    </>
+  );
+}
+
+export function EditHealthCheck({ view }: { view: NetworkLoadBalancer }) {
+  const checks = view.spec.frontends.flatMap(({ target }) => target.healthCheck ?? []);
+  const [before, setBefore] = useState(DEFAULT_CHECK);
+  const [form, setForm] = useState(DEFAULT_CHECK);
+  const healthCheck = checkChange(before, form);
+  return (
+    <ConfigureButton
+      view={view}
+      label={t.editHealthCheck}
+      title={t.editHealthCheck}
+      confirm={t.save}
+      body={healthCheck && { healthCheck }}
+      onOpen={() => (setBefore(formOf(checks[0])), setForm(formOf(checks[0])))}
+    >
+      {new Set(checks.map((check) => JSON.stringify(formOf(check)))).size > 1 && <p class="notice busy">{t.differsByPort}</p>}
+      <CheckFields before={before} value={form} onValue={setForm} />
+    </ConfigureButton>
+  );
+}
