@@ -95,7 +95,7 @@ pub struct FrontendTarget {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<u32>,
-    /// The distribution of connections. The members get even shares, but not strictly in turn.
+    /// The distribution of connections. The clients of one host reach the members in turn.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub algorithm: Option<BalancingAlgorithm>,
     /// Must be `none`. Members see the client's address without the PROXY protocol.

@@ -6,7 +6,6 @@
 pub mod audit_trail;
 pub mod auth;
 pub mod backup;
-mod balancer_metrics;
 pub mod blob;
 pub mod config;
 pub mod console;

@@ -11,4 +11,3 @@ pub(crate) mod check_sources;
 pub(crate) mod health;
 pub(crate) mod in_service;
 pub(crate) mod prober;
-pub(crate) mod slots;

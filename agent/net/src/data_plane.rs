@@ -197,10 +197,11 @@ impl DataPlane {
         self.health.save(network.uid, &health)?;
         let rules = firewall::rules(network, &health, self.host.tunnel_address, self.external_access().0);
         self.rulesets.apply(&network.uid.to_string(), &rules, || {
-            if !network.balancers.is_empty() {
-                // A packet outside the TCP window would otherwise skip the translation, and make the client reset its connection.
-                sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")?;
-            }
+            // A packet outside the TCP window would skip a balancer's translation, and make the client reset its connection.
+            sysctl(
+                "netfilter/nf_conntrack_tcp_be_liberal",
+                if network.balancers.is_empty() { "0" } else { "1" },
+            )?;
             let judge = || connections::reevaluate(&mut Netlink::default(), network, &health);
             judge().with_action(|| format!("re-evaluate the connections of network {}", network.uid))
         })

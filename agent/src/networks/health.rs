@@ -15,6 +15,10 @@ use crate::stop::StopSignal;
 /// The pause after a round of changes. It bounds the work and the log entries that flapping members cause.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// The most results in a report, which keeps it far below the size limit of a message. Each network gets an equal share. Further checks
+/// still act, but their status stays `checking`.
+const MAX_RESULTS: usize = 20_000;
+
 impl Networks {
     /// Returns a receiver of the health of the members on this host.
     pub fn member_health(&self) -> watch::Receiver<Option<wire::MemberHealth>> {
@@ -65,8 +69,12 @@ impl Networks {
         // Reading under the channel's lock keeps an older report from replacing a newer one.
         self.health.send_if_modified(|known| {
             let networks = self.ledger.lock().snapshot().networks;
-            let results =
-                networks.values().flatten().flat_map(|network| self.local_results(network)).collect();
+            let balanced: Vec<_> =
+                networks.values().flatten().filter(|network| !network.balancers.is_empty()).collect();
+            let share = |network: &&Arc<Network>| {
+                self.local_results(network).into_iter().take(MAX_RESULTS / balanced.len())
+            };
+            let results = balanced.iter().flat_map(share).collect();
             let report = Some(wire::MemberHealth { results });
             std::mem::replace(known, report) != *known
         });

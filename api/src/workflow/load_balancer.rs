@@ -61,7 +61,8 @@ pub struct PortMapping {
     pub protocol: FrontendProtocol,
 }
 
-/// Changes of a balancer's health checks. A frontend without a check gets one; a UDP frontend does so only if `port` is given.
+/// Changes of a balancer's health checks. A frontend without a check gets one if no other has one, or if `port` is given. A UDP
+/// frontend needs `port`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]

@@ -83,6 +83,9 @@ pub fn plan(
         (Workflow::Delete(_), Kind::LoadBalancer) => planner.delete_balancer(urn),
         _ => Err(Refusal::conflict(format!("{urn} does not support the workflow {}", workflow.name()))),
     }?;
+    if matches!(workflow, Workflow::Restore(restore) if !restore.in_place) {
+        planner.warn_of_membership(urn);
+    }
     planner.finish()
 }
 

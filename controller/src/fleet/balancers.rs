@@ -12,10 +12,10 @@ use uuid::Uuid;
 use super::SessionGuard;
 use super::networks::to_strings;
 
-/// The most results that are kept for one NIC. Further checks still act, but their status stays `checking`.
-const MAX_RESULTS_PER_NIC: usize = 200;
+/// The most results that a NIC can have: one for each frontend of its network and IP version.
+const MAX_RESULTS_PER_NIC: usize = 400;
 /// The most NICs in one log entry, which keeps it below the size limit.
-const NICS_PER_ENTRY: usize = 32;
+const NICS_PER_ENTRY: usize = 16;
 
 pub(super) fn message(balancer: DesiredBalancer) -> proto::Balancer {
     let frontend = |frontend: DesiredFrontend| proto::Frontend {

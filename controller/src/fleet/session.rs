@@ -1,5 +1,7 @@
 //! One agent's session, from its Hello to its end.
 
+mod resume_wait;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ use rempart_proto::agent::v1::{
     Acknowledged, AgentMessage, ControllerMessage, Desired, Everything, Heartbeat, Hello, NotLeader,
     Observed, Stamp, Welcome,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Status, Streaming};
 use tracing::Instrument as _;
@@ -31,6 +33,7 @@ use super::in_flight::{InFlight, REPORTS_PER_ENTRY};
 use super::last_sent::LastSent;
 use super::networks::CarriedNetworks;
 use super::{Fleet, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, SessionGuard, migrations, wire};
+use resume_wait::ResumeWait;
 
 /// Messages to an agent.
 pub(super) type AgentSender = mpsc::Sender<Result<ControllerMessage, Status>>;
@@ -475,31 +478,6 @@ async fn compare(open: &SessionGuard, host: &str, inventory: &Everything) -> Res
 fn is_of_another_restore(reported: &Stamp, own: &Stamp) -> bool {
     let restored = [reported.restored_unix_ms, own.restored_unix_ms];
     reported.incarnation == own.incarnation && restored[0] != restored[1] && !restored.contains(&0)
-}
-
-/// Waits for a restored cluster to accept writes, after which the session becomes an ordinary one.
-struct ResumeWait(Option<watch::Receiver<Arc<State>>>);
-
-impl ResumeWait {
-    fn of(fleet: &Fleet, state: &State) -> ResumeWait {
-        ResumeWait(state.read_only().is_some().then(|| fleet.inner.replica.watch()))
-    }
-
-    fn is_awaited(&self) -> bool {
-        self.0.is_some()
-    }
-
-    /// Resolves once, when the cluster is open; never if it was.
-    async fn resumed(&mut self) {
-        match &mut self.0 {
-            Some(states) => {
-                // It ends with this replica, as all sessions do.
-                let _ = states.wait_for(|state| state.read_only().is_none()).await;
-                self.0 = None;
-            }
-            None => std::future::pending().await,
-        }
-    }
 }
 
 #[cfg(test)]

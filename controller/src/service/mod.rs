@@ -8,6 +8,7 @@
 
 mod accounts;
 mod authorise;
+mod balancer_gauges;
 mod call;
 mod certificate;
 mod cluster;

@@ -73,7 +73,7 @@ impl Service {
     /// brought this replica up to date.
     pub(crate) fn balancer_gauges(&self, caller: &Caller, tenant: &str) -> String {
         let state = self.inner.replica.state();
-        crate::balancer_metrics::to_prometheus(&state, tenant, |balancer| {
+        super::balancer_gauges::to_prometheus(&state, tenant, |balancer| {
             state.is_allowed(&caller.subject, &balancer.urn, VerbSet::GET)
         })
     }

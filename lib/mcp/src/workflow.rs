@@ -18,7 +18,8 @@ pub(crate) const DELETE_WITH_PARTS: &str = "delete-with-parts";
 type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
 /// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
-const ACTIONS: [WorkflowAction; 10] = [
+/// So is `configure`, whose schema would lengthen every prompt; an assistant can write a load balancer like any other resource.
+const ACTIONS: [WorkflowAction; 9] = [
     (
         "launch",
         "Create and start an instance with its volumes and NIC, from one of image, bootVolume, snapshot and backup",
@@ -36,11 +37,6 @@ const ACTIONS: [WorkflowAction; 10] = [
     ("attach-nic", "Attach a new or existing NIC to an instance", schema::<api::AttachNic>),
     ("detach-nic", "Detach a NIC from a stopped instance", schema::<api::DetachNic>),
     ("move", "Move a public IP; without a destination, detach it", schema::<api::MoveAddress>),
-    (
-        "configure",
-        "Create a load balancer, or change its ports, members or health checks",
-        schema::<api::ConfigureBalancer>,
-    ),
 ];
 
 /// Returns the names of the actions that are workflows.

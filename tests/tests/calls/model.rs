@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 21] = [
+const ADVERTISED: [&str; 22] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -32,6 +32,7 @@ const ADVERTISED: [&str; 21] = [
     "rempart.catalogue",
     "rempart.storage",
     "rempart.inference",
+    "seca.loadbalancer",
     "rempart.assistant",
     "rempart.cluster",
     "rempart.console",

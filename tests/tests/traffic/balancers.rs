@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rempart_api::Kind;
 use rempart_api::metrics::PROMETHEUS;
@@ -72,10 +72,10 @@ impl Service {
         );
         let began = Instant::now();
         rempart(&self.fixture, &create);
-        while !self.rulesets().iter().all(|rules| rules.contains("jhash")) {
-            assert!(began.elapsed() < WAIT_TIMEOUT, "no host has the balancer");
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until_some("both hosts to have the balancer", WAIT_TIMEOUT, || async {
+            self.rulesets().into_iter().find(|rules| !rules.contains("dnat ip to numgen")).map_or(Ok(()), Err)
+        })
+        .await;
         self.fixture.log_progress(&format!(
             "the balancer was ready {:.2} s after the command began",
             began.elapsed().as_secs_f64()
@@ -110,10 +110,10 @@ impl Service {
             .await
     }
 
-    /// Waits until exactly these members have answered thirty requests in a row.
+    /// Waits until exactly these members have answered twenty requests in a row.
     async fn await_answers(&self, members: &[&Guest]) {
         let expected: BTreeSet<&str> = members.iter().map(|member| member.name.as_str()).collect();
-        let next = "n=$(($(wc -l </run/answers)+30)); until [ $(wc -l </run/answers) -ge $n ]; do sleep 0.2; done; tail -n 30 /run/answers | sort -u";
+        let next = "n=$(($(wc -l </run/answers)+20)); until [ $(wc -l </run/answers) -ge $n ]; do sleep 0.2; done; tail -n 20 /run/answers | sort -u";
         until_some(&format!("answers from {expected:?}"), WAIT_TIMEOUT, || async {
             let answers = self.client.command(next, "").await;
             if answers.split_whitespace().collect::<BTreeSet<_>>() == expected {
@@ -189,7 +189,7 @@ async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
     let counted = agent
         .lines()
         .find_map(|line| line.strip_prefix("rempart_agent_balancer_connections_total{")?.rsplit(' ').next());
-    assert!(counted.and_then(|count| count.parse::<u64>().ok()) > Some(100), "{agent}");
+    assert!(counted.and_then(|count| count.parse::<u64>().ok()) > Some(50), "{agent}");
     service.await_states(["healthy", "healthy"]).await;
     let url = format!("{}{}", fixture.cluster.layout.url(1), PROMETHEUS.replace("{tenant}", "acme"));
     let header = format!("authorization: Bearer {}", fixture.cluster.layout.token("alice").expect("a token"));

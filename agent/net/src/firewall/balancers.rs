@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::{any_of, chain_of};
+use crate::balancing::check_sources;
 use crate::balancing::health::HealthResults;
 use crate::balancing::in_service::members_in_service;
 use crate::balancing::prober::CHECK_MARK;
-use crate::balancing::{check_sources, slots};
 use crate::network::{Balancer, Direction, Frontend, IpVersion, LocalNic, Network};
 use crate::ruleset::Ruleset;
 
@@ -124,7 +124,7 @@ fn add_dispatch(rules: &mut Ruleset, network: &Network, health: &HealthResults, 
     rules.chain(&format!("balance{}", family.number), "", balance);
 }
 
-/// Adds the slots of a frontend, and returns the rule that picks one. Returns `None` if no member is in service.
+/// Adds the members of a frontend, and returns the rule that picks them in turn. Returns `None` if no member is in service.
 fn add_frontend(
     rules: &mut Ruleset,
     chain: &str,
@@ -136,13 +136,12 @@ fn add_frontend(
     let members =
         Some(family.select(&members_in_service(frontend, health))).filter(|members| !members.is_empty())?;
     let (name, map) = (family.name, format!("{chain}_{}_{port}", protocols.first()?));
-    let slots =
-        slots::assign(&members).enumerate().map(|(slot, member)| (slot.to_string(), member.to_string()));
-    rules.map(&map, &format!("typeof numgen inc mod 2 : {name} daddr;"), slots);
-    // The seed is fixed, so that a connection whose entry was lost reaches the same member again, from any host.
-    let slot = format!("jhash {name} saddr . th sport mod {} seed 0x1", slots::SLOTS);
+    let numbered =
+        members.iter().enumerate().map(|(number, member)| (number.to_string(), member.to_string()));
+    rules.map(&map, &format!("typeof numgen inc mod 2 : {name} daddr;"), numbered);
+    let next = format!("numgen inc mod {} map @{map}", members.len());
     let protocols = any_of(&texts(protocols));
-    Some(format!("meta l4proto {protocols} th dport {port} dnat {name} to {slot} map @{map} : {target_port}"))
+    Some(format!("meta l4proto {protocols} th dport {port} dnat {name} to {next} : {target_port}"))
 }
 
 /// Returns the rule that hides a member's own address when it is balanced to itself. The guest would otherwise answer itself

@@ -27,16 +27,18 @@ fn assert_alive(connections: &[(TcpStream, String)]) {
 }
 
 #[test]
-fn connections_are_spread_and_members_see_the_client() {
+fn members_take_turns_and_see_the_client() {
     let lab = Lab::new();
     let (service, _servers) = start(&lab, None);
+    let turns = Vec::from_iter(service.hold(CLIENT, VIP).into_iter().map(|(_, greeting)| greeting));
+    assert_eq!(turns, ["near<10.0.0.5", "far<10.0.0.5"].repeat(2));
     assert_eq!(service.answers(CLIENT, VIP), "far<10.0.0.5 near<10.0.0.5");
     assert_eq!(service.answers(CLIENT, VIP_V6), "far<fd10::5 near<fd10::5");
     assert_eq!(service.answers(NEAR, VIP), "far<10.0.0.11 near<10.0.0.100");
     assert_eq!(service.answers(FAR, VIP_V6), "far<fd10::64 near<fd10::c");
     assert_eq!(service.dial(CLIENT, VIP, 81).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     let traffic = service.hosts[0].balancer_traffic(&service.tenant.on(1)).unwrap();
-    assert_eq!(Vec::from_iter(traffic.into_values()), [BalancerTraffic { connections: 121, refused: 1 }]);
+    assert_eq!(Vec::from_iter(traffic.into_values()), [BalancerTraffic { connections: 17, refused: 1 }]);
 }
 
 #[test]
@@ -73,8 +75,12 @@ fn each_host_avoids_members_that_fail_its_checks_even_after_a_restart() {
     assert_eq!(service.answers(FAR, VIP_V6), "far<fd10::64");
     assert_alive(&held);
 
-    let rules =
-        || run(&format!("ip netns exec {} nft -s -a list ruleset", lab.network(1, service.tenant.uid)));
+    let rules = || {
+        run(&format!(
+            "ip netns exec {} nft --terse --handle list ruleset",
+            lab.network(1, service.tenant.uid)
+        ))
+    };
     let before = rules();
     service.hosts[0] = lab.data_plane(1);
     wait("the first agent is gone", || service.hosts[0].apply(&service.tenant.on(1)).ok());

@@ -36,6 +36,10 @@ pub fn trace(state: &State, instance: &Object, connection: &Connection) -> Resul
     if let Ok(address) = address {
         return Ok(Tracer::follow(state, connection, |path| path.send(instance, address, None)));
     }
+    let name = to
+        .strip_suffix(".internal")
+        .filter(|_| state.get(&instance.urn.sibling(Kind::Instance, to)).is_none());
+    let to = name.unwrap_or(to);
     let Some(peer) = state.get(&instance.urn.sibling(Kind::Instance, to)) else {
         let balancer = state
             .get(&instance.urn.sibling(Kind::LoadBalancer, to))

@@ -251,7 +251,7 @@ fn view_values_match_the_api_contract() {
     );
     assert_eq!(
         view_json(&world, &workspace("w1"))["status"]["resourceCount"],
-        25,
+        27,
         "with what is in its network"
     );
     let image = view_json(&world, &Urn::in_tenant(Kind::Image, "t1", "i"));

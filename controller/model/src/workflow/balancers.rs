@@ -1,5 +1,7 @@
 //! The workflows of load balancers: `configure`, which creates or changes one, and `delete`.
 
+use std::collections::BTreeSet;
+
 use rempart_api::load_balancer::{Frontend, FrontendProtocol, HealthCheck, LoadBalancerSpec};
 use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, KeepReason, PortMapping};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
@@ -134,14 +136,13 @@ impl Planner<'_> {
         for frontend in &mut spec.frontends {
             let members = frontend.target.members.get_or_insert_default();
             members.retain(|member| target(member).is_none_or(|nic| !removed.contains(&nic)));
-            let mut present: std::collections::BTreeSet<Urn> = members.iter().filter_map(target).collect();
+            let mut present: BTreeSet<Urn> = members.iter().filter_map(target).collect();
             members.extend(added.iter().filter(|nic| present.insert((*nic).clone())).map(Reference::to_urn));
             if let Some(labels) = &request.member_labels {
                 frontend.target.member_labels = Some(labels.clone()).filter(|labels| !labels.is_empty());
             }
-            request.health_check.iter().for_each(|change| edit_check(frontend, change));
         }
-        Ok(())
+        request.health_check.map_or(Ok(()), |change| edit_checks(&mut spec.frontends, &change))
     }
 
     /// Returns the NICs of the instance called `name`, or else the NIC of that name.
@@ -170,6 +171,22 @@ impl Planner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Warns if the labels of a restored instance make it a member, because clients would then be served its older data.
+    pub(super) fn warn_of_membership(&mut self, urn: &Urn) {
+        let state = self.state().clone();
+        let Some(instance) = state.get(urn) else { return };
+        let networks: BTreeSet<Urn> = state.linked(instance, Kind::Nic).filter_map(network_of).collect();
+        for balancer in networks.iter().flat_map(|network| state.balancers_in(network)) {
+            if balancer.spec.frontends.iter().any(|frontend| balancer.selects(frontend, instance)) {
+                self.warn(format!(
+                    "{} has the member labels of load balancer {}, and gets its connections once started; remove the labels to keep it out",
+                    urn.name(),
+                    balancer.object.urn.name()
+                ));
+            }
+        }
     }
 
     /// Deletes a balancer, and its NIC if that was created with it.
@@ -227,6 +244,20 @@ fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalancer) -> Resul
 /// Returns whether a check suits a frontend by default. A UDP service does not usually listen on the same TCP port.
 fn can_check(protocol: FrontendProtocol, check: &HealthCheck) -> bool {
     protocol != FrontendProtocol::Udp || check.port.is_some()
+}
+
+fn edit_checks(frontends: &mut [Frontend], change: &HealthCheckChange) -> Result<(), Refusal> {
+    let is_checked = |frontend: &Frontend| frontend.target.health_check.is_some();
+    // New timings leave a frontend without a check alone, unless the request turns the checks on.
+    let is_for_all = change.port.is_some() || !frontends.iter().any(is_checked);
+    frontends
+        .iter_mut()
+        .filter(|frontend| is_for_all || is_checked(frontend))
+        .for_each(|frontend| edit_check(frontend, change));
+    if change.off || change.port == Some(0) || frontends.iter().any(is_checked) {
+        return Ok(());
+    }
+    Err(invalid("/healthCheck/port", "a load balancer with only UDP ports needs a TCP port to check"))
 }
 
 fn edit_check(frontend: &mut Frontend, change: &HealthCheckChange) {

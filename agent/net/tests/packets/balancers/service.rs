@@ -80,12 +80,12 @@ impl Service {
         Ok((stream, greeting))
     }
 
-    /// Opens 40 connections to the balancer. They miss one of two members once in 10^12 runs.
+    /// Opens four connections to the balancer.
     pub fn hold(&self, guest: usize, to: IpAddr) -> Vec<(TcpStream, String)> {
-        (0..40).map(|_| self.dial(guest, to, 80).unwrap()).collect()
+        (0..4).map(|_| self.dial(guest, to, 80).unwrap()).collect()
     }
 
-    /// Returns the different greetings of 40 connections, in order.
+    /// Returns the different greetings of four connections, in order.
     pub fn answers(&self, guest: usize, to: IpAddr) -> String {
         let greetings: BTreeSet<String> =
             self.hold(guest, to).into_iter().map(|(_, greeting)| greeting).collect();

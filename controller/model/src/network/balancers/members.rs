@@ -28,6 +28,18 @@ pub(crate) struct Balancer<'a> {
     pub(crate) groups: BTreeSet<Urn>,
 }
 
+impl Balancer<'_> {
+    /// Returns whether the labels of a frontend select `instance`. The parts of a managed service are never members.
+    pub(crate) fn selects(&self, frontend: &Frontend, instance: &Object) -> bool {
+        let Some(labels) = frontend.target.member_labels.as_ref().filter(|labels| !labels.is_empty()) else {
+            return false;
+        };
+        instance.urn.workspace() == self.object.urn.workspace()
+            && instance.manager().is_none()
+            && labels.iter().all(|(key, value)| instance.labels.get(key) == Some(value))
+    }
+}
+
 /// A member of a frontend.
 pub(crate) struct Member<'a> {
     pub(crate) nic: Urn,
@@ -106,21 +118,13 @@ impl State {
         let listed = target.members.iter().flatten().filter_map(|nic| self.resolve(nic, Kind::Nic, urn).ok());
         let mut members: Vec<_> =
             listed.filter(|nic| seen.insert(nic.clone())).map(|nic| member(nic, false)).collect();
-        let Some(labels) = target.member_labels.as_ref().filter(|labels| !labels.is_empty()) else {
-            return members;
-        };
         // An instance with several NICs in the network is one member, by the NIC that it lists first.
         let mut instances: BTreeSet<_> =
             members.iter().filter_map(|member| Some(member.placed?.instance.uid)).collect();
-        let is_selected = |instance: &Object| {
-            instance.urn.workspace() == urn.workspace()
-                && instance.manager().is_none()
-                && labels.iter().all(|(key, value)| instance.labels.get(key) == Some(value))
-        };
         let selected = nics
             .iter()
             .map(|placed| placed.instance)
-            .filter(|instance| is_selected(instance) && instances.insert(instance.uid));
+            .filter(|instance| balancer.selects(frontend, instance) && instances.insert(instance.uid));
         let selected = selected
             .filter_map(|instance| self.targets(instance, Kind::Nic).find(|nic| by_urn.contains_key(nic)));
         let limit = MAX_MEMBERS.min(MAX_TOTAL_MEMBERS / balancer.spec.frontends.len());

@@ -1,5 +1,7 @@
 //! Validates load balancers, and the NICs that they use.
 
+use std::collections::BTreeSet;
+
 use rempart_api::load_balancer::{Frontend, LoadBalancerSpec, ProxyProtocol};
 use rempart_api::{Kind, Urn};
 
@@ -12,6 +14,8 @@ use crate::core::tx::Tx;
 use crate::network::desired::network_of;
 
 const MAX_FRONTENDS: usize = 50;
+/// The limit for all balancers of a network. It bounds the rules and the health checks on each of its hosts.
+const MAX_FRONTENDS_PER_NETWORK: usize = 200;
 const MAX_LABELS: usize = 16;
 /// The longest key or value of a label.
 const MAX_LABEL_LENGTH: usize = 63;
@@ -89,7 +93,8 @@ fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Fronte
 }
 
 impl Tx {
-    /// Checks that a balancer's NIC is internal, and that its members are other NICs of the same network.
+    /// Checks that a balancer's NIC is internal, and that its new members are other NICs of the same network. A member that
+    /// was already listed may have been recreated elsewhere, which must not block other changes.
     pub(crate) fn check_balancer(&self, balancer: &Object) -> Result<(), Refusal> {
         let state = &self.state;
         let Some(own) = state.balancer_nic(balancer) else { return Ok(()) };
@@ -101,12 +106,15 @@ impl Tx {
             return Err(Refusal::conflict_at("/spec/nicRef", why));
         }
         let network = network_of(own);
+        network.iter().try_for_each(|network| self.check_frontend_count(balancer, network))?;
+        let listed: BTreeSet<Urn> =
+            state.get(&balancer.urn).iter().flat_map(|old| state.targets(old, Kind::Nic)).collect();
         let members = balancer.spec.links().into_iter().filter(|link| link.strength == LinkStrength::AtPut);
         let fault = |link: Link<'_>| {
             let nic = state.get(&state.target(balancer, &link).ok()?)?;
             let why = if nic.uid == own.uid {
                 "is the balancer's own NIC; list the NICs of instances".to_owned()
-            } else if network_of(nic) != network {
+            } else if network_of(nic) != network && !listed.contains(&nic.urn) {
                 format!(
                     "NIC {} is not in the balancer's network {}",
                     nic.urn.name(),
@@ -119,6 +127,20 @@ impl Tx {
         };
         let faults: Vec<FieldError> = members.filter_map(fault).collect();
         if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
+    }
+
+    fn check_frontend_count(&self, balancer: &Object, network: &Urn) -> Result<(), Refusal> {
+        let others =
+            self.state.balancers_in(network).into_iter().filter(|other| other.object.uid != balancer.uid);
+        let count: usize =
+            others.chain(self.state.balancer(balancer)).map(|one| one.spec.frontends.len()).sum();
+        if count <= MAX_FRONTENDS_PER_NETWORK {
+            return Ok(());
+        }
+        Err(Refusal::conflict(format!(
+            "the load balancers of network {} may have {MAX_FRONTENDS_PER_NETWORK} ports in all, but would have {count}; remove some, or use another network",
+            network.name()
+        )))
     }
 
     /// Refuses a public IP on the NIC of a balancer.

@@ -135,7 +135,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
             let name =
                 member.instance.as_deref().or(member.nic_ref.resource.rsplit('/').next()).unwrap_or_default();
             (
-                "NoHealthyMember",
+                if member.state == MemberState::Checking { "AwaitingHealthCheck" } else { "NoHealthyMember" },
                 format!("Port {port} has no healthy member: {name} {}.", member.state.describe()),
             )
         }

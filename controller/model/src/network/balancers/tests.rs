@@ -208,7 +208,7 @@ fn balancers_count_in_quotas_and_are_deleted_with_their_nic() {
 fn a_trace_passes_only_if_every_member_in_service_admits_the_client() {
     let mut world = world();
     let last_step = |world: &World, port| {
-        let connection = Connection { to: "web".to_owned(), protocol: None, port, inbound: false };
+        let connection = Connection { to: "web.internal".to_owned(), protocol: None, port, inbound: false };
         let mut trace = trace(&world.state, world.get(&instance("client")), &connection).unwrap();
         (trace.passes, trace.steps.pop().unwrap().message)
     };
@@ -230,5 +230,59 @@ fn a_trace_passes_only_if_every_member_in_service_admits_the_client() {
     assert_eq!(
         last_step(&world, Some(80)),
         (false, "no rule in security group front allows this traffic to a".to_owned())
+    );
+}
+
+#[test]
+fn a_member_that_was_recreated_in_another_network_blocks_no_change() {
+    let mut world = world();
+    world.workflow(&instance("a"), "delete", json!({})).unwrap();
+    world.converge();
+    world.workflow(&network("other"), "create-network", json!({})).unwrap();
+    world.launched("a", json!({"network": {"name": "other"}}));
+    configure(&mut world, json!({"removeMembers": ["b"]})).unwrap();
+    assert_eq!(states(&world), ["unusable"]);
+}
+
+#[test]
+fn new_timings_neither_add_a_check_nor_are_ignored() {
+    let mut world = world();
+    let mut spec = world.get(&balancer()).spec.to_json();
+    spec["frontends"].as_array_mut().unwrap().push(json!({"port": 22, "protocol": "tcp", "target": {}}));
+    world.updated(&balancer(), spec);
+    configure(&mut world, json!({"healthCheck": {"interval": 7}})).unwrap();
+    let intervals =
+        Vec::from_iter(frontends(&world).iter().map(|one| one.check.map(|(_, check)| check.interval)));
+    assert_eq!(intervals, [Some(7), None]);
+    let only_udp = json!({"removePorts": [22, 80], "addPorts": [{"port": 53, "protocol": "udp"}], "healthCheck": {"interval": 7}});
+    refused(configure(&mut world, only_udp), Invalid, "needs a TCP port to check");
+}
+
+#[test]
+fn the_ports_of_a_network_are_limited() {
+    let mut world = world();
+    let body =
+        json!({"create": true, "addPorts": Vec::from_iter((1..=50).map(|port| json!({"port": port})))});
+    for name in ["one", "two", "three"] {
+        world.workflow(&balancer().with_name(name), "configure", body.clone()).unwrap();
+    }
+    let fourth = world.workflow(&balancer().with_name("four"), "configure", body);
+    refused(fourth.map(|_| crate::Answer::Done), Conflict, "200 ports in all, but would have 201");
+}
+
+#[test]
+fn restoring_a_copy_with_the_member_labels_warns() {
+    let mut world = world();
+    configure(&mut world, json!({"memberLabels": {"app": "web"}})).unwrap();
+    world.edit(&instance("client"), |put| _ = put.labels.insert("app".to_owned(), "web".to_owned())).unwrap();
+    let backup = in_workspace(Kind::Backup, "old");
+    world.created(&backup, json!({"instanceRef": "instances/client"}));
+    world.converge();
+    world.back_up(&backup, crate::BackupEvent::Stored(1));
+    let planned = world.plan(&instance("copy"), "restore", json!({"backup": "old"})).unwrap();
+    assert!(
+        planned.warnings.concat().contains("copy has the member labels of load balancer web"),
+        "{:?}",
+        planned.warnings
     );
 }

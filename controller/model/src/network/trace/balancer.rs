@@ -75,16 +75,18 @@ impl Tracer<'_> {
             let is_open = |(_, state): &&(&str, MemberState)| {
                 matches!(state, MemberState::Checking | MemberState::Unknown)
             };
-            let undecided = others.iter().find(is_open);
-            let cause = undecided
-                .or(others.first())
-                .map(|(member, state)| format!(": {member} {}", state.describe()));
-            let prefix = if undecided.is_some() { rempart_api::trace::TraceStep::UNKNOWN } else { "" };
             let (version, port) = (number_of(address).0, frontend.port);
-            let why = format!(
-                "{prefix}{name} has no healthy {version} member for port {port}{}",
-                cause.unwrap_or_default()
-            );
+            let why = match (others.iter().find(is_open), others.first()) {
+                (Some((member, state)), _) => format!(
+                    "unknown: {name} has no healthy {version} member for port {port}: {member} {}",
+                    state.describe()
+                ),
+                (None, Some((member, state))) => format!(
+                    "{name} has no healthy {version} member for port {port}: {member} {}",
+                    state.describe()
+                ),
+                (None, None) => format!("{name} has no {version} member for port {port}"),
+            };
             return Err(blocked(Some(urn), why));
         }
         let (from, to, count) = (frontend.port, frontend.target_port(), serving.len() + others.len());

@@ -11,7 +11,7 @@ const GAUGES: [(&str, &str); 2] = [
 ];
 
 /// Renders the gauges of those balancers of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
-pub(crate) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Object) -> bool) -> String {
+pub(super) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Object) -> bool) -> String {
     let mut samples = Vec::new();
     for balancer in state.of_tenant(Kind::LoadBalancer, tenant).filter(|balancer| may_read(balancer)) {
         let Spec::LoadBalancer(spec) = &balancer.spec else { continue };
