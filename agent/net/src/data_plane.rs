@@ -13,7 +13,9 @@ use tokio::runtime::Handle;
 use uuid::Uuid;
 
 use crate::addressing::AddressServers;
+use crate::balancing::fronts;
 use crate::balancing::health::{HealthMonitor, HealthResults};
+use crate::balancing::in_service::MembersInService;
 use crate::edge::{Edge, ProviderConfig, WAN, advertised_resolver};
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::connections::transfer::{self, TrackedConnection};
@@ -22,7 +24,7 @@ use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::tables::ForwardingTables;
-use crate::kernel::{connections, rates};
+use crate::kernel::{connections, marked_routes, rates};
 use crate::network::{Network, tap};
 use crate::policy::{HostPolicy, SharedPolicy};
 use crate::routing::{self, LOOPBACK, TUNNEL};
@@ -72,7 +74,7 @@ pub struct HostConfig {
 #[derive(Debug, Clone)]
 pub struct DataPlane {
     pub(crate) host: HostConfig,
-    rulesets: InstalledRulesets,
+    pub(crate) rulesets: InstalledRulesets,
     pub(crate) edge: Option<Edge>,
     pub(crate) uplink: Uplink,
     policy: SharedPolicy,
@@ -154,6 +156,7 @@ impl DataPlane {
         // Include this host, so that the filter exists as long as any tunnel does.
         self.tunnels.admit(network.vni, &network.hosts(self.host.tunnel_address))?;
         self.ensure_tunnel(network, &path)?;
+        self.apply_fronts(network, &path)?;
         if let Some(edge) = &self.edge {
             edge.join(network, &path)?;
         } else if is_external {
@@ -182,6 +185,7 @@ impl DataPlane {
     /// # Errors
     /// When the kernel rejects the rules.
     pub fn apply_health(&self, network: &Network) -> Result<(), Error> {
+        self.apply_front_rules(network, &self.health(network))?;
         in_namespace(&self.path(network.uid), || self.apply_rules(&self.served(network)))
     }
 
@@ -202,8 +206,9 @@ impl DataPlane {
                 "netfilter/nf_conntrack_tcp_be_liberal",
                 if network.balancers.is_empty() { "0" } else { "1" },
             )?;
-            let judge = || connections::reevaluate(&mut Netlink::default(), network, &health);
-            judge().with_action(|| format!("re-evaluate the connections of network {}", network.uid))
+            let members = MembersInService::of(network, &health);
+            connections::reevaluate(&mut Netlink::default(), |connection| network.judge(&members, connection))
+                .with_action(|| format!("re-evaluate the connections of network {}", network.uid))
         })
     }
 
@@ -243,7 +248,8 @@ impl DataPlane {
     pub fn connections(&self, network: &Network, nic: Uuid) -> Result<Vec<TrackedConnection>, Error> {
         let addresses =
             network.nics.iter().find(|local| local.uid == nic).map_or(&[][..], |nic| &nic.addresses);
-        let export = || transfer::export(&mut Netlink::default(), network, addresses);
+        let export =
+            || transfer::export(&mut Netlink::default(), network, self.host.tunnel_address, addresses);
         in_namespace(&self.path(network.uid), || {
             export().with_action(|| format!("list the connections of NIC {nic}"))
         })
@@ -275,6 +281,7 @@ impl DataPlane {
                 self.edge.as_ref().map_or_else(|| self.uplink.leave(vni), |edge| edge.leave(vni))?;
                 self.tunnels.admit(vni, &BTreeSet::new())?;
             }
+            self.remove_fronts(&path, &[])?;
             // The kernel would delete these devices with the namespace, but asynchronously, and another network may reuse the VNI at
             // once.
             let clear = |netlink: &mut Netlink, links: &BTreeMap<String, Link>| {
@@ -327,6 +334,7 @@ impl DataPlane {
                     LOOPBACK => (None, link.settings.mtu),
                     TUNNEL => (Some(tunnel), network.mtu),
                     WAN => (None, network.mtu),
+                    front if front.starts_with(fronts::DEVICE_PREFIX) => (None, network.mtu),
                     tap if network.nics.iter().any(|nic| nic.tap() == tap) => {
                         // Send proxy ARP replies without delay.
                         std::fs::write(format!("/proc/sys/net/ipv4/neigh/{tap}/proxy_delay"), "0")?;
@@ -341,7 +349,8 @@ impl DataPlane {
             }
             rates::remove_stale_shapers(netlink, links)?;
             let old = ForwardingTables::read(netlink)?;
-            routing::tables(network, links).write(&old, netlink)
+            routing::tables(network, links).write(&old, netlink)?;
+            marked_routes::write(netlink, &routing::return_routes(network, self.host.tunnel_address, links))
         })
     }
 }

@@ -7,6 +7,7 @@
 
 mod announce;
 mod ownership;
+mod standby;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -27,7 +28,7 @@ use crate::kernel::netlink::Netlink;
 use crate::kernel::nft::InstalledRulesets;
 use crate::kernel::tables::{ForwardingTables, NextHop};
 use crate::mac::{Mac, VethEnd};
-use crate::network::Network;
+use crate::network::{FrontRole, Network};
 use crate::policy::SharedPolicy;
 
 /// Name of a network's end of the veth pair to the edge.
@@ -87,6 +88,7 @@ pub(crate) struct Edge {
     created: Arc<Mutex<bool>>,
     /// Set while the provider interface is kept down.
     disconnected: Arc<AtomicBool>,
+    standby: standby::Standby,
 }
 
 impl Edge {
@@ -106,6 +108,7 @@ impl Edge {
             rulesets: notes,
             created: Arc::default(),
             disconnected: Arc::default(),
+            standby: standby::Standby::default(),
         }
     }
 
@@ -152,7 +155,10 @@ impl Edge {
             return Ok(());
         }
         let forget = |netlink: &mut Netlink, links: &BTreeMap<String, Link>| match links.get(&device(vni)) {
-            Some(link) => self.replace(netlink, links, link.index, ForwardingTables::default()),
+            Some(link) => {
+                self.standby.forget(vni);
+                self.replace(netlink, links, link.index, ForwardingTables::default())
+            }
             None => Ok(()),
         };
         in_namespace(&self.namespace.path(), || {
@@ -177,7 +183,12 @@ impl Edge {
         links::configure(netlink, link, LinkSettings { mac: None, mtu: network.mtu, up: true })?;
         let mut tables = ForwardingTables::default();
         let public = network.announced_addresses().filter(|address| self.provider.is_assignable(*address));
-        for address in public.clone().chain(transit(network.vni)) {
+        // A standby has the route at all times, and `standby.rs` adds and removes the proxy entry.
+        let standby = network
+            .front_addresses(FrontRole::Standby)
+            .filter(|address| self.provider.is_assignable(*address));
+        self.stand_by(network.vni, standby.clone().collect(), provider)?;
+        for address in public.clone().chain(standby).chain(transit(network.vni)) {
             tables.routes.insert(address.into(), NextHop::Device(link.index));
             tables.neighbours.insert((link.index, address), Mac::of_pair(network.vni, VethEnd::Network));
         }
@@ -198,7 +209,10 @@ impl Edge {
         let mut old = old.only(index);
         let provider = links.get(&self.provider.interface).map(|link| link.index);
         let is_own = |(at, address): &(u32, IpAddr)| {
+            let is_standby =
+                new.routes.contains_key(&IpNet::from(*address)) && !new.proxies.contains(&(*at, *address));
             Some(*at) == provider
+                && !is_standby
                 && (old.routes.contains_key(&IpNet::from(*address)) || new.proxies.contains(&(*at, *address)))
         };
         let own: BTreeSet<(u32, IpAddr)> = proxies.into_iter().filter(is_own).collect();

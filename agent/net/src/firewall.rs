@@ -6,6 +6,7 @@
 pub(crate) mod balancers;
 pub(crate) mod connection_limits;
 pub(crate) mod external;
+pub(crate) mod fronts;
 
 use std::net::IpAddr;
 
@@ -17,7 +18,7 @@ use crate::network::{Direction, IpVersion, LocalNic, Network, Peers, PortRange, 
 use crate::routing;
 use crate::ruleset::Ruleset;
 
-/// Connections with this mark are no longer allowed (`connections.rs`).
+/// Connections with this bit in their mark are no longer allowed (`connections.rs`).
 pub(crate) const REVOKED_MARK: u32 = 1;
 
 /// Anti-spoofing rules: a guest may send from its own addresses, with a few exceptions. Other packets are counted and dropped.
@@ -64,7 +65,9 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
 
     let strings = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
     rules.chain("guest", "", strings(&GUEST));
-    let from_guests = strings(&["iifname != { \"vx\", \"wan\", \"lo\" } jump guest"]);
+    let from_guests = fronts::exemption(network)
+        .into_iter()
+        .chain(strings(&["iifname != { \"vx\", \"wan\", \"lo\" } jump guest"]));
     rules.chain("sent", "type filter hook prerouting priority -350; policy accept;", from_guests);
     // Redirect DNS queries to the agent, but only while it runs and has a socket bound to the resolver address.
     let queries = "meta l4proto { tcp, udp } th dport 53 socket wildcard 0";
@@ -87,18 +90,23 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
         network.nics.iter().map(jump).collect::<Vec<_>>()
     };
     rules.map("out", "type ifname : verdict;", jumps("out"));
-    rules.map("in", "type ifname : verdict;", jumps("in"));
+    rules.map(
+        "in",
+        "type ifname : verdict;",
+        jumps("in").into_iter().chain(balancers::front_ingress(network)),
+    );
     // DNS is allowed regardless of security groups.
     let names = RESOLVERS.map(|resolver| {
         format!("{} daddr {resolver} meta l4proto {{ tcp, udp }} th dport 53 accept", family(resolver))
     });
     let mut from = strings(&[
-        &format!("ct mark {REVOKED_MARK} drop"),
+        &format!("ct mark & {REVOKED_MARK} != 0 drop"),
         "tcp flags syn tcp option maxseg size set rt mtu",
         "ct state established,related accept",
         &names[0],
         &names[1],
     ]);
+    from.extend(fronts::forwarding(network));
     from.extend(balancers::forwarding(network));
     from.extend(strings(&[
         "iifname vmap @out",
@@ -111,6 +119,7 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     to.extend(strings(&["oifname vmap @in", "oifname != { \"vx\", \"wan\" } drop"]));
     rules.chain("to", "type filter hook forward priority 10; policy accept;", to);
     balancers::add(&mut rules, network, health, host);
+    fronts::add_return_paths(&mut rules, network, host);
     add_pace(&mut rules, network);
     connection_limits::limit_nics(&mut rules);
     if has_edge {

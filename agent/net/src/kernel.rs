@@ -2,6 +2,7 @@
 
 pub(crate) mod connections;
 pub(crate) mod links;
+pub(crate) mod marked_routes;
 pub(crate) mod namespace;
 pub(crate) mod netlink;
 pub(crate) mod nft;

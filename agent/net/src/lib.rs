@@ -37,9 +37,9 @@ pub use error::Error;
 pub use kernel::connections::transfer::TrackedConnection;
 pub use mac::Mac;
 pub use network::{
-    Balancer, Direction, Frontend, Gateway, HealthCheck, IcmpType, InvalidNetwork, IpVersion, LocalNic,
-    Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
-    tap,
+    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, IcmpType, InvalidNetwork,
+    IpVersion, LocalNic, Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule,
+    SecurityGroup, Subnet, tap,
 };
 pub use policy::HostPolicy;
 pub use survey::{HostSurvey, firewall_problems};

@@ -15,6 +15,9 @@ impl Mac {
     /// The host-side MAC address of every tap on every host, so that a guest's gateway stays the same when the guest moves.
     pub const GATEWAY: Mac = Mac([0x02, 0x00, 0x5e, 0x00, 0x00, 0x01]);
 
+    /// The MAC address of every load balancer's front.
+    pub(crate) const FRONT: Mac = Mac([0x02, 0x00, 0x5e, 0x00, 0x00, 0x02]);
+
     /// Returns the MAC address of a host's tunnel devices, derived from its tunnel address.
     pub(crate) fn of_host(tunnel: IpAddr) -> Mac {
         match tunnel {

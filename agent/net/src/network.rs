@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use balancer::{Balancer, Frontend, HealthCheck};
+pub use balancer::{Balancer, Front, FrontRole, Frontend, HealthCheck};
 pub use check::InvalidNetwork;
 
 use crate::Mac;
@@ -58,13 +58,27 @@ impl Network {
     pub(crate) fn with_public_addresses(&self, is_served: impl Fn(IpAddr) -> bool) -> Network {
         let mut network = self.clone();
         network.0.nics.iter_mut().for_each(|nic| nic.public_addresses.retain(|pair| is_served(pair.public)));
+        let fronts = network.0.balancers.iter_mut().flat_map(|balancer| &mut balancer.front);
+        fronts.for_each(|front| front.public_addresses.retain(|pair| is_served(pair.public)));
         network
+    }
+
+    /// Returns the public addresses that this host translates: those of its NICs and of its fronts.
+    pub(crate) fn public_addresses(&self) -> impl Iterator<Item = &PublicAddress> {
+        let fronts = self.local_fronts().flat_map(|(_, front)| &front.public_addresses);
+        self.nics.iter().flat_map(|nic| &nic.public_addresses).chain(fronts)
     }
 
     /// Returns the tunnel addresses of the hosts that carry the network, including `own`, which is this host's.
     pub(crate) fn hosts(&self, own: IpAddr) -> BTreeSet<IpAddr> {
         let peers = self.nics.iter().filter_map(|nic| nic.migration_peer);
-        self.remote_nics.iter().map(|nic| nic.host).chain(peers).chain([own]).collect()
+        self.remote_nics
+            .iter()
+            .map(|nic| nic.host)
+            .chain(peers)
+            .chain(self.front_hosts())
+            .chain([own])
+            .collect()
     }
 
     /// Returns the load balancer that has a virtual address.
@@ -87,6 +101,7 @@ impl Network {
             .filter(|nic| !nic.standby)
             .flat_map(|nic| &nic.public_addresses)
             .map(|pair| pair.public)
+            .chain(self.front_addresses(FrontRole::Holder))
     }
 }
 

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 
 use crate::Mac;
 use crate::balancing::check_sources;
+use crate::balancing::return_paths::ReturnPaths;
 use crate::edge::{EDGE, RESOLVERS, WAN};
 use crate::kernel::links::Link;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
@@ -70,6 +71,8 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
         };
         checkers.remove(&own.local);
         let remote = remote.chain(checkers.iter().map(|(host, sources)| (*host, sources.as_slice())));
+        let fronts = network.front_hosts().filter(|host| *host != own.local);
+        let remote = remote.chain(fronts.map(|host| (host, &[][..])));
         // Proxy ARP answers only for an address that has a route. No packet takes this one: it is translated or refused first.
         let virtual_addresses = network.balancers.iter().flat_map(|balancer| &balancer.addresses);
         tables
@@ -85,10 +88,32 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
             tables.routes.extend(routes);
         }
     }
+    // Inserted last, to override the routes into the tunnel.
+    for (balancer, _) in network.local_fronts() {
+        let Some(front) = index(&balancer.front_device()) else { continue };
+        tables.neighbours.insert((front, router(Mac::FRONT)), Mac::FRONT);
+        let hop = NextHop::Router(front, router(Mac::FRONT));
+        tables.routes.extend(balancer.addresses.iter().map(|address| (IpNet::from(*address), hop)));
+    }
     tables
 }
 
-/// Returns the link-local next-hop address of another host, derived from the MAC address of its tunnels.
+/// Computes the next hop of each return path, by its mark. `host` is this host's tunnel address.
+pub(crate) fn return_routes(
+    network: &Network,
+    host: IpAddr,
+    links: &BTreeMap<String, Link>,
+) -> BTreeMap<u32, NextHop> {
+    let paths = ReturnPaths::of(network, host);
+    let hosts = paths.hosts.iter().map(|(mark, host)| (mark, TUNNEL, Mac::of_host(*host)));
+    let fronts = paths.fronts.iter().map(|(mark, device)| (mark, device.as_str(), Mac::FRONT));
+    let hop = |(mark, device, mac): (&u32, &str, Mac)| {
+        Some((*mark, NextHop::Router(links.get(device)?.index, router(mac))))
+    };
+    hosts.chain(fronts).filter_map(hop).collect()
+}
+
+/// Returns the link-local next-hop address of another host or a front, derived from its MAC address.
 pub(crate) fn router(Mac([a, b, c, d, e, f]): Mac) -> IpAddr {
     IpAddr::from([0xfe, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, a, b, c, d, e, f])
 }

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use uuid::Uuid;
 
 use crate::balancing::check_sources;
+use crate::balancing::in_service::MembersInService;
 use crate::edge::{RESOLVERS, transit};
 use crate::network::{Balancer, Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Rule};
 use crate::routing::{HOST, HOST_V6};
@@ -38,9 +39,19 @@ pub(crate) struct Connection {
     pub(crate) icmp: Option<IcmpType>,
 }
 
+/// The fate of a tracked connection after a change of the rules.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Allow,
+    /// Its packets are dropped until it is allowed again.
+    Revoke,
+    /// Its translation is obsolete, so its next packet is treated as the first.
+    Forget,
+}
+
 impl Connection {
     /// Returns whether a host opened the connection, for a health check or for an authorised user. No security group applies then.
-    pub(crate) fn is_from_host(&self) -> bool {
+    fn is_from_host(&self) -> bool {
         self.from == HOST
             || self.from == HOST_V6
             || check_sources::BLOCKS.iter().any(|block| block.contains(&self.from))
@@ -48,6 +59,24 @@ impl Connection {
 }
 
 impl Network {
+    /// Judges a connection that the network's namespace tracks.
+    pub(crate) fn judge(&self, members: &MembersInService, connection: &Connection) -> Verdict {
+        if connection.is_from_host() {
+            return Verdict::Allow;
+        }
+        let is_obsolete = match self.balancer_of(connection) {
+            Some(balancer) => !members.keep(balancer, connection),
+            None => self.has_lost_address(connection),
+        };
+        if is_obsolete {
+            Verdict::Forget
+        } else if self.allows(connection) {
+            Verdict::Allow
+        } else {
+            Verdict::Revoke
+        }
+    }
+
     /// Returns whether the routes, and the security groups of the local NICs at either end, allow a connection.
     pub(crate) fn allows(&self, connection: &Connection) -> bool {
         if RESOLVERS.contains(&connection.original_destination.unwrap_or(connection.to))
@@ -71,6 +100,9 @@ impl Network {
         if connection.original_destination.is_some() && !self.is_open(connection.to) {
             return false;
         }
+        if let Some(balancer) = self.balancer_at(connection.to) {
+            return self.balancer_admits(balancer, connection);
+        }
         self.nic_allows(connection.from, Direction::Egress, connection)
             && self.nic_allows(connection.to, Direction::Ingress, connection)
     }
@@ -81,9 +113,12 @@ impl Network {
             Connection { to: connection.original_destination.unwrap_or(connection.to), ..*connection };
         let to_member = Connection { port: connection.target_port, ..*connection };
         self.nic_allows(connection.from, Direction::Egress, &to_balancer)
-            && (balancer.groups.is_empty()
-                || self.groups_allow(&balancer.groups, Direction::Ingress, &to_balancer))
+            && self.balancer_admits(balancer, &to_balancer)
             && self.nic_allows(connection.to, Direction::Ingress, &to_member)
+    }
+
+    fn balancer_admits(&self, balancer: &Balancer, connection: &Connection) -> bool {
+        balancer.groups.is_empty() || self.groups_allow(&balancer.groups, Direction::Ingress, connection)
     }
 
     /// Returns the balancer that has translated a connection of a guest on this host.
@@ -99,8 +134,7 @@ impl Network {
     /// balancer.
     pub(crate) fn has_lost_address(&self, connection: &Connection) -> bool {
         let lost = |public, private| {
-            let mut pairs = self.nics.iter().flat_map(|nic| &nic.public_addresses);
-            !pairs.any(|pair| (pair.public, pair.private) == (public, private))
+            !self.public_addresses().any(|pair| (pair.public, pair.private) == (public, private))
         };
         let source = connection.leaves_as.filter(|address| !transit(self.vni).contains(address));
         let destination = connection.original_destination.filter(|address| !RESOLVERS.contains(address));

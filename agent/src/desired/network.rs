@@ -135,6 +135,7 @@ fn balancer(balancer: wire::Balancer) -> Result<Balancer, String> {
         addresses: parsed(&balancer.addresses)?,
         groups: all(balancer.groups, |one| uid(&one))?,
         frontends: all(balancer.frontends, frontend)?,
+        front: None,
     })
 }
 

@@ -3,12 +3,13 @@
 //! A host has the same address in a network as every other host, so a reply could not find the host that asked. Each host therefore
 //! gets one from reserved blocks. Guests never see it: the member's host translates it to the balancer's address.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use crate::{Mac, Network};
+use super::numbering;
+use crate::Network;
 
 const FIRST_V4: Ipv4Addr = Ipv4Addr::new(241, 0, 0, 0);
 const FIRST_V6: Ipv6Addr = Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 2, 0, 0, 0);
@@ -19,17 +20,10 @@ pub(crate) const BLOCKS: [IpNet; 2] =
 
 /// Returns the source addresses of every host of a network, by tunnel address. `own` is this host's.
 pub(crate) fn by_host(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, [IpAddr; 2]> {
-    let mut taken = BTreeSet::new();
-    let sources = |host: IpAddr| {
-        let Mac([.., a, b, c]) = Mac::of_host(host);
-        let mut number = u32::from_be_bytes([0, a, b, c]);
-        // All hosts resolve a collision alike, because they take the same hosts in the same order.
-        while !taken.insert(number) {
-            number = (number + 1) % (1 << 24);
-        }
+    let sources = |(host, number): (IpAddr, u32)| {
         let v4 = Ipv4Addr::from_bits(FIRST_V4.to_bits() + number);
         let v6 = Ipv6Addr::from_bits(FIRST_V6.to_bits() + u128::from(number));
         (host, [v4.into(), v6.into()])
     };
-    network.hosts(own).into_iter().map(sources).collect()
+    numbering::hosts(network, own).into_iter().map(sources).collect()
 }

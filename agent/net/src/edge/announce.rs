@@ -36,15 +36,17 @@ fn send(index: u32, mac: Mac, address: IpAddr, mark: Option<Mac>) -> io::Result<
 
 /// Sends a gratuitous ARP request (RFC 5227), which updates the neighbours' cache entries for `address`.
 fn arp(index: u32, mac: Mac, address: Ipv4Addr, mark: Option<Mac>) -> io::Result<()> {
-    // Ethernet and IPv4, with addresses of 6 and 4 bytes; a request.
-    let mut packet = vec![0, 1, 8, 0, 6, 4, 0, 1];
-    packet.extend(mac.0);
-    packet.extend(address.octets());
-    packet.extend(mark.map_or([0; 6], |mark| mark.0));
-    packet.extend(address.octets());
+    let packet = arp_request(mac, address, mark, address);
     let socket = socket(AddressFamily::PACKET, SocketType::DGRAM, None)?;
     sendto(&socket, &packet, SendFlags::empty(), &BroadcastAddress::on(index))?;
     Ok(())
+}
+
+/// Builds an ARP request from `mac` and `source` for `target`. `mark` takes the place of the target's hardware address.
+pub(super) fn arp_request(mac: Mac, source: Ipv4Addr, mark: Option<Mac>, target: Ipv4Addr) -> Vec<u8> {
+    // Ethernet and IPv4, with addresses of 6 and 4 bytes; a request.
+    let header = [0, 1, 8, 0, 6, 4, 0, 1];
+    [&header[..], &mac.0, &source.octets(), &mark.map_or([0; 6], |mark| mark.0), &target.octets()].concat()
 }
 
 /// Sends an unsolicited neighbour advertisement (RFC 4861). The kernel adds the checksum.
@@ -71,10 +73,10 @@ fn advertise(index: u32, mac: Mac, address: Ipv6Addr, mark: Option<Mac>) -> io::
 }
 
 /// The broadcast address of a device, as a `sockaddr_ll` for ARP.
-struct BroadcastAddress([u8; 20]);
+pub(super) struct BroadcastAddress([u8; 20]);
 
 impl BroadcastAddress {
-    fn on(index: u32) -> BroadcastAddress {
+    pub(super) fn on(index: u32) -> BroadcastAddress {
         let mut address = [0; 20];
         address[..2].copy_from_slice(&AddressFamily::PACKET.as_raw().to_ne_bytes());
         // EtherType of ARP.

@@ -175,10 +175,24 @@ impl Edge {
 
 /// Subjects `addresses` to the yield rules of the calling thread's namespace. Claims for other addresses are ignored.
 pub(super) fn hold(addresses: impl Iterator<Item = IpAddr>) -> io::Result<()> {
-    let add = |address| match address {
-        IpAddr::V4(address) => format!("add element netdev rempart held4 {{ {address} }}\n"),
-        IpAddr::V6(address) => format!("add element netdev rempart held6 {{ {:#x} }}\n", address.to_bits()),
-    };
+    let add = |address| element("add", "held", address);
     let script: String = addresses.map(add).collect();
     if script.is_empty() { Ok(()) } else { nft(&script) }
+}
+
+/// Resumes answering for `address` despite earlier claims, and subjects it to later ones.
+pub(super) fn stop_yielding(address: IpAddr) -> io::Result<()> {
+    // Deleting an element fails unless it exists.
+    let commands = [("add", "held"), ("add", "yielded"), ("delete", "yielded")];
+    nft(&commands.map(|(verb, set)| element(verb, set, address)).concat())
+}
+
+/// Returns the command that adds `address` to the set for its IP version, or deletes it there.
+fn element(verb: &str, set: &str, address: IpAddr) -> String {
+    match address {
+        IpAddr::V4(address) => format!("{verb} element netdev rempart {set}4 {{ {address} }}\n"),
+        IpAddr::V6(address) => {
+            format!("{verb} element netdev rempart {set}6 {{ {:#x} }}\n", address.to_bits())
+        }
+    }
 }

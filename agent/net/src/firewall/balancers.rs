@@ -19,20 +19,20 @@ use crate::ruleset::Ruleset;
 pub(crate) const COUNTERS: [&str; 2] = ["opened", "refused"];
 
 /// The spelling of an IP version in nftables.
-struct Family {
+pub(super) struct Family {
     version: IpVersion,
-    number: u8,
-    name: &'static str,
+    pub(super) number: u8,
+    pub(super) name: &'static str,
     address_type: &'static str,
 }
 
-const FAMILIES: [Family; 2] = [
+pub(super) const FAMILIES: [Family; 2] = [
     Family { version: IpVersion::V4, number: 4, name: "ip", address_type: "ipv4_addr" },
     Family { version: IpVersion::V6, number: 6, name: "ip6", address_type: "ipv6_addr" },
 ];
 
 impl Family {
-    fn select<'a>(&self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> Vec<IpAddr> {
+    pub(super) fn select<'a>(&self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> Vec<IpAddr> {
         addresses.into_iter().filter(|address| IpVersion::of(**address) == self.version).copied().collect()
     }
 }
@@ -58,6 +58,13 @@ pub(super) fn forwarding(network: &Network) -> Vec<String> {
 pub(super) fn check_admission(network: &Network) -> Vec<String> {
     let rule = |(family, block): (&Family, _)| format!("iifname \"vx\" {} saddr {block} accept", family.name);
     FAMILIES.iter().zip(check_sources::BLOCKS).filter(|_| network.has_health_checks()).map(rule).collect()
+}
+
+/// Returns the entries of the map `in` that lead from the devices of this host's fronts to their balancers' groups.
+pub(super) fn front_ingress(network: &Network) -> impl Iterator<Item = (String, String)> {
+    network.local_fronts().map(|(balancer, _)| {
+        (format!("\"{}\"", balancer.front_device()), format!("jump {}_in", prefix(balancer)))
+    })
 }
 
 /// Adds the sets and chains of all balancers. `host` is this host's tunnel address.
@@ -198,6 +205,6 @@ fn prefix(balancer: &Balancer) -> String {
     format!("b{}", balancer.uid.simple())
 }
 
-fn texts(values: &[impl ToString]) -> Vec<String> {
+pub(super) fn texts(values: &[impl ToString]) -> Vec<String> {
     values.iter().map(ToString::to_string).collect()
 }

@@ -6,6 +6,7 @@
 //! `ct count` walks the list of counted connections for every new one. To keep that cheap, each device's connections are spread at
 //! random over lists of [`BUCKET_SIZE`]. In return the limit is soft: the first drops occur at about 70 % of it.
 
+use crate::balancing::return_paths::KINDS;
 use crate::kernel::connections;
 use crate::ruleset::Ruleset;
 
@@ -26,8 +27,9 @@ const FIRST_PACKET: &str = "ct state new ct status & confirmed == 0";
 pub(super) fn limit_nics(rules: &mut Ruleset) {
     let table = connections::table_size();
     let outbound = limit(rules, "outbound", "iifname \"nic*\"", "iifname", table / 8);
-    let internal = "iifname != \"wan\" oifname \"nic*\" meta l4proto tcp";
-    let inbound = limit(rules, "inbound", internal, "oifname", table / 4);
+    // A connection with a return path has come from outside, through a load balancer.
+    let internal = format!("iifname != \"wan\" oifname \"nic*\" meta l4proto tcp ct mark & {KINDS} == 0");
+    let inbound = limit(rules, "inbound", &internal, "oifname", table / 4);
     // After the security groups: a packet that they drop leaves no entry.
     let hook = |hook| format!("type filter hook {hook} priority 20; policy accept;");
     rules.chain("limits_to_host", &hook("input"), [outbound.clone()]);

@@ -28,7 +28,7 @@ const BLOCKED_RANGES: [(&str, &str); 2] = [
 
 /// Adds the rules for the network's side: NAT, and the filters for external egress and ingress.
 pub(super) fn add(rules: &mut Ruleset, network: &Network) {
-    let pairs = || network.nics.iter().flat_map(|nic| &nic.public_addresses);
+    let pairs = || network.public_addresses();
     for (number, family, v4) in [(4, "ip", true), (6, "ip6", false)] {
         let of_version = || pairs().filter(|pair| pair.public.is_ipv4() == v4);
         let into = of_version().filter(|pair| network.is_open(pair.private));

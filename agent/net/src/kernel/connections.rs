@@ -15,12 +15,10 @@ use std::net::IpAddr;
 use netlink_bindings::traits::{NetlinkRequest, Protocol};
 use netlink_bindings::utils::{find_attr, push_header};
 
-use crate::balancing::health::HealthResults;
-use crate::balancing::in_service::MembersInService;
 use crate::firewall::REVOKED_MARK;
 use crate::kernel::netlink::Netlink;
-use crate::network::{IcmpType, Network};
-use crate::verdict::Connection;
+use crate::network::IcmpType;
+use crate::verdict::{Connection, Verdict};
 
 /// `NETLINK_NETFILTER`, and the flags of a dump request.
 const NETFILTER: u16 = 12;
@@ -41,6 +39,7 @@ const ORIGINAL: u16 = 1;
 const REPLY: u16 = 2;
 const STATUS: u16 = 3;
 const MARK: u16 = 8;
+const MARK_MASK: u16 = 21;
 
 /// The status bit of a connection that has seen a reply.
 const SEEN_REPLY: u32 = 0b10;
@@ -71,12 +70,11 @@ fn sysctl(name: &str) -> io::Result<u64> {
         .map_err(io::Error::other)
 }
 
-/// Re-evaluates all connections of the calling thread's namespace against the rules of `network`.
-pub(crate) fn reevaluate(netlink: &mut Netlink, network: &Network, health: &HealthResults) -> io::Result<()> {
-    let members = MembersInService::of(network, health);
+/// Re-evaluates all connections of the calling thread's namespace with `judge`.
+pub(crate) fn reevaluate(netlink: &mut Netlink, judge: impl Fn(&Connection) -> Verdict) -> io::Result<()> {
     let mut changes = Vec::new();
     netlink.dump(&ConntrackRequest { kind: GET, payload: vec![0; HEADER] }, |entry| {
-        changes.extend(change(network, &members, entry))
+        changes.extend(change(&judge, entry))
     })?;
     for change in changes {
         match netlink.change(&change) {
@@ -89,7 +87,7 @@ pub(crate) fn reevaluate(netlink: &mut Netlink, network: &Network, health: &Heal
 }
 
 /// Returns the message that deletes a conntrack entry or changes its mark, if either is needed.
-fn change(network: &Network, members: &MembersInService, entry: &[u8]) -> Option<ConntrackRequest> {
+fn change(judge: impl Fn(&Connection) -> Verdict, entry: &[u8]) -> Option<ConntrackRequest> {
     let (header, attributes) = entry.split_at_checked(HEADER)?;
     let message = |kind, attributes: &[(u16, &[u8])]| {
         let mut payload = header.to_vec();
@@ -100,19 +98,18 @@ fn change(network: &Network, members: &MembersInService, entry: &[u8]) -> Option
         Some(ConntrackRequest { kind, payload })
     };
     let tuple = (ORIGINAL, find_attr(attributes, ORIGINAL)?);
-    let connection = connection(attributes).filter(|connection| !connection.is_from_host())?;
-    let is_obsolete = match network.balancer_of(&connection) {
-        Some(balancer) => !members.keep(balancer, &connection),
-        None => network.has_lost_address(&connection),
+    let revoked = match judge(&connection(attributes)?) {
+        Verdict::Forget => return message(DELETE, &[tuple]),
+        Verdict::Revoke => REVOKED_MARK,
+        Verdict::Allow => 0,
     };
-    if is_obsolete {
-        return message(DELETE, &[tuple]);
-    }
-    let mark = if network.allows(&connection) { 0 } else { REVOKED_MARK }.to_be_bytes();
-    if find_attr(attributes, MARK).unwrap_or(&[0; 4]) == mark {
+    // The other bits hold the connection's return path.
+    let mark =
+        find_attr(attributes, MARK).and_then(|mark| mark.try_into().ok()).map_or(0, u32::from_be_bytes);
+    if mark & REVOKED_MARK == revoked {
         return None;
     }
-    message(NEW, &[tuple, (MARK, &mark)])
+    message(NEW, &[tuple, (MARK, &revoked.to_be_bytes()), (MARK_MASK, &REVOKED_MARK.to_be_bytes())])
 }
 
 fn connection(attributes: &[u8]) -> Option<Connection> {

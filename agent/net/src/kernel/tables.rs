@@ -120,7 +120,7 @@ impl ForwardingTables {
             set_neighbour(netlink, &neighbour(*device, *ip), *ip, Some(*mac), true)?;
         }
         for (destination, hop) in changed(&self.routes, &old.routes) {
-            set_route(netlink, *destination, *hop, true)?;
+            set_route(netlink, MAIN.into(), *destination, Some(*hop), true)?;
         }
         for (device, ip) in self.proxies.difference(&old.proxies) {
             set_neighbour(netlink, &proxy(*device, *ip), *ip, None, true)?;
@@ -129,7 +129,7 @@ impl ForwardingTables {
             set_neighbour(netlink, &proxy(*device, *ip), *ip, None, false)?;
         }
         for (destination, hop) in removed_entries(&old.routes, &self.routes) {
-            set_route(netlink, *destination, *hop, false)?;
+            set_route(netlink, MAIN.into(), *destination, Some(*hop), false)?;
         }
         for ((device, ip), mac) in removed_entries(&old.neighbours, &self.neighbours) {
             set_neighbour(netlink, &neighbour(*device, *ip), *ip, Some(*mac), false)?;
@@ -187,7 +187,7 @@ fn is_assigned(net: &IpNet) -> bool {
     !net.addr().is_loopback() && !autoconfigured
 }
 
-fn family(ip: IpAddr) -> u8 {
+pub(super) fn family(ip: IpAddr) -> u8 {
     if ip.is_ipv4() { V4 } else { V6 }
 }
 
@@ -243,7 +243,7 @@ fn set_neighbour(
 }
 
 fn route(header: &Rtmsg, attributes: &IterableRouteAttrs<'_>) -> Option<(IpNet, NextHop)> {
-    if header.rtm_protocol != PROTOCOL {
+    if header.rtm_protocol != PROTOCOL || header.rtm_table != MAIN {
         return None;
     }
     // A default route has no destination attribute.
@@ -259,30 +259,37 @@ fn route(header: &Rtmsg, attributes: &IterableRouteAttrs<'_>) -> Option<(IpNet, 
     Some((destination, hop))
 }
 
-fn set_route(netlink: &mut Netlink, destination: IpNet, hop: NextHop, present: bool) -> io::Result<()> {
+/// Adds or deletes a route in a routing table. A deletion without a `hop` matches any.
+pub(super) fn set_route(
+    netlink: &mut Netlink,
+    table: u32,
+    destination: IpNet,
+    hop: Option<NextHop>,
+    present: bool,
+) -> io::Result<()> {
     let header = Rtmsg {
         rtm_family: family(destination.addr()),
         rtm_dst_len: destination.prefix_len(),
-        rtm_table: MAIN,
         rtm_protocol: PROTOCOL,
-        rtm_type: if hop == NextHop::Unreachable { UNREACHABLE } else { RtmType::Unicast as u8 },
-        rtm_scope: if matches!(hop, NextHop::Device(_)) { LINK } else { 0 },
-        rtm_flags: if matches!(hop, NextHop::Router(..)) { ON_LINK } else { 0 },
+        rtm_type: if hop == Some(NextHop::Unreachable) { UNREACHABLE } else { RtmType::Unicast as u8 },
+        rtm_scope: if matches!(hop, Some(NextHop::Device(_))) { LINK } else { 0 },
+        rtm_flags: if matches!(hop, Some(NextHop::Router(..))) { ON_LINK } else { 0 },
         ..Rtmsg::new()
     };
     if present {
         let mut request = rt_route::Request::new().set_create().set_replace().op_newroute_do(&header);
-        encode_route(request.encode(), destination, hop);
+        encode_route(request.encode().push_table(table), destination, hop);
         netlink.change(&request)
     } else {
         let mut request = rt_route::Request::new().op_delroute_do(&header);
-        encode_route(request.encode(), destination, hop);
+        encode_route(request.encode().push_table(table), destination, hop);
         netlink.change(&request)
     }
 }
 
-fn encode_route(request: rt_route::PushRouteAttrs<&mut Vec<u8>>, destination: IpNet, hop: NextHop) {
+fn encode_route(request: rt_route::PushRouteAttrs<&mut Vec<u8>>, destination: IpNet, hop: Option<NextHop>) {
     let mut request = request.push_dst(destination.addr());
+    let Some(hop) = hop else { return };
     if let Some(device) = hop.device() {
         request = request.push_oif(device);
     }

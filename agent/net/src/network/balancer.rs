@@ -1,9 +1,11 @@
-//! The desired state of a load balancer. Every host that carries its network gets the same value.
+//! The desired state of a load balancer. The hosts of its network get the same value, except for their role in its front.
 
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use super::{Network, PublicAddress};
 
 /// A load balancer for TCP and UDP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +20,49 @@ pub struct Balancer {
     pub groups: Vec<Uuid>,
     /// The ports on which it accepts connections.
     pub frontends: Vec<Frontend>,
+    /// Present if external clients can reach it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub front: Option<Front>,
+}
+
+/// The entrance of a public balancer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Front {
+    /// The public addresses, each with the virtual address that it maps to.
+    pub public_addresses: Vec<PublicAddress>,
+    /// The tunnel addresses of the hosts that have the front.
+    pub hosts: Vec<IpAddr>,
+    /// The role of this host, if it is one of them.
+    pub role: Option<FrontRole>,
+}
+
+/// The role of a host that has a front. In either role, it forwards the packets that reach it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FrontRole {
+    /// The host answers for the public addresses.
+    Holder,
+    /// The host answers for them while no other does.
+    Standby,
+}
+
+impl Network {
+    /// Returns the balancers that have a front on this host.
+    pub(crate) fn local_fronts(&self) -> impl Iterator<Item = (&Balancer, &Front)> + Clone {
+        self.balancers.iter().filter_map(|balancer| {
+            Some((balancer, balancer.front.as_ref().filter(|front| front.role.is_some())?))
+        })
+    }
+
+    /// Returns the public addresses of the fronts that this host has in `role`.
+    pub(crate) fn front_addresses(&self, role: FrontRole) -> impl Iterator<Item = IpAddr> + Clone + '_ {
+        let fronts = self.local_fronts().filter(move |(_, front)| front.role == Some(role));
+        fronts.flat_map(|(_, front)| &front.public_addresses).map(|pair| pair.public)
+    }
+
+    /// Returns the tunnel address of the host of every front.
+    pub(crate) fn front_hosts(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.balancers.iter().flat_map(|balancer| &balancer.front).flat_map(|front| &front.hosts).copied()
+    }
 }
 
 /// A port of a balancer, with the members that serve it.

@@ -99,6 +99,16 @@ impl NetworkSpec {
                 format!("balancer {uid} is in unknown security group {group}")
             })?;
         }
+        for pair in balancer.front.iter().flat_map(|front| &front.public_addresses) {
+            let fits =
+                balancer.addresses.contains(&pair.private) && pair.public.is_ipv4() == pair.private.is_ipv4();
+            ensure(fits, || {
+                format!(
+                    "balancer {uid} has no address {} that can be mapped to {}",
+                    pair.private, pair.public
+                )
+            })?;
+        }
         let mut ports = HashSet::new();
         for frontend in &balancer.frontends {
             let port = frontend.port;

@@ -1,6 +1,7 @@
 //! Load balancers: spreading, health checks, draining, security groups and migrations.
 
 mod figures;
+mod public;
 mod service;
 
 use std::io::ErrorKind;

@@ -29,13 +29,13 @@ fn provider_config(host: u8) -> ProviderConfig {
     }
 }
 
-struct ProviderLink {
-    lab: Lab,
+pub struct ProviderLink {
+    pub lab: Lab,
     rulesets_dir: tempfile::TempDir,
 }
 
 impl ProviderLink {
-    fn new() -> ProviderLink {
+    pub fn new() -> ProviderLink {
         let lab = Lab::new();
         let world = lab.world();
         ip(&format!("netns add {world}"));
@@ -52,7 +52,7 @@ impl ProviderLink {
     }
 
     /// Returns the data plane of a newly started agent.
-    fn agent(&self, host: u8) -> DataPlane {
+    pub fn agent(&self, host: u8) -> DataPlane {
         let host = HostConfig {
             uplink: rempart_net::UplinkConfig::default(),
             name: self.lab.host(host),
@@ -77,7 +77,7 @@ impl ProviderLink {
         })
     }
 
-    fn expect(&self, host: u8, targets: &[&str], answers: bool) {
+    pub fn expect(&self, host: u8, targets: &[&str], answers: bool) {
         for target in targets {
             wait(&format!("host {host} answers for {target}: {answers}"), || {
                 (self.answers(host, target) == answers).then_some(())
@@ -86,7 +86,7 @@ impl ProviderLink {
     }
 
     /// Waits until the router's own address resolution finds `host` for `target`.
-    fn resolves(&self, target: &str, host: u8) {
+    pub fn resolves(&self, target: &str, host: u8) {
         let world = self.lab.world();
         let socket = udp(&world, address("::"), 0);
         wait(&format!("{target} resolves to host {host}"), || {

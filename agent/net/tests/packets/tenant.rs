@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rempart_net::{
-    Balancer, DataPlane, Direction, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Rule, SecurityGroup,
-    Subnet,
+    Balancer, DataPlane, Direction, FrontRole, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Rule,
+    SecurityGroup, Subnet,
 };
 use uuid::Uuid;
 
@@ -76,12 +76,17 @@ impl Tenant {
             let (host, hostname) = ((self.tunnels)(at), nic.hostname);
             RemoteNic { addresses: nic.addresses, host, hostname }
         };
+        let mut balancers = self.balancers.clone();
+        for front in balancers.iter_mut().flat_map(|balancer| &mut balancer.front) {
+            let position = front.hosts.iter().position(|other| *other == (self.tunnels)(host));
+            front.role = position.map(|position| [FrontRole::Holder, FrontRole::Standby][position]);
+        }
         let spec = NetworkSpec {
             uid: self.uid,
             vni: self.vni,
             mtu: 1500,
             blocks_smtp: self.blocks_smtp,
-            balancers: self.balancers.clone(),
+            balancers,
             blocks: self.subnet.blocks.clone(),
             subnets: vec![self.subnet.clone()],
             remote_nics: remote_nics.into_iter().map(remote).collect(),

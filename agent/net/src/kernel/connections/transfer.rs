@@ -17,6 +17,8 @@ use super::{
     ADDRESSES, ConntrackRequest, DELETE, DESTINATION, GET, HEADER, MARK, NEW, ORIGINAL, PROTOCOL, REPLY,
     SOURCE, STATUS, address,
 };
+use crate::balancing::return_paths::{TO_FRONT, host_marks};
+use crate::firewall::REVOKED_MARK;
 use crate::kernel::netlink::Netlink;
 use crate::network::Network;
 
@@ -50,16 +52,23 @@ pub struct TrackedConnection {
     mark: u32,
 }
 
-/// Returns the connections of `addresses` in the calling thread's namespace, in the form that their next host needs.
+/// Returns the connections of `addresses` in the calling thread's namespace, in the form that their next host needs. `host` is this
+/// host's tunnel address.
 pub(crate) fn export(
     netlink: &mut Netlink,
     network: &Network,
+    host: IpAddr,
     addresses: &[IpAddr],
 ) -> io::Result<Vec<TrackedConnection>> {
     let is_own = |entry: &TrackedConnection| {
         [entry.original[0], entry.translated[1]].iter().any(|end| addresses.contains(&end.ip()))
     };
     let mut entries = list(netlink, is_own)?;
+    // From the next host, the way back to a front of this host leads through the tunnel.
+    let through_tunnel = host_marks(network, host).remove(&host).unwrap_or_default();
+    for entry in entries.iter_mut().filter(|entry| entry.mark & TO_FRONT != 0) {
+        entry.mark = entry.mark & REVOKED_MARK | through_tunnel;
+    }
     for entry in entries.iter_mut().filter(|entry| network.balancer_at(entry.original[1].ip()).is_some()) {
         let direct = TrackedConnection { original: entry.translated, ..entry.clone() };
         if addresses.contains(&entry.original[0].ip()) {
@@ -87,10 +96,10 @@ fn list(
 pub(crate) fn import(netlink: &mut Netlink, entries: &[TrackedConnection]) -> io::Result<()> {
     let is_redirected = |entry: &TrackedConnection| entry.original[1] != entry.translated[1];
     let key = |entry: &TrackedConnection| (entry.tcp_state.is_some(), entry.translated);
-    let present = list(netlink, is_redirected)?;
+    let present = list(netlink, |entry| is_redirected(entry) || entry.mark & TO_FRONT != 0)?;
     let redirected: HashSet<_> =
-        present.iter().chain(entries).filter(|entry| is_redirected(entry)).map(key).collect();
-    // A member that joins its client must not replace the client's translation.
+        present.iter().chain(entries.iter().filter(|entry| is_redirected(entry))).map(key).collect();
+    // A member that joins its client or its front must not replace their entry, which has the translation or the return path.
     let mut wanted = entries.iter().filter(|entry| is_redirected(entry) || !redirected.contains(&key(entry)));
     wanted.try_for_each(|entry| replace(netlink, entry))
 }

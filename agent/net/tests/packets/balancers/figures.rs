@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 
 use socket2::SockRef;
 
-use super::service::{CLIENT, FAR, Service, VIP};
-use crate::lab::{Lab, inside};
+use super::public;
+use super::service::{CLIENT, FAR, VIP};
+use crate::lab::{inside, udp};
+use crate::ownership::ProviderLink;
 
 const BURST: u32 = 100;
 const BURSTS: usize = 300;
@@ -17,15 +19,20 @@ const BURSTS: usize = 300;
 #[test]
 #[ignore = "figures, not a test: make bench"]
 fn measure_balanced_request_cost() {
-    let lab = Lab::new();
-    let mut service = Service::start(&lab, [lab.data_plane(1), lab.data_plane(2)], 301, None);
+    let link = ProviderLink::new();
+    let mut service = public::start(&link, &[1], None);
     service.set_members(&[FAR]);
     let (client, member) = (&service.guests[CLIENT], &service.guests[FAR]);
-    let targets = [SocketAddr::new(member.v4(), 8080), SocketAddr::new(VIP, 80)];
+    let targets = [
+        SocketAddr::new(member.v4(), 8080),
+        SocketAddr::new(VIP, 80),
+        SocketAddr::new(public::PUBLIC[0], 80),
+    ];
+    let namespaces = [client.namespace.clone(), client.namespace.clone(), link.lab.world()];
     let listener = inside(&member.namespace, || TcpListener::bind("0.0.0.0:8080").unwrap());
     let any = IpAddr::from([0, 0, 0, 0]);
     let (udp_clients, udp_server) =
-        ([4000, 4001].map(|port| client.udp_from(any, port)), member.udp_from(any, 8080));
+        (namespaces.each_ref().map(|name| udp(name, any, 0)), member.udp_from(any, 8080));
     let connect = |path: usize| {
         let stream = TcpStream::connect(targets[path]).unwrap();
         // A reset frees the port at once.
@@ -38,31 +45,32 @@ fn measure_balanced_request_cost() {
             to.read_exact(&mut [0; 100]).unwrap();
         }
     };
-    println!("CPU of a request to a guest on another host, directly and through an internal load balancer:");
-    inside(&client.namespace, || {
-        let open = [connect(0), connect(1)];
-        let tcp = compare("TCP, open connection", |path| exchange(&open[path]));
-        let new = compare("TCP, new connection", |path| exchange(&connect(path)));
-        let udp = compare("UDP, 64 bytes", |path| {
-            udp_clients[path].send_to(&[0; 18], targets[path]).unwrap();
-            udp_server.send_to(&[0; 18], udp_server.recv_from(&mut [0; 18]).unwrap().1).unwrap();
-            udp_clients[path].recv(&mut [0; 18]).unwrap();
-        });
-        println!("{tcp}\n{new}\n{udp}");
+    let open = [0, 1, 2].map(|path| inside(&namespaces[path], || connect(path)));
+    let tcp = compare(&namespaces, |path| exchange(&open[path]));
+    let new = compare(&namespaces, |path| exchange(&connect(path)));
+    let datagrams = compare(&namespaces, |path| {
+        udp_clients[path].send_to(&[0; 18], targets[path]).unwrap();
+        udp_server.send_to(&[0; 18], udp_server.recv_from(&mut [0; 18]).unwrap().1).unwrap();
+        udp_clients[path].recv(&mut [0; 18]).unwrap();
     });
+    println!("CPU of a request to a guest on another host, and its ratio through a load balancer:");
+    println!("  TCP, open connection: {tcp}\n  TCP, new connection: {new}\n  UDP, 64 bytes: {datagrams}");
 }
 
-/// Times `request` on the direct path (0) and the balanced one (1). They take turns, and the tenth percentile excludes noise.
-fn compare(name: &str, request: impl Fn(usize)) -> String {
-    let mut times = [Vec::new(), Vec::new()];
-    for path in [0, 1].into_iter().cycle().take(2 * BURSTS) {
-        let begin = Instant::now();
-        (0..BURST).for_each(|_| request(path));
-        times[path].push(begin.elapsed());
+/// Times `request` on the direct, the internal and the public path, each from its namespace. They take turns, and the tenth percentile
+/// excludes noise.
+fn compare(namespaces: &[String; 3], request: impl Fn(usize) + Sync) -> String {
+    let mut times = [(); 3].map(|()| Vec::new());
+    for path in (0..3).cycle().take(3 * BURSTS) {
+        times[path].push(inside(&namespaces[path], || {
+            let begin = Instant::now();
+            (0..BURST).for_each(|_| request(path));
+            begin.elapsed()
+        }));
     }
-    let [direct, balanced] = times.map(|mut times| {
+    let [direct, internal, public] = times.map(|mut times| {
         times.sort();
         times[BURSTS / 10].as_secs_f64() * 1e6 / f64::from(BURST)
     });
-    format!("  {name}: {direct:.1} us and {balanced:.1} us, {:.2} times", balanced / direct)
+    format!("{direct:.1} us; internal {:.2} times, public {:.2} times", internal / direct, public / direct)
 }

@@ -45,6 +45,7 @@ impl Service {
             addresses: vec![VIP, VIP_V6],
             groups: Vec::new(),
             frontends: vec![frontend],
+            front: None,
         });
         let guests = tenant.start(lab, &hosts);
         let mut service = Service { tenant, hosts, guests };
@@ -73,11 +74,7 @@ impl Service {
 
     /// Opens a connection from a guest, and returns it with the server's greeting.
     pub fn dial(&self, guest: usize, to: IpAddr, port: u16) -> io::Result<(TcpStream, String)> {
-        let connect = || TcpStream::connect_timeout(&SocketAddr::new(to, port), TIMEOUT);
-        let stream = inside(&self.guests[guest].namespace, connect)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        let greeting = ask(&stream)?;
-        Ok((stream, greeting))
+        dial(&self.guests[guest].namespace, to, port)
     }
 
     /// Opens four connections to the balancer.
@@ -91,6 +88,14 @@ impl Service {
             self.hold(guest, to).into_iter().map(|(_, greeting)| greeting).collect();
         Vec::from_iter(greetings).join(" ")
     }
+}
+
+/// Opens a connection from a namespace, and returns it with the server's greeting.
+pub fn dial(namespace: &str, to: IpAddr, port: u16) -> io::Result<(TcpStream, String)> {
+    let stream = inside(namespace, || TcpStream::connect_timeout(&SocketAddr::new(to, port), TIMEOUT))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    let greeting = ask(&stream)?;
+    Ok((stream, greeting))
 }
 
 /// Sends a request on an open connection, and returns the answer.

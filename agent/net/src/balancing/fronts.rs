@@ -1,0 +1,156 @@
+//! Creates and removes the fronts of public load balancers.
+//!
+//! ```text
+//!   edge ──> network: public to virtual address ──> front: virtual address to member ──> network ──> member
+//! ```
+//!
+//! A front is a namespace that is plugged into its network like a guest. Its conntrack table is separate, so the network tracks a
+//! connection to a member in the same way whichever front it came through. That lets connections survive a change of fronts.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::Path;
+
+use ipnet::IpNet;
+
+use super::health::HealthResults;
+use super::in_service::MembersInService;
+use crate::Mac;
+use crate::data_plane::DataPlane;
+use crate::error::{Error, ErrorContext as _};
+use crate::firewall::fronts;
+use crate::kernel::connections;
+use crate::kernel::links::{self, Link, LinkSettings, with_links};
+use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
+use crate::kernel::netlink::Netlink;
+use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
+use crate::network::{Balancer, Network};
+use crate::routing::LOOPBACK;
+use crate::verdict::{Connection, Verdict};
+
+/// Name prefix of the devices that lead from a network to its fronts.
+pub(crate) const DEVICE_PREFIX: &str = "frt";
+
+/// The device that leads from a front to its network.
+const NETWORK_DEVICE: &str = "eth0";
+
+const SYSCTLS: [(&str, &str); 7] = [
+    ("ipv4/conf/all/rp_filter", "0"),
+    ("ipv4/conf/default/rp_filter", "0"),
+    // Every packet leaves by the device on which it came.
+    ("ipv4/conf/all/send_redirects", "0"),
+    ("ipv4/conf/default/send_redirects", "0"),
+    ("ipv6/conf/default/addr_gen_mode", "1"),
+    ("ipv4/ip_forward", "1"),
+    ("ipv6/conf/all/forwarding", "1"),
+];
+
+impl Balancer {
+    /// Returns the name of the network's device that leads to this balancer's front. It also names the front's namespace and rules.
+    pub(crate) fn front_device(&self) -> String {
+        format!("{DEVICE_PREFIX}{}", &self.uid.simple().to_string()[20..])
+    }
+}
+
+impl DataPlane {
+    /// Creates the fronts that this host has in `network`, whose namespace is at `path`, and removes all others.
+    pub(crate) fn apply_fronts(&self, network: &Network, path: &Path) -> Result<(), Error> {
+        let wanted: Vec<String> =
+            network.local_fronts().map(|(balancer, _)| balancer.front_device()).collect();
+        self.remove_fronts(path, &wanted)?;
+        for (balancer, _) in network.local_fronts() {
+            let device = balancer.front_device();
+            let front = self.front_namespace(&device);
+            if !front.exists() {
+                self.rulesets.forget(&device)?;
+                front.create()?;
+            }
+            in_namespace(&front.path(), || SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value)))?;
+        }
+        self.apply_front_rules(network, &self.health(network))?;
+        network.local_fronts().try_for_each(|(balancer, _)| {
+            let action = || format!("connect the front of load balancer {}", balancer.uid);
+            let parent = File::open(path).with_action(action)?;
+            let front = self.front_namespace(&balancer.front_device()).path();
+            in_namespace(&front, || plug_in(balancer, network.mtu, &parent).with_action(action))
+        })
+    }
+
+    /// Installs the rules of this host's fronts, and moves the flows that should leave their member.
+    pub(crate) fn apply_front_rules(&self, network: &Network, health: &HealthResults) -> Result<(), Error> {
+        network.local_fronts().try_for_each(|(balancer, _)| {
+            let device = balancer.front_device();
+            let reevaluate = || {
+                // A standby meets its connections in mid-stream, and cannot know their TCP windows.
+                sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")?;
+                let members = MembersInService::of(network, health);
+                let judge = |connection: &Connection| match connection.original_destination {
+                    Some(_) if !members.keep(balancer, connection) => Verdict::Forget,
+                    _ => Verdict::Allow,
+                };
+                connections::reevaluate(&mut Netlink::default(), judge)
+                    .with_action(|| format!("re-evaluate the connections of load balancer {}", balancer.uid))
+            };
+            let rules = fronts::rules(balancer, health);
+            in_namespace(&self.front_namespace(&device).path(), || {
+                self.rulesets.apply(&device, &rules, reevaluate)
+            })
+        })
+    }
+
+    /// Removes the fronts of the network at `path`, except those whose devices are in `keep`.
+    pub(crate) fn remove_fronts(&self, path: &Path, keep: &[String]) -> Result<(), Error> {
+        let action = || "remove the front of a load balancer".to_owned();
+        let links = in_namespace(path, || with_links(|_, links| Ok(links.clone())).with_action(action))?;
+        for (device, link) in
+            links.iter().filter(|(name, _)| name.starts_with(DEVICE_PREFIX) && !keep.contains(name))
+        {
+            // The device is the only record of the front, so it goes last. The open file keeps the kernel from deleting it first.
+            let front = self.front_namespace(device);
+            let _pinned = File::open(front.path());
+            self.rulesets.forget(device)?;
+            if front.exists() {
+                front.delete()?;
+            }
+            in_namespace(path, || links::delete(&mut Netlink::default(), link.index).with_action(action))?;
+        }
+        Ok(())
+    }
+
+    fn front_namespace(&self, device: &str) -> Namespace {
+        Namespace::named(format!("{}-{device}", self.host.name), self.host.mounts_of)
+    }
+}
+
+/// Connects the calling thread's namespace, a front, to the namespace `network`, and routes all its packets there.
+fn plug_in(balancer: &Balancer, mtu: u32, network: &File) -> io::Result<()> {
+    with_links(|netlink, links| match links.get(NETWORK_DEVICE) {
+        Some(_) => Ok(()),
+        None => links::add_pair(
+            netlink,
+            [NETWORK_DEVICE, &balancer.front_device()],
+            [Mac::FRONT, Mac::GATEWAY],
+            network,
+        ),
+    })?;
+    with_links(|netlink, links: &BTreeMap<String, Link>| {
+        let (loopback, device) =
+            links.get(LOOPBACK).zip(links.get(NETWORK_DEVICE)).ok_or(io::ErrorKind::NotFound)?;
+        links::configure(netlink, loopback, LinkSettings { up: true, ..loopback.settings })?;
+        links::configure(netlink, device, LinkSettings { mac: None, mtu, up: true })?;
+        let mut tables = ForwardingTables::default();
+        // With the addresses, the kernel answers pings, and refuses the ports that have no member.
+        tables
+            .addresses
+            .extend(balancer.addresses.iter().map(|address| (loopback.index, IpNet::from(*address))));
+        tables.neighbours.insert((device.index, GATEWAY_V6.into()), Mac::GATEWAY);
+        let everywhere = [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()]
+            .map(|any| IpNet::new_assert(any, 0));
+        tables
+            .routes
+            .extend(everywhere.map(|block| (block, NextHop::Router(device.index, GATEWAY_V6.into()))));
+        tables.write(&ForwardingTables::read(netlink)?, netlink)
+    })
+}

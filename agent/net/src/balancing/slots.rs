@@ -1,0 +1,46 @@
+//! Assigns the slots of a front's hash table to its members, by rendezvous hashing.
+//!
+//! A standby has no conntrack entries, so it must choose the same member as the holder did. Both compute the same table, and a member that
+//! joins or leaves moves no slot between the others.
+
+use std::net::IpAddr;
+
+/// The size of each table. With ten members, each gets its share to within about 10 %.
+pub(crate) const SLOTS: u64 = 4096;
+
+/// Returns the member of each slot, or nothing if there is no member.
+pub(crate) fn assign(members: &[IpAddr]) -> impl Iterator<Item = IpAddr> {
+    let keyed: Vec<(u64, IpAddr)> = members.iter().map(|member| (key(*member), *member)).collect();
+    (0..SLOTS).filter_map(move |slot| {
+        let slot = mix(slot);
+        keyed.iter().max_by_key(|(key, _)| mix(key ^ slot)).map(|(_, member)| *member)
+    })
+}
+
+fn key(member: IpAddr) -> u64 {
+    let add = |hash: u64, byte: &u8| mix(hash ^ u64::from(*byte));
+    match member {
+        IpAddr::V4(member) => member.octets().iter().fold(0, add),
+        IpAddr::V6(member) => member.octets().iter().fold(0, add),
+    }
+}
+
+/// Scrambles a number as `SplitMix64` does. The standard library's hash may change between releases, and hosts must agree.
+const fn mix(number: u64) -> u64 {
+    let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ (number >> 31)
+}
+
+#[test]
+fn members_get_even_shares_and_keep_their_slots_when_another_leaves() {
+    let members: Vec<IpAddr> = (1..=10).map(|last| IpAddr::from([10, 0, 0, last])).collect();
+    let table: Vec<IpAddr> = assign(&members).collect();
+    for member in &members {
+        let share = table.iter().filter(|owner| *owner == member).count();
+        assert!((360..=460).contains(&share), "{member} has {share} of {SLOTS} slots");
+    }
+    assert!(table.iter().zip(assign(&members[1..])).all(|(old, new)| *old == new || *old == members[0]));
+    assert_eq!(assign(&[]).count(), 0);
+}

@@ -1,0 +1,99 @@
+//! The rules for public load balancers: those inside a front, and those by which a network reaches its fronts.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use super::balancers::{FAMILIES, Family, texts};
+use super::{REVOKED_MARK, any_of};
+use crate::Mac;
+use crate::balancing::fronts::DEVICE_PREFIX;
+use crate::balancing::health::HealthResults;
+use crate::balancing::in_service::members_in_service;
+use crate::balancing::return_paths::{KINDS, ReturnPaths};
+use crate::balancing::slots;
+use crate::network::{Balancer, Frontend, Network};
+use crate::ruleset::Ruleset;
+
+/// Builds the ruleset inside the front of `balancer`. The network has applied the balancer's security groups.
+pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
+    let (mut rules, mut balance) = (Ruleset::default(), Vec::new());
+    for family @ Family { name, number, .. } in &FAMILIES {
+        // The tables are large, so frontends with the same members share one.
+        let mut maps: BTreeMap<Vec<IpAddr>, String> = BTreeMap::new();
+        for (position, frontend @ Frontend { protocols, port, target_port, .. }) in
+            balancer.frontends.iter().enumerate()
+        {
+            let members = family.select(&members_in_service(frontend, health));
+            if members.is_empty() {
+                continue;
+            }
+            let map = maps.entry(members).or_insert_with(|| format!("slots{number}_{position}"));
+            let slot = format!("jhash {name} saddr . th sport mod {} seed 0x1 map @{map}", slots::SLOTS);
+            let destination =
+                format!("fib daddr type local meta l4proto {} th dport {port}", any_of(&texts(protocols)));
+            balance.push(format!("{destination} dnat {name} to {slot} : {target_port}"));
+        }
+        for (members, map) in maps {
+            let slots = slots::assign(&members)
+                .enumerate()
+                .map(|(slot, member)| (slot.to_string(), member.to_string()));
+            rules.map(&map, &format!("typeof numgen inc mod 2 : {name} daddr;"), slots);
+        }
+    }
+    rules.chain("balance", "type nat hook prerouting priority -100; policy accept;", balance);
+    rules.chain(
+        "forward",
+        "type filter hook forward priority 0; policy drop;",
+        ["ct status dnat accept".to_owned()],
+    );
+    // A stray packet of a balanced connection is not translated, and must not provoke a reset.
+    rules.chain(
+        "input",
+        "type filter hook input priority 0; policy accept;",
+        ["ct state invalid drop".to_owned()],
+    );
+    rules
+}
+
+/// Returns the rule that exempts packets from this host's fronts from a chain. They carry the addresses of clients and members.
+pub(super) fn exemption(network: &Network) -> Option<String> {
+    network.local_fronts().next().map(|_| format!("iifname \"{DEVICE_PREFIX}*\" accept"))
+}
+
+/// Returns the rules for the chain `from`, which pass external connections to this host's fronts, and on to the members.
+pub(super) fn forwarding(network: &Network) -> Vec<String> {
+    let to_front = format!("iifname \"wan\" oifname \"{DEVICE_PREFIX}*\" accept");
+    exemption(network).map_or_else(Vec::new, |from_front| vec![to_front, from_front])
+}
+
+/// Adds the chains that record a connection's return path, and route its replies by it. `host` is this host's tunnel address.
+pub(super) fn add_return_paths(rules: &mut Ruleset, network: &Network, host: IpAddr) {
+    if network.front_hosts().next().is_none() {
+        return;
+    }
+    let paths = ReturnPaths::of(network, host);
+    let record = |mark: &u32| format!("ct mark set ct mark & {REVOKED_MARK} | {mark} accept");
+    let mut steer = vec![
+        format!("ct direction reply ct mark & {KINDS} != 0 meta mark set ct mark & {} accept", !REVOKED_MARK),
+        "ct direction reply accept".to_owned(),
+    ];
+    steer.extend(paths.fronts.iter().map(|(mark, device)| format!("iifname \"{device}\" {}", record(mark))));
+    // A host with a front also sends the packets of its own guests, whose replies need no mark.
+    steer.extend(
+        network
+            .blocks
+            .iter()
+            .map(|block| format!("{} saddr {} accept", super::family(block.addr()), block.trunc())),
+    );
+    let from_host = |(mark, host): (&u32, &IpAddr)| {
+        format!("iifname \"vx\" ether saddr {} {}", Mac::of_host(*host), record(mark))
+    };
+    steer.extend(paths.hosts.iter().map(from_host));
+    rules.chain("return_paths", "type filter hook prerouting priority -150; policy accept;", steer);
+    // The tunnel would hand the mark to the host's own routing rules.
+    rules.chain(
+        "routed",
+        "type filter hook forward priority -20; policy accept;",
+        ["meta mark set 0".to_owned()],
+    );
+}
