@@ -1,7 +1,7 @@
 //! Network load balancers: the resource of SECA's extension provider `seca.loadbalancer`, version `v1beta1`.
 //!
-//! Rempart adds `target.memberLabels`, `healthCheck.port`, and the status fields `addresses` and `members`. It also accepts an empty
-//! list of members.
+//! Rempart adds `target.memberLabels`, `healthCheck.port`, and the status fields `addresses`, `publicAddresses`, `hasStandby`
+//! and `members`. It also accepts an empty list of members.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,10 +13,11 @@ use crate::{Reference, Status, StringMap};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct LoadBalancerSpec {
-    /// The NIC whose addresses clients connect to; immutable. No instance may use it, and it may have no public IP.
+    /// The NIC whose addresses clients connect to; immutable. No instance may use it. A public IP on it makes the
+    /// balancer public.
     #[schemars(extend("x-reference" = ["nic"], "x-exclusive" = true, "x-immutable" = true))]
     pub nic_ref: Reference,
-    /// A security group that admits clients, in addition to those of the NIC. Without any group, every client in the network is
+    /// A security group that admits clients, in addition to those of the NIC. Without any group, every client is
     /// admitted. The members' own groups always apply.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(extend("x-reference" = ["security-group"]))]
@@ -95,7 +96,7 @@ pub struct FrontendTarget {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<u32>,
-    /// The distribution of connections. The clients of one host reach the members in turn.
+    /// The distribution of connections. The guests of one host reach the members in turn, and external clients by a hash.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub algorithm: Option<BalancingAlgorithm>,
     /// Must be `none`. Members see the client's address without the PROXY protocol.
@@ -173,6 +174,12 @@ pub struct LoadBalancerStatus {
     /// The addresses that clients connect to.
     #[serde(default)]
     pub addresses: Vec<String>,
+    /// The addresses that external clients connect to.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub public_addresses: Vec<String>,
+    /// Whether a second host is ready to take over the public addresses. Absent for an internal balancer.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub has_standby: Option<bool>,
     /// The NICs that are in service for each of their frontends, in at least one IP version. At most 1000 are listed.
     #[serde(default)]
     pub healthy_members: Vec<Reference>,

@@ -3,8 +3,8 @@
 use super::hostname::short;
 use super::wire::uid;
 use rempart_net::{
-    Balancer, Direction, Frontend, Gateway, HealthCheck, IcmpType, IpVersion, LocalNic, Network, NetworkSpec,
-    Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
+    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, IcmpType, IpVersion, LocalNic,
+    Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
 };
 use rempart_proto::agent::v1 as wire;
 use std::str::FromStr;
@@ -93,16 +93,13 @@ fn rule(rule: wire::SecurityRule) -> Result<Rule, String> {
 }
 
 fn local_nic(nic: wire::LocalNic) -> Result<LocalNic, String> {
-    let pair = |pair: wire::PublicAddress| {
-        Ok(PublicAddress { public: parse(&pair.public)?, private: parse(&pair.private)? })
-    };
     Ok(LocalNic {
         uid: uid(&nic.uid)?,
         mac: parse(&nic.mac)?,
         addresses: parsed(&nic.addresses)?,
         hostname: short(&nic.hostname),
         groups: all(nic.groups, |one| uid(&one))?,
-        public_addresses: all(nic.public_addresses, pair)?,
+        public_addresses: all(nic.public_addresses, public_address)?,
         mbit_per_second: nic.mbit_per_second,
         packets_per_second: nic.packets_per_second,
         migration_peer: (!nic.migration_peer.is_empty()).then(|| parse(&nic.migration_peer)).transpose()?,
@@ -135,8 +132,25 @@ fn balancer(balancer: wire::Balancer) -> Result<Balancer, String> {
         addresses: parsed(&balancer.addresses)?,
         groups: all(balancer.groups, |one| uid(&one))?,
         frontends: all(balancer.frontends, frontend)?,
-        front: None,
+        front: balancer.front.map(front).transpose()?,
     })
+}
+
+fn front(front: wire::Front) -> Result<Front, String> {
+    let role = match front.role() {
+        wire::FrontRole::Unspecified => None,
+        wire::FrontRole::Holder => Some(FrontRole::Holder),
+        wire::FrontRole::Standby => Some(FrontRole::Standby),
+    };
+    Ok(Front {
+        role,
+        hosts: parsed(&front.hosts)?,
+        public_addresses: all(front.public_addresses, public_address)?,
+    })
+}
+
+fn public_address(pair: wire::PublicAddress) -> Result<PublicAddress, String> {
+    Ok(PublicAddress { public: parse(&pair.public)?, private: parse(&pair.private)? })
 }
 
 fn all<T, U>(messages: Vec<T>, one: impl FnMut(T) -> Result<U, String>) -> Result<Vec<U>, String> {

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rempart_net::{FrontRole, Network};
 use tokio::sync::watch;
 
 use super::Networks;
@@ -20,7 +21,7 @@ const REPEATS_PER_ROUND: usize = 16;
 const ROUNDS_PER_CYCLE: usize = 20;
 
 impl Networks {
-    /// Returns a receiver of the public addresses that the kernel answers for.
+    /// Returns a receiver of the public addresses that the kernel answers for, or stands by for.
     pub fn public_addresses(&self) -> watch::Receiver<Option<BTreeSet<IpAddr>>> {
         self.public.subscribe()
     }
@@ -43,12 +44,14 @@ impl Networks {
     pub(super) fn update_public_addresses(&self, admission: AdmissionState) -> bool {
         let outcome = self.plane.public_addresses().and_then(|mut present| {
             // The ledger is read after the kernel, so an address that a starting guest has just added is in both.
-            let stale = &present - &self.desired_public_addresses();
+            let standby = self.addresses_of(|network| network.front_addresses(FrontRole::Standby).collect());
+            let stale = &(&present - &self.desired_public_addresses()) - &standby;
             if admission == AdmissionState::Current && !stale.is_empty() {
                 self.plane.withdraw(&stale)?;
                 present = &present - &stale;
             }
-            let present = Some(present);
+            // A standby may start to answer at any moment, so no other tenant may get its addresses either.
+            let present = Some(&present | &standby);
             self.public.send_if_modified(|known| std::mem::replace(known, present.clone()) != present);
             Ok(())
         });
@@ -83,9 +86,13 @@ impl Networks {
     }
 
     fn desired_public_addresses(&self) -> BTreeSet<IpAddr> {
+        self.addresses_of(|network| network.announced_addresses().collect())
+    }
+
+    fn addresses_of(&self, select: impl Fn(&Network) -> Vec<IpAddr>) -> BTreeSet<IpAddr> {
         let ledger = self.ledger.lock().snapshot();
         let networks = ledger.networks.keys().filter_map(|uid| ledger.network(*uid));
-        networks.flat_map(|network| network.announced_addresses().collect::<Vec<_>>()).collect()
+        networks.flat_map(|network| select(&network)).collect()
     }
 }
 

@@ -22,6 +22,10 @@ pub struct ConfigureBalancer {
     /// Name of the security group that admits clients. An empty text removes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub security_group: Option<String>,
+    /// With `true`, allocates a public IPv4 address unless the balancer has a public IP. With `false`, detaches all its public IPs, and
+    /// releases those that were allocated for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_ip: Option<bool>,
     /// Frontends to add, with the members of the first existing one. An existing frontend only gets the new target port.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 50))]

@@ -13,10 +13,10 @@ use crate::plumbing::workflow::{self, DryRunOption};
 /// Subcommands of `load-balancer`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Create an internal load balancer for TCP and UDP
+    /// Create a load balancer for TCP and UDP
     #[command(after_help = "\
 Examples: rempart load-balancer create web --port 80:8080 --member web-1 --member web-2
-          rempart load-balancer create dns --port 53/both --member-label role=dns --network back
+          rempart load-balancer create dns --port 53/both --member-label role=dns --public
 
 Instances of the same network reach it as NAME.internal. Members see the client's address, so their security groups
 must admit the clients.")]
@@ -29,7 +29,7 @@ must admit the clients.")]
         #[command(flatten)]
         settings: Settings,
     },
-    /// Change the ports, member labels, security group or health checks of a load balancer
+    /// Change the ports, member labels, public address or health checks of a load balancer
     #[command(after_help = "\
 Examples: rempart load-balancer update web --port 443:8443 --remove-port 80
           rempart load-balancer update web --check-interval 10 --check-retries 3")]
@@ -44,7 +44,10 @@ Examples: rempart load-balancer update web --port 443:8443 --remove-port 80
         /// Stop selecting members by label
         #[arg(long, conflicts_with = "member_labels", help_heading = None)]
         no_member_labels: bool,
-        /// Remove the security group, and admit every client in the network
+        /// Detach the public IPs, and release the one that --public allocated
+        #[arg(long, conflicts_with = "public", help_heading = None)]
+        internal: bool,
+        /// Remove the security group, and admit every client
         #[arg(long, conflicts_with = "security_group", help_heading = None)]
         no_security_group: bool,
     },
@@ -85,7 +88,10 @@ pub(crate) struct Settings {
     /// Make the instances with this label members; if repeated, they need all the labels
     #[arg(long = "member-label", value_name = "KEY=VALUE", value_parser = label)]
     member_labels: Vec<(String, String)>,
-    /// Security group that admits clients (default: every client in the network)
+    /// Allocate a public IPv4 address, unless the load balancer has a public IP
+    #[arg(long, alias = "public-ip")]
+    public: bool,
+    /// Security group that admits clients (default: every client)
     #[arg(long, value_name = "NAME", value_parser = argument::name)]
     security_group: Option<String>,
     #[command(flatten, next_help_heading = "Health checks")]
@@ -118,6 +124,7 @@ impl Settings {
         (check.retry, check.port, check.off) =
             (self.check.check_retries, self.check.check_port, self.check.no_check);
         request.health_check = Some(check).filter(|check| *check != HealthCheckChange::default());
+        request.public_ip = self.public.then_some(true);
         request.add_ports.clone_from(&self.ports);
         request.security_group.clone_from(&self.security_group);
         request.member_labels =
@@ -139,8 +146,16 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             request.network.clone_from(&session.settings.network);
             balancer
         }
-        Command::Update { balancer, settings, remove_ports, no_member_labels, no_security_group } => {
+        Command::Update {
+            balancer,
+            settings,
+            remove_ports,
+            no_member_labels,
+            internal,
+            no_security_group,
+        } => {
             request = settings.request();
+            request.public_ip = request.public_ip.or(internal.then_some(false));
             request.remove_ports.clone_from(remove_ports);
             request.member_labels = request.member_labels.or(no_member_labels.then(StringMap::new));
             request.security_group = request.security_group.or(no_security_group.then(String::new));

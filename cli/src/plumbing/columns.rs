@@ -395,6 +395,7 @@ fn columns(kind: Kind) -> &'static [Column] {
             NAME,
             STATE,
             ADDRESSES,
+            ("PUBLIC", |row| balancers::public(row.view)),
             ("PORTS", |row| balancers::ports(row.view)),
             ("HEALTHY", |row| balancers::healthy(row.view)),
             AGE,

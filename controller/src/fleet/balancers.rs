@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use rempart_model::{
-    ClusterVersion, Command, DesiredBalancer, DesiredFrontend, HealthResult, HealthResults, NetworkCommand,
+    ClusterVersion, Command, DesiredBalancer, DesiredFront, DesiredFrontend, HealthResult, HealthResults,
+    NetworkCommand,
 };
 use rempart_proto::agent::v1 as proto;
 use tonic::Status;
 use uuid::Uuid;
 
 use super::SessionGuard;
-use super::networks::to_strings;
+use super::networks::{public_address, to_strings};
 
 /// The most results that a NIC can have: one for each frontend of its network and IP version.
 const MAX_RESULTS_PER_NIC: usize = 400;
@@ -30,7 +31,18 @@ pub(super) fn message(balancer: DesiredBalancer) -> proto::Balancer {
             retries: check.retry,
         }),
     };
+    let front = |front: DesiredFront| proto::Front {
+        public_addresses: front.public_addresses.into_iter().map(public_address).collect(),
+        hosts: to_strings(front.hosts),
+        role: match front.position {
+            None => proto::FrontRole::Unspecified,
+            Some(0) => proto::FrontRole::Holder,
+            Some(_) => proto::FrontRole::Standby,
+        }
+        .into(),
+    };
     proto::Balancer {
+        front: balancer.front.map(front),
         uid: balancer.uid.to_string(),
         hostname: balancer.hostname,
         addresses: to_strings(balancer.addresses),

@@ -148,22 +148,24 @@ fn rule(rule: DesiredRule) -> proto::SecurityRule {
 }
 
 fn local_nic(nic: LocalNic) -> proto::LocalNic {
-    let pair = |(public, private): (std::net::IpAddr, std::net::IpAddr)| proto::PublicAddress {
-        public: public.to_string(),
-        private: private.to_string(),
-    };
     proto::LocalNic {
         uid: nic.uid.to_string(),
         mac: nic.mac.to_string(),
         addresses: to_strings(nic.addresses),
         hostname: nic.hostname,
         groups: to_strings(nic.groups),
-        public_addresses: nic.public_addresses.into_iter().map(pair).collect(),
+        public_addresses: nic.public_addresses.into_iter().map(public_address).collect(),
         mbit_per_second: nic.mbit_per_second,
         packets_per_second: nic.packets_per_second,
         migration_peer: nic.migration_peer.map(|peer| peer.to_string()).unwrap_or_default(),
         standby: nic.standby,
     }
+}
+
+pub(super) fn public_address(
+    (public, private): (std::net::IpAddr, std::net::IpAddr),
+) -> proto::PublicAddress {
+    proto::PublicAddress { public: public.to_string(), private: private.to_string() }
 }
 
 fn check_order(state: &State, host: &str) -> Option<proto::NetworkCheck> {

@@ -10,6 +10,7 @@ mod deadlines;
 mod failover;
 mod fleet_network;
 mod founding;
+mod fronts;
 mod handover;
 mod hosts;
 mod liveness;
@@ -103,6 +104,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, bmc::run(&node, &replica, &fleet, &*settings.secrets)) => {}
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
+            () = restored::once_resumed(&replica, fronts::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
             () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,

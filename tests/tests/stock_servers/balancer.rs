@@ -1,20 +1,38 @@
 //! Balances and checks connections with Debian's kernel, from inside the sandbox of the agent's unit.
 
 use super::guest::{MIGRATE, in_guest};
-use super::servers::{SERVERS, StockServers};
+use super::servers::{NETWORK, SERVERS, StockServers};
+
+/// Runs a command in the edge of a server.
+const IN_EDGE: &str = "ip netns exec $(ip netns list | grep -o '^[^ ]*-edge')";
 
 pub(super) async fn check(servers: &StockServers) {
+    for server in SERVERS {
+        let settings = format!(
+            r#"provider-interface = "prov"\nprovider-addresses = ["{NETWORK}.1{server}/24"]\nprovider-gateways = ["{NETWORK}.254"]\n"#
+        );
+        servers.on(server, &format!("ip link add prov link enp0s2 type macvlan; printf '{settings}' >>/etc/rempart/agent.toml; systemctl restart rempart-agent"));
+    }
     for (name, closed) in [("web", "server-2"), ("peer", "server-1")] {
         servers.wait_for(&format!("rempart host cordon {closed}")).await;
         servers.run(&format!(
-            "rempart run {name} --image tiny --ssh-key key.pub --timeout 900; rempart host uncordon {closed}"
+            "rempart run {name} --image tiny --allow-web --ssh-key key.pub --timeout 900; rempart host uncordon {closed}"
         ));
     }
     servers.run("rempart lb create front --port 8000:80 --member web --member peer --check-interval 5 --check-timeout 20");
     wait_for_members(servers, "peer web").await;
 
+    servers.run(&format!("echo '{{kind: address-pool, metadata: {{name: lab}}, spec: {{blocks: [{NETWORK}.128/32]}}}}' | rempart apply -f -"));
+    servers.run("rempart lb update front --public");
+    wait_for_external(servers, "peer web").await;
+
     servers.run(MIGRATE);
     wait_for_members(servers, "peer web").await;
+    let answers = |server: &usize| !servers.on(*server, &format!("{IN_EDGE} ip neigh show proxy")).is_empty();
+    let holder = SERVERS.into_iter().find(answers).expect("a holder");
+    servers.on(holder, &format!("{IN_EDGE} nft add chain netdev rempart mute '{{ type filter hook ingress device prov priority -1; policy drop; }}'"));
+    wait_for_external(servers, "peer web").await;
+    assert!(answers(&(3 - holder)), "the standby has taken over");
     servers.run(&in_guest("kill $(pidof httpd)"));
     wait_for_members(servers, "peer").await;
     servers.run("rempart lb show front | grep 'web.*refused'");
@@ -25,7 +43,7 @@ pub(super) async fn check(servers: &StockServers) {
         servers.on(
             server,
             &format!(
-                "for _ in $(seq 100); do {rules} | grep vips >/dev/null || exit 0; sleep 3; done; false"
+                "for _ in $(seq 100); do {rules} | grep -E 'vips|jhash' >/dev/null || exit 0; sleep 3; done; false"
             ),
         );
     }
@@ -47,4 +65,13 @@ async fn wait_for_members(servers: &StockServers, names: &str) {
         servers.wait_for(&format!("{answers} | tee /dev/stderr | grep -x '{names}'")).await;
     }
     servers.log_progress(&format!("the balancer's connections reach {names}"));
+}
+
+/// Waits until exactly these members answer at the public address.
+async fn wait_for_external(servers: &StockServers, names: &str) {
+    let request = format!(
+        "curl -s -m 20 http://{NETWORK}.128:8000/ | grep -o 'h1>[a-z]*<' || {{ echo failed; sleep 2; break; }}"
+    );
+    servers.wait_for(&format!("for _ in $(seq 12); do {request}; done | sed 's/h1>//; s/<//' | sort -u | xargs | grep -x '{names}'")).await;
+    servers.log_progress(&format!("external connections reach {names}"));
 }

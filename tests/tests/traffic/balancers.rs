@@ -1,5 +1,7 @@
 //! An internal load balancer under load, while its members are drained, migrate and die, and while agents restart.
 
+mod public;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Instant;
@@ -26,8 +28,10 @@ struct Service {
 
 /// Starts a guest on the host at this index.
 async fn start(fixture: &Fixture, name: &str, position: usize) -> Guest {
-    let other = host(1 - position);
-    fixture.operator.act(&other, "cordon").await.expect("accepted");
+    let others = Vec::from_iter((0..fixture.hosts.len()).filter(|other| *other != position).map(host));
+    for other in &others {
+        fixture.operator.act(other, "cordon").await.expect("accepted");
+    }
     fixture.nic(name, json!({})).await;
     fixture
         .put(
@@ -38,7 +42,9 @@ async fn start(fixture: &Fixture, name: &str, position: usize) -> Guest {
     let guest = fixture
         .start(name, json!({ "primaryNicRef": format!("nics/{name}"), "antiAffinityGroup": name }))
         .await;
-    fixture.operator.act(&other, "uncordon").await.expect("accepted");
+    for other in &others {
+        fixture.operator.act(other, "uncordon").await.expect("accepted");
+    }
     assert_eq!(guest.host, position);
     guest
 }
@@ -85,7 +91,8 @@ impl Service {
 
     /// Returns the chains of the network on each host that runs.
     fn rulesets(&self) -> Vec<String> {
-        let namespaces = self.fixture.hosts.iter().flat_map(|host| host.networks());
+        let namespaces =
+            self.fixture.hosts.iter().flat_map(|host| host.networks()).filter(|name| !name.contains("-frt"));
         namespaces
             .map(|name| {
                 stdout_of(
@@ -201,6 +208,12 @@ async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
         "{gauges}"
     );
 
+    rempart(fixture, "lb update web --public");
+    let public = public::await_members(fixture).await.ip().to_string();
+    assert!(
+        rempart(fixture, &format!("net trace 192.0.2.1 {public} 80")).contains("members in service: 2 of 2")
+    );
+
     rempart(fixture, "lb delete web --yes");
     until_some("the balancer's rules to be gone", WAIT_TIMEOUT, || async {
         service
@@ -210,6 +223,9 @@ async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
             .map_or(Ok(()), Err)
     })
     .await;
+    let is_clean = |host: &super::fixture::Host| host.networks().len() == 1 && !host.answers_for(&public);
+    rempart_tests::until("the fronts to be gone", WAIT_TIMEOUT, || fixture.hosts.iter().all(is_clean)).await;
+    assert!(!rempart(fixture, "ip list").contains(&public));
     assert!(!rempart(fixture, "nic list").contains("web-lb"));
 }
 

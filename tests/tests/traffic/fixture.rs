@@ -281,6 +281,16 @@ impl Host {
         self.daemon = Some(self.agent.start().expect("it starts"));
     }
 
+    /// Returns whether the host's edge answers for a public address.
+    pub(crate) fn answers_for(&self, address: &str) -> bool {
+        let edge = format!("{}-edge", rempart_agent::config::namespace_prefix(&self.agent.data_dir));
+        let proxies = std::process::Command::new("ip")
+            .args(["-n", &edge, "neigh", "show", "proxy"])
+            .output()
+            .expect("it runs");
+        String::from_utf8_lossy(&proxies.stdout).split_whitespace().any(|word| word == address)
+    }
+
     /// Namespaces of the networks that the agent keeps.
     pub(crate) fn networks(&self) -> Vec<String> {
         let prefix = format!("{}-", rempart_agent::config::namespace_prefix(&self.agent.data_dir));

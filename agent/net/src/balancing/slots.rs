@@ -5,13 +5,22 @@
 
 use std::net::IpAddr;
 
-/// The size of each table. With ten members, each gets its share to within about 10 %.
-pub(crate) const SLOTS: u64 = 4096;
+/// Returns the size of the table for a number of members, healthy or not. Each gets its share to within about a quarter, up to 64.
+///
+/// Loading slots is the main cost of a front, so few members get a small table. A table of another size assigns all connections anew,
+/// which affects an established one only in a later takeover. There are therefore just three sizes.
+pub(crate) const fn size(members: usize) -> u64 {
+    match members {
+        0..=4 => 256,
+        5..=16 => 1024,
+        _ => 4096,
+    }
+}
 
 /// Returns the member of each slot, or nothing if there is no member.
-pub(crate) fn assign(members: &[IpAddr]) -> impl Iterator<Item = IpAddr> {
+pub(crate) fn assign(members: &[IpAddr], slots: u64) -> impl Iterator<Item = IpAddr> {
     let keyed: Vec<(u64, IpAddr)> = members.iter().map(|member| (key(*member), *member)).collect();
-    (0..SLOTS).filter_map(move |slot| {
+    (0..slots).filter_map(move |slot| {
         let slot = mix(slot);
         keyed.iter().max_by_key(|(key, _)| mix(key ^ slot)).map(|(_, member)| *member)
     })
@@ -36,11 +45,13 @@ const fn mix(number: u64) -> u64 {
 #[test]
 fn members_get_even_shares_and_keep_their_slots_when_another_leaves() {
     let members: Vec<IpAddr> = (1..=10).map(|last| IpAddr::from([10, 0, 0, last])).collect();
-    let table: Vec<IpAddr> = assign(&members).collect();
+    let table: Vec<IpAddr> = assign(&members, size(10)).collect();
     for member in &members {
         let share = table.iter().filter(|owner| *owner == member).count();
-        assert!((360..=460).contains(&share), "{member} has {share} of {SLOTS} slots");
+        assert!((77..=128).contains(&share), "{member} has {share} slots");
     }
-    assert!(table.iter().zip(assign(&members[1..])).all(|(old, new)| *old == new || *old == members[0]));
-    assert_eq!(assign(&[]).count(), 0);
+    assert!(
+        table.iter().zip(assign(&members[1..], size(9))).all(|(old, new)| *old == new || *old == members[0])
+    );
+    assert_eq!(assign(&[], size(0)).count(), 0);
 }

@@ -19,7 +19,7 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
     let (mut rules, mut balance) = (Ruleset::default(), Vec::new());
     for family @ Family { name, number, .. } in &FAMILIES {
         // The tables are large, so frontends with the same members share one.
-        let mut maps: BTreeMap<Vec<IpAddr>, String> = BTreeMap::new();
+        let mut maps: BTreeMap<(Vec<IpAddr>, u64), String> = BTreeMap::new();
         for (position, frontend @ Frontend { protocols, port, target_port, .. }) in
             balancer.frontends.iter().enumerate()
         {
@@ -27,14 +27,15 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
             if members.is_empty() {
                 continue;
             }
-            let map = maps.entry(members).or_insert_with(|| format!("slots{number}_{position}"));
-            let slot = format!("jhash {name} saddr . th sport mod {} seed 0x1 map @{map}", slots::SLOTS);
+            let size = slots::size(family.select(&frontend.members).len());
+            let map = maps.entry((members, size)).or_insert_with(|| format!("slots{number}_{position}"));
+            let slot = format!("jhash {name} saddr . th sport mod {size} seed 0x1 map @{map}");
             let destination =
                 format!("fib daddr type local meta l4proto {} th dport {port}", any_of(&texts(protocols)));
             balance.push(format!("{destination} dnat {name} to {slot} : {target_port}"));
         }
-        for (members, map) in maps {
-            let slots = slots::assign(&members)
+        for ((members, size), map) in maps {
+            let slots = slots::assign(&members, size)
                 .enumerate()
                 .map(|(slot, member)| (slot.to_string(), member.to_string()));
             rules.map(&map, &format!("typeof numgen inc mod 2 : {name} daddr;"), slots);

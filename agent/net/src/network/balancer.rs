@@ -54,7 +54,7 @@ impl Network {
     }
 
     /// Returns the public addresses of the fronts that this host has in `role`.
-    pub(crate) fn front_addresses(&self, role: FrontRole) -> impl Iterator<Item = IpAddr> + Clone + '_ {
+    pub fn front_addresses(&self, role: FrontRole) -> impl Iterator<Item = IpAddr> + Clone + '_ {
         let fronts = self.local_fronts().filter(move |(_, front)| front.role == Some(role));
         fronts.flat_map(|(_, front)| &front.public_addresses).map(|pair| pair.public)
     }

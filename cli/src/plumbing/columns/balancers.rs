@@ -23,6 +23,13 @@ pub(super) fn ports(view: &ResourceView) -> Cell {
     ports.join(",").into()
 }
 
+/// Formats the public addresses, and says so if no host could take them over.
+pub(super) fn public(view: &ResourceView) -> Cell {
+    let Some((_, status)) = read(view) else { return "".into() };
+    let caveat = if status.has_standby == Some(false) { " (no standby)" } else { "" };
+    format!("{}{caveat}", status.public_addresses.join(",")).into()
+}
+
 /// Formats the number of healthy members, and of all.
 pub(super) fn healthy(view: &ResourceView) -> Cell {
     let Some((_, status)) = read(view) else { return "".into() };

@@ -285,6 +285,8 @@ pub enum Detail {
     Model(Box<ModelDetail>),
     /// Detail of a user account.
     User(Box<UserDetail>),
+    /// Detail of a public load balancer that has a host.
+    LoadBalancer(Box<BalancerDetail>),
 }
 
 impl Detail {
@@ -358,6 +360,16 @@ impl<'de> Deserialize<'de> for Mac {
             serde::de::Error::custom(format!("{text:?} is not a MAC address such as 02:00:5e:00:53:01"))
         })
     }
+}
+
+/// Internal state of a public load balancer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BalancerDetail {
+    /// The network of its NIC, which may be deleted in the same entry as the balancer.
+    pub network: Urn,
+    /// The hosts that have its front, the holder first.
+    pub hosts: Vec<String>,
 }
 
 /// Internal state of a public IP.

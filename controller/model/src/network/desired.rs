@@ -1,6 +1,6 @@
 //! The desired state of tenant networks on each host.
 //!
-//! A host receives the whole of each network in which it has a guest, and nothing of other networks. There is no index for this:
+//! A host receives the whole of each network in which it has a guest or the front of a load balancer, and nothing of other networks. There is no index for this:
 //! membership follows from references (subnet <- NIC <- instance) and placements.
 
 mod affected_hosts;
@@ -107,7 +107,7 @@ pub(super) struct PlacedNic<'a> {
 }
 
 impl State {
-    /// Returns the desired state of a network on `host`; `None` if the host has no guest in it or carries no networks.
+    /// Returns the desired state of a network on `host`; `None` if the host has no guest or front in it, or carries no networks.
     pub fn desired_network(&self, host: &str, network: &Urn) -> Option<DesiredNetwork> {
         let mtu = self.guest_mtu(host)?;
         let object = self.get(network)?;
@@ -116,7 +116,10 @@ impl State {
         let (local_members, remote_members): (Vec<_>, Vec<_>) = members
             .iter()
             .partition(|member: &&PlacedNic<'_>| member.host == host || member.incoming == Some(host));
-        if local_members.is_empty() {
+        let balancers = self.balancers_in(network);
+        let has_front =
+            balancers.iter().any(|balancer| balancer.object.front_hosts().iter().any(|own| own == host));
+        if local_members.is_empty() && !has_front {
             return None;
         }
         let remote = |member: &&PlacedNic<'_>| {
@@ -130,7 +133,6 @@ impl State {
             Some(RemoteNic { addresses: Vec::new(), host, hostname: String::new() })
         };
         let subnets = self.collection(&collection_in(network, Kind::Subnet));
-        let balancers = self.balancers_in(network);
         let local_groups = local_members.iter().flat_map(|member| &member.groups);
         let enforced = local_groups.chain(balancers.iter().flat_map(|balancer| &balancer.groups)).collect();
         Some(DesiredNetwork {
@@ -146,12 +148,15 @@ impl State {
                 .chain(remote_members.iter().filter_map(target))
                 .collect(),
             groups: self.groups(enforced, &members, &balancers, &object.blocks()),
-            balancers: balancers.iter().map(|balancer| self.desired_balancer(balancer, &members)).collect(),
+            balancers: balancers
+                .iter()
+                .map(|balancer| self.desired_balancer(balancer, &members, host))
+                .collect(),
             nics: local_members.iter().map(|member| self.local_nic(member, object, host)).collect(),
         })
     }
 
-    /// Returns the networks in which `host` has guests, with their uids.
+    /// Returns the networks in which `host` has guests or fronts, with their uids.
     pub fn networks_on(&self, host: &str) -> BTreeMap<Urn, Uuid> {
         if self.network_settings(host).is_none() {
             return BTreeMap::new();
@@ -159,7 +164,8 @@ impl State {
         let networks = self
             .on_host(host)
             .chain(self.incoming_to(host))
-            .flat_map(|object| self.networks_of_instance(object));
+            .flat_map(|object| self.networks_of_instance(object))
+            .chain(self.networks_of_fronts(host));
         networks.filter_map(|urn| Some((urn.clone(), self.get(&urn)?.uid))).collect()
     }
 
@@ -235,10 +241,6 @@ impl State {
     fn local_nic(&self, member: &PlacedNic<'_>, network: &Object, host: &str) -> LocalNic {
         let standby = member.host != host;
         let peer = if standby { Some(member.host) } else { member.incoming };
-        let public = self.public_addresses(member.nic).filter_map(|public| {
-            let same = |private: &&IpAddr| private.is_ipv4() == public.is_ipv4();
-            Some((public, *member.detail.addresses.iter().find(same)?))
-        });
         let (mbit_per_second, packets_per_second) = self.rates(member, network);
         LocalNic {
             uid: member.nic.uid,
@@ -246,12 +248,20 @@ impl State {
             addresses: member.detail.addresses.clone(),
             hostname: member.instance.urn.name().to_owned(),
             groups: member.groups.iter().filter_map(|group| Some(self.get(group)?.uid)).collect(),
-            public_addresses: public.collect(),
+            public_addresses: self.address_pairs(member.nic, member.detail),
             mbit_per_second,
             packets_per_second,
             migration_peer: peer.and_then(|peer| Some(self.network_settings(peer)?.tunnel_address)),
             standby,
         }
+    }
+
+    /// Returns a NIC's public addresses, each with its first private address of the same IP version.
+    pub(crate) fn address_pairs(&self, nic: &Object, detail: &NicDetail) -> Vec<(IpAddr, IpAddr)> {
+        let pair = |public: IpAddr| {
+            Some((public, *detail.addresses.iter().find(|own| own.is_ipv4() == public.is_ipv4())?))
+        };
+        self.public_addresses(nic).filter_map(pair).collect()
     }
 
     pub(crate) fn public_addresses<'a>(&'a self, nic: &'a Object) -> impl Iterator<Item = IpAddr> + 'a {

@@ -209,7 +209,7 @@ impl<'a> Tracer<'a> {
         if let Some(balancer) =
             state.balancers_in(&nic.network).iter().find(|balancer| balancer.addresses.contains(&to))
         {
-            return self.balance(balancer, own, &members, [source, to]);
+            return self.balance(balancer, Some(own), &members, [source, to]);
         }
         let Some(peer) = members.iter().find(|member| member.detail.addresses.contains(&to)) else {
             let why = format!("no instance in the network has the address {to}");
@@ -241,7 +241,7 @@ impl<'a> Tracer<'a> {
             let why = format!("its route table has no route to {to} through an internet gateway");
             return Err(blocked(Some(&own.detail.subnet), why));
         }
-        self.check_uplink(own, to)?;
+        self.check_uplink(own.host, to)?;
         self.check_smtp(network)?;
         // Of several public addresses, the host translates to the last.
         let public = self
@@ -293,6 +293,9 @@ impl<'a> Tracer<'a> {
             state.referrers(&public_ip.urn).find(|user| user.urn.kind() == Kind::Nic).ok_or_else(unused)?;
         let network = network_of(nic).ok_or_else(unused)?;
         let members = state.members(&network);
+        if let Some(balancer) = state.referrers(&nic.urn).find_map(|user| state.balancer(user)) {
+            return self.enter_balancer(&balancer, nic, &members, [source, public]);
+        }
         let member = members.iter().find(|member| member.nic.uid == nic.uid).ok_or_else(unused)?;
         self.pass(Some(&nic.urn), format!("{} has the public IP {public}", member.instance.urn.name()));
         let Some(private) = member.detail.dhcp_addresses().find(|own| own.is_ipv4() == public.is_ipv4())
@@ -301,7 +304,19 @@ impl<'a> Tracer<'a> {
                 format!("the NIC has no private {} address for {public} to map to", number_of(public).0);
             return Err(blocked(Some(&nic.urn), why));
         };
-        let subnet = &member.detail.subnet;
+        self.admit_external(&member.detail.subnet, &network, member.host, [source, public])?;
+        self.arrive(member, &members, source, private)
+    }
+
+    /// Checks that packets from `source` to a public address can enter `subnet` on `host`, and that their replies can leave.
+    fn admit_external(
+        &mut self,
+        subnet: &Urn,
+        network: &Urn,
+        host: &str,
+        [source, public]: [IpAddr; 2],
+    ) -> TraceResult {
+        let state = self.state;
         let routes = state.get(subnet).map(|subnet| state.subnet(subnet).routes).unwrap_or_default();
         if routes.iter().all(|(_, egress_only)| *egress_only) {
             let why = format!(
@@ -309,16 +324,16 @@ impl<'a> Tracer<'a> {
             );
             return Err(blocked(Some(subnet), why));
         }
-        self.check_public_address(member, public)?;
-        if self.blocks(&network).iter().any(|block| block.contains_address(source)) {
+        self.check_public_address(host, public)?;
+        if self.blocks(network).iter().any(|block| block.contains_address(source)) {
             let why = format!(
                 "{source} is inside the instance's own network and is not accepted as an external source address"
             );
-            return Err(blocked(Some(&network), why));
+            return Err(blocked(Some(network), why));
         }
         // A host has one routing table for a network, so replies may use the route of any subnet.
         if !state
-            .collection(&collection_in(&network, Kind::Subnet))
+            .collection(&collection_in(network, Kind::Subnet))
             .any(|subnet| self.has_route(subnet, source))
         {
             let why = format!(
@@ -326,7 +341,7 @@ impl<'a> Tracer<'a> {
             );
             return Err(blocked(Some(subnet), why));
         }
-        self.arrive(member, &members, source, private)
+        Ok(())
     }
 
     /// Follows a packet from `source` into the guest that has the address `to`, and its reply out again.

@@ -46,6 +46,7 @@ impl Planner<'_> {
         }
         self.edit_balancer(urn, &network, &mut spec, request)?;
         self.update(urn, |put| put.spec = Spec::from(spec))?;
+        request.public_ip.map_or(Ok(()), |is_public| self.set_public(urn, is_public))?;
         self.check_removed(urn, request)
     }
 
@@ -76,7 +77,38 @@ impl Planner<'_> {
             &mut spec,
             request,
         )?;
-        self.create(self.put_spec(urn, spec.into()), None)
+        self.create(self.put_spec(urn, spec.into()), None)?;
+        request.public_ip.map_or(Ok(()), |is_public| self.set_public(urn, is_public))
+    }
+
+    /// Gives a balancer a public IP unless it has one, or takes all of them away.
+    fn set_public(&mut self, urn: &Urn, is_public: bool) -> Result<(), Refusal> {
+        let balancer = self.existing(urn)?;
+        let nic = self.state().balancer_nic(&balancer).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        let addresses: Vec<Object> = self.state().linked(&nic, Kind::PublicIp).cloned().collect();
+        if is_public && addresses.is_empty() {
+            let address = self.create_public_ip(urn, nic.urn.name(), &self.default_zone(&[]))?;
+            self.update_public_ips(&nic.urn, |all| all.push(Reference::to_urn(&address)))?;
+        } else if !is_public && !addresses.is_empty() {
+            self.update_public_ips(&nic.urn, Vec::clear)?;
+            self.release(&balancer, &addresses)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes those of `parts` that were created for `balancer`, unless they are protected or still in use.
+    fn release(&mut self, balancer: &Object, parts: &[Object]) -> Result<(), Refusal> {
+        for part in parts {
+            match () {
+                () if !part.is_part_of(balancer, true) => self.keep(&part.urn, KeepReason::NotOwned),
+                () if part.is_protected() => self.keep(&part.urn, KeepReason::Protected),
+                () if self.state().referrers(&part.urn).next().is_some() => {
+                    self.keep(&part.urn, KeepReason::InUse)
+                }
+                () => self.delete(&part.urn)?,
+            }
+        }
+        Ok(())
     }
 
     fn subnet_of(&self, nic: &Urn) -> Option<Urn> {
@@ -189,17 +221,14 @@ impl Planner<'_> {
         }
     }
 
-    /// Deletes a balancer, and its NIC if that was created with it.
+    /// Deletes a balancer, with the NIC and the public IPs that were created for it.
     pub(super) fn delete_balancer(&mut self, urn: &Urn) -> Result<(), Refusal> {
         let balancer = self.existing(urn)?;
-        let nic: Option<Object> = self.state().balancer_nic(&balancer).map(|nic| (**nic).clone());
+        let state = self.state().clone();
+        let nic = state.balancer_nic(&balancer).map(|nic| &**nic);
+        let addresses = nic.into_iter().flat_map(|nic| state.linked(nic, Kind::PublicIp));
         self.delete(urn)?;
-        match nic {
-            Some(nic) if nic.is_part_of(&balancer, true) => self.delete(&nic.urn)?,
-            Some(nic) => self.keep(&nic.urn, KeepReason::NotOwned),
-            None => {}
-        }
-        Ok(())
+        self.release(&balancer, &Vec::from_iter(nic.into_iter().chain(addresses).cloned()))
     }
 }
 

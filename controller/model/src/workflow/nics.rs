@@ -162,7 +162,7 @@ impl Planner<'_> {
         })
     }
 
-    fn update_public_ips(
+    pub(super) fn update_public_ips(
         &mut self,
         nic: &Urn,
         edit: impl FnOnce(&mut Vec<Reference>),

@@ -1,7 +1,7 @@
 //! Samples of load balancers, their quota, and the health of their members.
 
 use rempart_api::{Kind, Urn};
-use rempart_model::{Command, Detail, HealthResults, NetworkCommand, Object, Spec};
+use rempart_model::{BalancerDetail, Command, Detail, HealthResults, NetworkCommand, Object, Spec};
 use serde_json::json;
 
 fn spec() -> Spec {
@@ -37,16 +37,20 @@ pub(crate) fn commands() -> Vec<Command> {
         put(urn(), spec()),
         put(Urn::in_tenant(Kind::WorkspaceQuota, "t", "w"), quota),
         Command::Network(Box::new(NetworkCommand::Health("h1".into(), [(crate::uuid(2), health())].into()))),
+        Command::Network(Box::new(NetworkCommand::Fronts(crate::uuid(2), vec!["h1".into(), "h2".into()]))),
     ];
     assert!(commands.iter().all(|command| command.since().0 == 5));
     commands
 }
 
-pub(crate) fn rows(objects: &[Object]) -> [Object; 2] {
+pub(crate) fn rows(objects: &[Object]) -> [Object; 3] {
     let mut nic = objects.iter().find(|object| object.spec.kind() == Kind::Nic).unwrap().clone();
     let balancer = Object { urn: urn(), spec: spec(), detail: Detail::None, ..nic.clone() };
     if let Detail::Nic(detail) = &mut nic.detail {
         detail.health = health();
     }
-    [balancer, nic]
+    let detail =
+        BalancerDetail { network: urn().sibling(Kind::Network, "n1"), hosts: vec!["h1".into(), "h2".into()] };
+    let public = Object { detail: Detail::LoadBalancer(Box::new(detail)), ..balancer.clone() };
+    [balancer, nic, public]
 }

@@ -39,6 +39,7 @@ labels!(detail_label, DETAILS, Detail {
     Migration => "migration",
     Model => "model",
     User => "user",
+    LoadBalancer => "load-balancer",
     BackupSchedule => "backup-schedule",
 });
 

@@ -27,6 +27,8 @@ pub enum NetworkCommand {
     Checked(String, CheckResult),
     /// The host with this name replaces the health check results of some of its NICs, which are given by uid.
     Health(String, BTreeMap<Uuid, HealthResults>),
+    /// The leader replaces the hosts of the public load balancer with this uid. The first is the holder.
+    Fronts(Uuid, Vec<String>),
 }
 
 /// The results of the load balancers' health checks of one NIC, by the address and port that were checked.

@@ -9,7 +9,7 @@ use super::members::{Balancer, Member, checked_port, port};
 use crate::core::state::State;
 use crate::network::desired::PlacedNic;
 
-/// A load balancer on a host. All hosts of its network get the same value.
+/// A load balancer on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredBalancer {
     /// Uid of the balancer.
@@ -22,6 +22,19 @@ pub struct DesiredBalancer {
     pub groups: Vec<Uuid>,
     /// The ports on which it accepts connections.
     pub frontends: Vec<DesiredFrontend>,
+    /// Present if it is public, and has a host.
+    pub front: Option<DesiredFront>,
+}
+
+/// The entrance of a public balancer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredFront {
+    /// The public addresses, each with the virtual address that it maps to.
+    pub public_addresses: Vec<(IpAddr, IpAddr)>,
+    /// The tunnel addresses of the hosts that have the front, the holder first.
+    pub hosts: Vec<IpAddr>,
+    /// The position of this host among them.
+    pub position: Option<usize>,
 }
 
 /// A port of a balancer, with the members that may serve it.
@@ -44,6 +57,7 @@ impl State {
         &self,
         balancer: &Balancer<'_>,
         nics: &[PlacedNic<'_>],
+        host: &str,
     ) -> DesiredBalancer {
         let frontend = |frontend: &Frontend| {
             let started =
@@ -56,7 +70,18 @@ impl State {
                 check: checked_port(frontend).zip(frontend.target.health_check),
             }
         };
+        let hosts = balancer
+            .object
+            .front_hosts()
+            .iter()
+            .filter_map(|name| Some((name, self.network_settings(name)?.tunnel_address)));
+        let front = DesiredFront {
+            public_addresses: balancer.public_addresses.clone(),
+            hosts: hosts.clone().map(|(_, address)| address).collect(),
+            position: hosts.into_iter().position(|(name, _)| name == host),
+        };
         DesiredBalancer {
+            front: Some(front).filter(|front| !front.hosts.is_empty() && !front.public_addresses.is_empty()),
             uid: balancer.object.uid,
             hostname: balancer.object.urn.name().to_owned(),
             addresses: balancer.addresses.to_vec(),

@@ -24,6 +24,8 @@ pub(crate) struct Balancer<'a> {
     pub(crate) network: Urn,
     /// The virtual addresses.
     pub(crate) addresses: &'a [IpAddr],
+    /// The public addresses, each with the virtual address that it maps to.
+    pub(crate) public_addresses: Vec<(IpAddr, IpAddr)>,
     /// The security groups of the balancer and of its NIC.
     pub(crate) groups: BTreeSet<Urn>,
 }
@@ -80,7 +82,14 @@ impl State {
             .iter()
             .filter_map(|group| self.resolve(group, Kind::SecurityGroup, &object.urn).ok());
         let groups = own.chain(self.targets(nic, Kind::SecurityGroup)).collect();
-        Some(Balancer { object, spec, network: network_of(nic)?, addresses: &detail.addresses, groups })
+        Some(Balancer {
+            object,
+            spec,
+            network: network_of(nic)?,
+            addresses: &detail.addresses,
+            public_addresses: self.address_pairs(nic, detail),
+            groups,
+        })
     }
 
     /// Returns the balancers of a network.

@@ -1,4 +1,4 @@
-//! Validates load balancers, and the NICs that they use.
+//! Validates load balancers.
 
 use std::collections::BTreeSet;
 
@@ -93,18 +93,11 @@ fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Fronte
 }
 
 impl Tx {
-    /// Checks that a balancer's NIC is internal, and that its new members are other NICs of the same network. A member that
+    /// Checks that a balancer's new members are other NICs of the same network. A member that
     /// was already listed may have been recreated elsewhere, which must not block other changes.
     pub(crate) fn check_balancer(&self, balancer: &Object) -> Result<(), Refusal> {
         let state = &self.state;
         let Some(own) = state.balancer_nic(balancer) else { return Ok(()) };
-        if state.targets(own, Kind::PublicIp).next().is_some() {
-            let why = format!(
-                "{} has a public IP, but load balancers are internal; detach the public IP first",
-                own.urn
-            );
-            return Err(Refusal::conflict_at("/spec/nicRef", why));
-        }
         let network = network_of(own);
         network.iter().try_for_each(|network| self.check_frontend_count(balancer, network))?;
         let listed: BTreeSet<Urn> =
@@ -141,17 +134,5 @@ impl Tx {
             "the load balancers of network {} may have {MAX_FRONTENDS_PER_NETWORK} ports in all, but would have {count}; remove some, or use another network",
             network.name()
         )))
-    }
-
-    /// Refuses a public IP on the NIC of a balancer.
-    pub(crate) fn check_nic_of_balancer(&self, nic: &Object) -> Result<(), Refusal> {
-        let balancer = self.state.referrers(&nic.urn).find(|user| user.urn.kind() == Kind::LoadBalancer);
-        match balancer.filter(|_| self.state.targets(nic, Kind::PublicIp).next().is_some()) {
-            Some(balancer) => Err(Refusal::conflict_at(
-                "/spec/publicIpRefs",
-                format!("the NIC belongs to {}, and a load balancer cannot have a public IP", balancer.urn),
-            )),
-            None => Ok(()),
-        }
     }
 }

@@ -108,19 +108,53 @@ pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
     let mut healthy: BTreeMap<&str, bool> = BTreeMap::new();
     in_service.into_iter().for_each(|((nic, _), serves)| *healthy.entry(nic).or_insert(true) &= serves);
     let healthy = healthy.into_iter().filter(|(_, is_healthy)| *is_healthy).take(MAX_MEMBERS);
-    Map::from_iter([
+    let mut fields = Map::from_iter([
         (
             "addresses".to_owned(),
             json!(state.balancer(object).map(|balancer| balancer.addresses).unwrap_or_default()),
         ),
         ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
         ("members".to_owned(), json!(members)),
-    ])
+    ]);
+    let public = state.balancer(object).map(|balancer| balancer.public_addresses).unwrap_or_default();
+    if !public.is_empty() {
+        fields
+            .insert("publicAddresses".to_owned(), public.iter().map(|(address, _)| json!(address)).collect());
+        fields.insert("hasStandby".to_owned(), json!(state.has_standby(object)));
+    }
+    fields
 }
 
-/// Explains the first frontend that has no member in service; `None` if all have one, and for any other object.
+/// Explains why the public IPs of a balancer receive no traffic, as far as `State` shows.
+fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
+    let nic =
+        state.balancer_nic(balancer.object).filter(|nic| state.public_addresses(nic).next().is_some())?;
+    let Detail::Nic(detail) = &nic.detail else { return None };
+    let routes = state.get(&detail.subnet).map(|subnet| state.subnet(subnet).routes).unwrap_or_default();
+    let (message, advice) = if balancer.public_addresses.len() < state.public_addresses(nic).count() {
+        ("A public IP is unreachable, because the balancer's NIC has no address of its IP version.", "")
+    } else if routes.iter().all(|(_, egress_only)| *egress_only) {
+        (
+            "The public IP is unreachable, because the subnet has no route to an internet gateway that allows inbound connections.",
+            "",
+        )
+    } else if balancer.object.front_hosts().is_empty() {
+        (
+            "The public IP is unreachable, because no host can receive its traffic yet. Contact your operator if this persists.",
+            " It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses.",
+        )
+    } else {
+        return None;
+    };
+    Some(Explanation::new("PublicIpUnreachable", message, format!("{message}{advice}")))
+}
+
+/// Explains an unreachable public IP, or else the first frontend without a member in service; `None` if all is well, and for any other object.
 pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
-    let Balancer { spec, .. } = state.balancer(object)?;
+    let balancer @ Balancer { spec, .. } = state.balancer(object)?;
+    if let Some(why) = explain_front(state, &balancer) {
+        return Some(why);
+    }
     let members = state.member_statuses(object);
     let of_frontend = |position: usize| members.iter().filter(move |member| member.frontend == position);
     let mut frontends = spec.frontends.iter().enumerate();

@@ -1,3 +1,5 @@
+mod public;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -182,9 +184,6 @@ fn invalid_balancers_are_refused_with_the_cause() {
         "v2 is not supported",
     );
     refused(world.put(&balancer().with_name("second"), spec("a", json!({}))), Conflict, "instances/a");
-    world.created(&in_workspace(Kind::PublicIp, "ip"), json!({"version": "IPv4"}));
-    let moved = world.workflow(&in_workspace(Kind::PublicIp, "ip"), "move", json!({"nic": "web-lb"}));
-    refused(moved.map(|_| crate::Answer::Done), Conflict, "cannot have a public IP");
     refused(world.delete(&in_workspace(Kind::Nic, "web-lb")), Conflict, "network-load-balancers/web");
 }
 

@@ -29,7 +29,13 @@ impl State {
             let placements =
                 versions().flat_map(|object| [object.placement(), object.incoming().map(|to| &to.placement)]);
             let left = placements.flatten().map(|placement| &*placement.host);
-            let hosts: BTreeSet<&str> = member_hosts.chain(left).collect();
+            let balancers = self.balancers_in(&network);
+            let fronts = balancers
+                .iter()
+                .map(|balancer| balancer.object)
+                .chain(versions().map(|object| &**object))
+                .flat_map(Object::front_hosts);
+            let hosts: BTreeSet<&str> = member_hosts.chain(left).chain(fronts.map(String::as_str)).collect();
             affected.extend(hosts.into_iter().map(|host| (self.shared_name(host), network.clone())));
         }
         affected
@@ -37,6 +43,9 @@ impl State {
 
     /// Returns the networks that an object belongs to or affects.
     pub(in crate::network) fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
+        if let Detail::LoadBalancer(detail) = &object.detail {
+            return [detail.network.clone()].into();
+        }
         match object.urn.kind() {
             Kind::Network => [object.urn.clone()].into(),
             Kind::Subnet | Kind::RouteTable => object.urn.parent().into_iter().collect(),

@@ -22,6 +22,7 @@ impl Tx {
             }
             NetworkCommand::Controllers(addresses) => self.network_state().controllers.clone_from(addresses),
             NetworkCommand::Health(host, changes) => self.record_health(host, changes),
+            NetworkCommand::Fronts(balancer, hosts) => self.set_fronts(*balancer, hosts),
             NetworkCommand::Check => self.network_state().check = Some(self.state.new_check(self.now)),
             NetworkCommand::Checked(host, result) => {
                 if self.state.awaits_check_result(host, result) {

@@ -7,7 +7,7 @@ use rempart_api::network::Direction;
 
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::number_of;
-use crate::core::object::Object;
+use crate::core::object::{Detail, Object};
 use crate::network::balancers::desired::protocol_numbers;
 use crate::network::balancers::members::{Balancer, port};
 use crate::network::desired::{GuestRoutes, PlacedNic};
@@ -20,21 +20,45 @@ impl Tracer<'_> {
         let is_usable = |address: &&IpAddr| own.clone().any(|nic| nic.source_for(**address).is_some());
         let Some(address) = balancer.addresses.iter().find(is_usable) else {
             let (name, balancer) = (instance.urn.name(), &balancer.object.urn);
-            let why = format!(
-                "{name} has no address in the network of load balancer {}, which is internal",
-                balancer.name()
-            );
+            let why = format!("{name} has no address in the network of load balancer {}", balancer.name());
             return Err(blocked(Some(balancer), why));
         };
         self.send(instance, *address, Some(&balancer.network))
     }
 
-    /// Follows a packet that `client` has sent from `source` to an address of `balancer`. The trace passes only if every member in
+    /// Follows a packet from `source`, outside of the network, to a public address on the `nic` of `balancer`.
+    pub(super) fn enter_balancer(
+        &mut self,
+        balancer: &Balancer<'_>,
+        nic: &Object,
+        nics: &[PlacedNic<'_>],
+        [source, public]: [IpAddr; 2],
+    ) -> TraceResult {
+        let urn = &balancer.object.urn;
+        let name = format!("load balancer {}", urn.name());
+        self.pass(Some(urn), format!("{name} has the public IP {public}"));
+        let pair = balancer.public_addresses.iter().find(|(own, _)| *own == public);
+        let (Some((_, private)), Detail::Nic(detail)) = (pair, &nic.detail) else {
+            let why =
+                format!("the NIC has no private {} address for {public} to map to", number_of(public).0);
+            return Err(blocked(Some(&nic.urn), why));
+        };
+        let Some(holder) = balancer.object.front_hosts().first() else {
+            return Err(blocked(
+                Some(urn),
+                format!("no host can receive the traffic of {public}; contact your operator"),
+            ));
+        };
+        self.admit_external(&detail.subnet, &balancer.network, holder, [source, public])?;
+        self.balance(balancer, None, nics, [source, *private])
+    }
+
+    /// Follows a packet that a guest, or else an external client, has sent from `source` to an address of `balancer`. The trace passes only if every member in
     /// service accepts it, because any of them may get the connection.
     pub(super) fn balance(
         &mut self,
         balancer: &Balancer<'_>,
-        client: &PlacedNic<'_>,
+        client: Option<&PlacedNic<'_>>,
         nics: &[PlacedNic<'_>],
         [source, address]: [IpAddr; 2],
     ) -> TraceResult {
@@ -102,11 +126,11 @@ impl Tracer<'_> {
             // The steps of one member stand for all, unless another blocks the connection.
             self.steps.truncate(steps);
             self.traffic.redirect(port(to));
-            if member.instance.uid == client.instance.uid {
+            if client.is_some_and(|client| client.instance.uid == member.instance.uid) {
                 // The guest sees its own connection come from the balancer.
                 self.filter(member, nics, Direction::Ingress, source)?;
             } else {
-                self.check_tunnel(client, member)?;
+                client.map_or(Ok(()), |client| self.check_tunnel(client, member))?;
                 self.arrive(member, nics, source, target)?;
             }
         }

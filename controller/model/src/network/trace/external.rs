@@ -6,7 +6,6 @@ use rempart_api::Urn;
 
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::number_of;
-use crate::network::desired::PlacedNic;
 use crate::network::policy::is_public;
 
 impl Tracer<'_> {
@@ -37,12 +36,12 @@ impl Tracer<'_> {
         Ok(())
     }
 
-    /// Checks that the host of `member` can exchange packets with an external `peer`.
-    pub(super) fn check_uplink(&mut self, member: &PlacedNic<'_>, peer: IpAddr) -> TraceResult {
-        if self.state.network_settings(member.host).is_some_and(|host| host.outside) {
+    /// Checks that `host` can exchange packets with an external `peer`.
+    pub(super) fn check_uplink(&mut self, host: &str, peer: IpAddr) -> TraceResult {
+        if self.state.network_settings(host).is_some_and(|host| host.outside) {
             return Ok(());
         }
-        let uplink = self.state.host_detail(member.host).map(|host| &host.uplink);
+        let uplink = self.state.host_detail(host).map(|host| &host.uplink);
         let Some(uplink) = uplink.filter(|own| own.forwards() && self.state.network_policy().host_uplink)
         else {
             return Err(blocked(None, "the instance's host has no external connectivity".to_owned()));
@@ -60,10 +59,10 @@ impl Tracer<'_> {
         Ok(())
     }
 
-    /// Checks that packets for a public address reach the host of `member`.
-    pub(super) fn check_public_address(&mut self, member: &PlacedNic<'_>, public: IpAddr) -> TraceResult {
-        self.check_uplink(member, public)?;
-        if self.state.serves_address(member.host, public) {
+    /// Checks that packets for a public address reach `host`.
+    pub(super) fn check_public_address(&mut self, host: &str, public: IpAddr) -> TraceResult {
+        self.check_uplink(host, public)?;
+        if self.state.serves_address(host, public) {
             return Ok(());
         }
         Err(blocked(None, format!("{public} is not routed to the instance's host")))

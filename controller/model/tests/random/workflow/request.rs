@@ -175,7 +175,8 @@ fn configure(state: &State, pick: u8, choice: Choice) -> WorkflowRequest {
     let body = match choice.bits(3, 3) {
         0..3 => json!({"addMembers": members}),
         3 => json!({"removeMembers": members}),
-        4..7 => json!({"addPorts": [{"port": pick, "protocol": "both"}]}),
+        4 => json!({"publicIp": choice.bits(6, 2) > 0}),
+        5..7 => json!({"addPorts": [{"port": pick, "protocol": "both"}]}),
         _ => return WorkflowRequest::new(urn, "delete", json!({})).counted_as("delete with parts"),
     };
     WorkflowRequest::new(urn, "configure", body)
