@@ -1,7 +1,7 @@
 //! Tests load balancers in the web console: first in English, then in French on a phone. The members are stopped, so no guest boots.
 
-use rempart_api::Kind;
 use rempart_api::workflow::{Launch, Mode, Workflow};
+use rempart_api::{Kind, Urn};
 use rempart_tests::{Lab, instance};
 use serde_json::{Value, json};
 
@@ -23,10 +23,13 @@ async fn web_console_creates_changes_and_deletes_a_load_balancer() {
         let launch = Workflow::Launch(launch.into());
         fixture.lab.alice.workflow(&instance(name), &launch, &Mode::Run).await.expect("an instance");
     }
+    let pool = json!({ "spec": { "blocks": ["203.0.113.0/24"] } });
+    fixture.lab.operator.put(&Urn::global(Kind::AddressPool, "public"), &pool).await.expect("a pool");
     fixture.browser.go(&fixture.sign_in_link("alice").await).await;
 
     balancer_is_created(&fixture).await;
     check_open_page(&fixture.browser, &axe, "a load balancer", true).await;
+    balancer_is_made_internal(&fixture).await;
     ports_and_members_are_changed(&fixture).await;
     settings_are_changed(&fixture).await;
     other_pages_know_the_provider_version(&fixture).await;
@@ -50,17 +53,30 @@ async fn balancer_is_created(fixture: &Fixture) {
     browser.fill("Protocol", "UDP").await;
     browser.fill("a", "").await;
     browser.fill("Member labels", "app=<i>web</i>").await;
+    browser.fill("Public IP", "").await;
     browser.click("Health check").await;
     browser.fill("Retries", "0").await;
     browser.click("CLI, API and Terraform").await;
     browser
-        .sees("create web --port=80:8080 --port=53/udp --member=a '--member-label=app=<i>web</i>' --check-retries=0")
+        .sees("create web --port=80:8080 --port=53/udp --member=a '--member-label=app=<i>web</i>' --public --check-retries=0")
         .await;
     fixture.confirm("Create").await;
     browser.sees("TCP 8080 every 2 s, timeout 1 s, 0 retries").await;
-    for text in ["web.internal", "app=<i>web</i>", "c selected by label", "Port 80 has no healthy member"] {
+    for text in ["web.internal", "app=<i>web</i>", "c selected by label", "203.0.113.", "No second host"] {
         browser.sees(text).await;
     }
+}
+
+async fn balancer_is_made_internal(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    browser.click("Make internal").await;
+    browser.sees("The load balancer loses 203.0.113.").await;
+    browser.sees("public IP web-lb Will be deleted").await;
+    browser.click("CLI, API and Terraform").await;
+    browser.sees("update web --internal").await;
+    fixture.confirm("Make internal").await;
+    fixture.wait_until_deleted(&in_workspace(Kind::PublicIp, "web-lb")).await;
+    browser.sees("Port 80 has no healthy member").await;
 }
 
 async fn ports_and_members_are_changed(fixture: &Fixture) {
@@ -129,20 +145,30 @@ async fn balancer_is_deleted_in_french(fixture: &Fixture, axe: &str) {
     browser.is_dark_phone(true).await;
     fixture.go("/t/acme/w/w/load-balancers").await;
     browser.sees("Le port 80 n’a aucun membre opérationnel").await;
-    check_open_page(browser, axe, "the load balancers", true).await;
     browser.click("Créer un répartiteur").await;
     browser.click("Ajouter un port").await;
     browser.sees("Les membres voient l’adresse du client").await;
     browser.click("Annuler").await;
     browser.click("web").await;
     browser.sees("Nom DNS").await;
+    browser.click("Rendre public").await;
+    browser.sees("autoriser les clients externes").await;
+    fixture.confirm("Rendre public").await;
+    browser.sees("L’IP publique est injoignable").await;
+    fixture.go("/t/acme/w/w/load-balancers").await;
+    browser.sees("sans hôte de secours").await;
+    check_open_page(browser, axe, "the load balancers", true).await;
+    browser.click("web").await;
+    browser.sees("Aucun hôte de secours").await;
     check_open_page(browser, axe, "a load balancer in French", false).await;
     browser.run("scrollTo(0, document.body.scrollHeight)", json!([])).await.expect("it scrolls");
     browser.sees("toutes les 10 s").await;
     browser.click("Supprimer").await;
     browser.sees("interface réseau web-lb").await;
+    browser.sees("IP publique web-lb").await;
     browser.fill("Cette action", "web").await;
     browser.click("Supprimer").await;
     browser.sees("Aucun répartiteur de charge").await;
     fixture.wait_until_deleted(&in_workspace(Kind::Nic, "web-lb")).await;
+    fixture.wait_until_deleted(&in_workspace(Kind::PublicIp, "web-lb")).await;
 }

@@ -2,12 +2,12 @@
 
 export const balancers = {
   // List and creation
-  balancersIntro: "A load balancer spreads TCP and UDP connections over instances. It is internal: only its own network can reach it.",
+  balancersIntro: "A load balancer spreads TCP and UDP connections over instances. It serves its own network and, with a public IP, external clients.",
   noBalancers: "No load balancers yet. Create one to give several instances one address and one DNS name.",
   createBalancer: "Create load balancer",
   balancerNameHint: (name: string) => `Instances of the network reach it as ${name}.internal.`,
   automatic: "Automatic",
-  balancerNetworkHint: "Clients and members must be in this network. It defaults to that of the first member, and cannot be changed.",
+  balancerNetworkHint: "Members and internal clients must be in this network. It defaults to that of the first member, and cannot be changed.",
   clientAddressNote: "Members see the client’s address, so their own security groups must admit the clients on the target port.",
   enterName: "Enter a name.",
   nothingChanged: "Nothing has been changed.",
@@ -17,6 +17,18 @@ export const balancers = {
   dnsName: "DNS name",
   nic: "Network interface",
   deleteBalancerHint: "Clients can no longer connect through this load balancer. Its members are not deleted.",
+
+  // Public IPs
+  makePublic: "Make public",
+  makePublicTitle: (name: string) => `Make ${name} public?`,
+  makePublicHint: "Allocates a public IPv4 address. The members’ security groups must then admit external clients on the target port.",
+  makeInternal: "Make internal",
+  makeInternalTitle: (name: string) => `Make ${name} internal?`,
+  makeInternalHint: "All public IPs are detached, so external clients can no longer connect.",
+  releaseWarning: (addresses: string) =>
+    `The load balancer loses ${addresses}. An address that was allocated for it is released unless it is protected, and you may not get it back.`,
+  noStandby: "no standby",
+  noStandbyWarning: "No second host can take over the public traffic. If the host that receives it fails, external clients cannot connect.",
 
   // Ports
   ports: "Ports",
@@ -75,7 +87,7 @@ export const balancers = {
   // Security group
   securityGroup: "Security group",
   noSecurityGroup: "None",
-  securityGroupHint: "Limits the clients of the load balancer. Without any group, every client in the network is admitted.",
+  securityGroupHint: "Limits the clients of the load balancer. Without any group, every client is admitted.",
   editSecurityGroup: "Change security group",
 
   // Health checks

@@ -5,12 +5,12 @@ import type { balancers as en } from "./en";
 export const balancers: typeof en = {
   // List and creation
   balancersIntro:
-    "Un répartiteur de charge distribue les connexions TCP et UDP entre plusieurs instances. Il est interne : seul son réseau peut le joindre.",
+    "Un répartiteur de charge distribue les connexions TCP et UDP entre plusieurs instances. Il dessert son réseau et, avec une IP publique, les clients externes.",
   noBalancers: "Aucun répartiteur de charge pour le moment. Créez-en un pour réunir plusieurs instances derrière une adresse et un nom DNS.",
   createBalancer: "Créer un répartiteur",
   balancerNameHint: (name) => `Les instances du réseau le joignent sous le nom ${name}.internal.`,
   automatic: "Automatique",
-  balancerNetworkHint: "Les clients et les membres doivent appartenir à ce réseau, par défaut celui du premier membre. Ce choix est définitif.",
+  balancerNetworkHint: "Les membres et les clients internes doivent appartenir à ce réseau, par défaut celui du premier membre. Ce choix est définitif.",
   clientAddressNote:
     "Les membres voient l’adresse du client : leurs propres groupes de sécurité doivent donc autoriser les clients sur le port cible.",
   enterName: "Saisissez un nom.",
@@ -21,6 +21,20 @@ export const balancers: typeof en = {
   dnsName: "Nom DNS",
   nic: "Interface réseau",
   deleteBalancerHint: "Les clients ne pourront plus se connecter via ce répartiteur de charge. Ses membres ne sont pas supprimés.",
+
+  // Public IPs
+  makePublic: "Rendre public",
+  makePublicTitle: (name) => `Rendre ${name} public ?`,
+  makePublicHint:
+    "Attribue une adresse IPv4 publique. Les groupes de sécurité des membres doivent alors autoriser les clients externes sur le port cible.",
+  makeInternal: "Rendre interne",
+  makeInternalTitle: (name) => `Rendre ${name} interne ?`,
+  makeInternalHint: "Toutes les IP publiques seront détachées, et les clients externes ne pourront plus se connecter.",
+  releaseWarning: (addresses) =>
+    `Le répartiteur perdra ${addresses}. Sauf si elle est protégée, une adresse allouée pour lui sera libérée, et vous risquez de ne pas la récupérer.`,
+  noStandby: "sans hôte de secours",
+  noStandbyWarning:
+    "Aucun hôte de secours ne peut reprendre le trafic public. Si l’hôte qui le reçoit tombe en panne, les clients externes ne pourront plus se connecter.",
 
   // Ports
   ports: "Ports",
@@ -80,7 +94,7 @@ export const balancers: typeof en = {
   // Security group
   securityGroup: "Groupe de sécurité",
   noSecurityGroup: "Aucun",
-  securityGroupHint: "Restreint les clients du répartiteur. Sans aucun groupe, tous les clients du réseau sont autorisés.",
+  securityGroupHint: "Restreint les clients du répartiteur. Sans aucun groupe, tous les clients sont autorisés.",
   editSecurityGroup: "Changer de groupe de sécurité",
 
   // Health checks

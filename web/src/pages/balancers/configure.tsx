@@ -31,6 +31,7 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
     ...addMembers.map((name) => option("--member", name)),
     ...asLines(memberLabels ?? {}).map((label) => option("--member-label", label)),
     memberLabels && !Object.keys(memberLabels).length && "--no-member-labels",
+    body.publicIp !== undefined && (body.publicIp ? "--public" : "--internal"),
     securityGroup === "" ? "--no-security-group" : option("--security-group", securityGroup),
     check?.off && "--no-check",
     option("--check-interval", check?.interval),
@@ -42,7 +43,7 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
 
 type Props = Pick<
   ComponentProps<typeof WorkflowButton>,
-  "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "onOpen" | "children"
+  "label" | "kind" | "title" | "confirm" | "danger" | "blocked" | "onOpen" | "renderPlan" | "children"
 > & {
   view: NetworkLoadBalancer;
   /** The request's body, or `undefined` while there is nothing to send. */
@@ -55,14 +56,14 @@ export function ConfigureButton({ view, body, missing = t.nothingChanged, blocke
   const { ref, deletedAt } = view.metadata;
   return (
     <WorkflowButton
+      // Most plans list only the balancer itself.
+      renderPlan={() => null}
       {...props}
       blocked={deletedAt ? t.errors.deleting : blocked}
       requires={writePermission(ref)}
       disabledReason={body ? undefined : missing}
       request={body && workflowRequest(ref, "configure", body)}
       equivalents={() => ({ rempart: configureCommand(ref, body ?? {}) })}
-      // The plan would list only the balancer itself.
-      renderPlan={() => null}
     />
   );
 }

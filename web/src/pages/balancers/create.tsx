@@ -7,7 +7,7 @@ import type { ConfigureBalancer } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { Button } from "../../components/button";
 import { NameChoices, NameSelect } from "../../components/choices";
-import { NameField } from "../../components/field";
+import { Checkbox, NameField } from "../../components/field";
 import { parseLabels } from "../../components/label-lines";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
@@ -25,6 +25,7 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
   const [ports, setPorts] = useState([{ ...EMPTY_PORT, port: "80" }]);
   const [members, setMembers] = useState<string[]>([]);
   const [labels, setLabels] = useState("");
+  const [publicIp, setPublicIp] = useState(false);
   const [securityGroup, setSecurityGroup] = useState("");
   const [check, setCheck] = useState(DEFAULT_CHECK);
   const balancers = collection("network-load-balancers", scope);
@@ -36,6 +37,7 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
     addPorts: ports.map(mappingOf),
     ...(members.length > 0 && { addMembers: members }),
     ...(labels.trim() && { memberLabels: parseLabels(labels) }),
+    ...(publicIp && { publicIp }),
     ...(securityGroup && { securityGroup }),
     ...(healthCheck && { healthCheck }),
   };
@@ -73,12 +75,13 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
       </div>
       <LabelsField value={labels} onValue={setLabels} />
       <p class="note">{t.clientAddressNote}</p>
+      <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.makePublicHint} />
       <GroupField scope={scope} value={securityGroup} onValue={setSecurityGroup} />
       <details class="check-settings">
         <summary>{t.healthCheck}</summary>
         <CheckFields before={DEFAULT_CHECK} value={check} onValue={setCheck} />
       </details>
-      <RemainingQuota tenant={scope.tenant} wanted={{ loadBalancers: 1 }} />
+      <RemainingQuota tenant={scope.tenant} wanted={{ loadBalancers: 1, publicIps: Number(publicIp) }} />
     </WorkflowButton>
   );
 }

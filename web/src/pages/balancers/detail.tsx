@@ -16,6 +16,7 @@ import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { HealthyCount, Members } from "./members";
 import { Ports } from "./ports";
+import { PublicAddresses, ReleaseNotice } from "./public";
 import { MemberLabels, SecurityGroup } from "./settings";
 
 export function BalancerDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
@@ -58,10 +59,16 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
             onDone={() => navigate(list)}
           >
             <p>{t.deleteBalancerHint}</p>
+            <ReleaseNotice view={view} />
           </WorkflowButton>
         </span>
       </div>
       <Explanation view={view} />
+      {view.status.hasStandby === false && (
+        <div class="notice busy" role="status">
+          <p>{t.noStandbyWarning}</p>
+        </div>
+      )}
       <Facts view={view} scope={scope} />
       <Ports view={view} />
       <Members view={view} scope={scope} />
@@ -86,6 +93,9 @@ function Facts({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
         </span>
       </Fact>
       <Fact term={t.ipAddresses}>{status.addresses?.map((address) => <code key={address}>{address}</code>)}</Fact>
+      <Fact term={t.publicIp}>
+        <PublicAddresses view={view} nic={nic} />
+      </Fact>
       <Fact term={t.network}>{metadataOf(resolve(nic?.spec.subnetRef, scope) ?? "").network}</Fact>
       <Fact term={t.nic}>
         <ResourceLink view={{ metadata: { ref: nicRef, name: nameOf(nicRef) } }} />

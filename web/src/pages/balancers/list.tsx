@@ -4,7 +4,7 @@ import { collection } from "../../api/path";
 import type { NetworkLoadBalancer } from "../../api/resource";
 import { Listing, type Column } from "../../components/listing";
 import { navigate, type Params } from "../../components/router";
-import { State } from "../../components/state";
+import { Badge, State } from "../../components/state";
 import { t } from "../../locales/balancers";
 import { CreateBalancer } from "./create";
 import { HealthyCount } from "./members";
@@ -17,6 +17,15 @@ export function Balancers({ params: { tenant = "", workspace } }: { params: Para
     { title: t.name, cell: ({ metadata }) => <a href={urlOf(metadata.name)}>{metadata.name}</a> },
     { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.ipAddresses, cell: ({ status }) => <code>{status.addresses?.join(" · ")}</code>, wide: true },
+    {
+      title: t.publicIp,
+      cell: ({ status }) => (
+        <>
+          {status.publicAddresses ? <code>{status.publicAddresses.join(" · ")}</code> : "–"}{" "}
+          {status.hasStandby === false && <Badge tone="busy">{t.noStandby}</Badge>}
+        </>
+      ),
+    },
     { title: t.ports, cell: ({ spec }) => spec.frontends.map(describePort).join(", ") },
     { title: t.healthyMembers, cell: (view) => <HealthyCount view={view} /> },
   ];
