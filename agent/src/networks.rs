@@ -73,8 +73,10 @@ pub struct Networks {
     applied: Mutex<BTreeMap<Uuid, NetworkSlot>>,
     /// NICs of guests that this process has started, and when.
     started: Mutex<BTreeMap<Uuid, Instant>>,
-    /// Public addresses that the kernel answers for; none until they were first read.
+    /// Public addresses that the kernel answers or stands by for; none until they were first read.
     public: watch::Sender<Option<BTreeSet<IpAddr>>>,
+    /// Those of them that this host holds, and therefore claims.
+    held: watch::Sender<BTreeSet<IpAddr>>,
     /// The file that keeps the policy across restarts, so that guests stay online and filtered without the controllers.
     policy_file: PathBuf,
     policy_changed: Notify,
@@ -100,6 +102,7 @@ impl Networks {
             applied: Mutex::default(),
             started: Mutex::default(),
             public: watch::Sender::default(),
+            held: watch::Sender::default(),
             policy_file,
             policy_changed: Notify::new(),
             survey: watch::Sender::default(),

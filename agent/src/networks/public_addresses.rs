@@ -45,13 +45,15 @@ impl Networks {
         let outcome = self.plane.public_addresses().and_then(|mut present| {
             // The ledger is read after the kernel, so an address that a starting guest has just added is in both.
             let standby = self.addresses_of(|network| network.front_addresses(FrontRole::Standby).collect());
-            let stale = &(&present - &self.desired_public_addresses()) - &standby;
+            let desired = self.desired_public_addresses();
+            let stale = &(&present - &desired) - &standby;
             if admission == AdmissionState::Current && !stale.is_empty() {
                 self.plane.withdraw(&stale)?;
                 present = &present - &stale;
             }
-            // A standby may start to answer at any moment, so no other tenant may get its addresses either.
-            let present = Some(&present | &standby);
+            let held = &present & &desired;
+            self.held.send_if_modified(|known| std::mem::replace(known, held) != *known);
+            let present = Some(present);
             self.public.send_if_modified(|known| std::mem::replace(known, present.clone()) != present);
             Ok(())
         });
@@ -60,16 +62,16 @@ impl Networks {
 
     /// Claims this host's addresses until the agent stops.
     pub(super) async fn claim_public_addresses(self: Arc<Self>, stop: StopSignal) {
-        let (mut public, mut admission) = (self.public_addresses(), self.ledger.admission().subscribe());
+        let (mut held, mut admission) = (self.held.subscribe(), self.ledger.admission().subscribe());
         let mut schedule = ClaimSchedule::default();
         loop {
             tokio::select! {
-                Ok(()) = public.changed() => {}
+                Ok(()) = held.changed() => {}
                 Ok(()) = admission.changed() => {}
                 () = tokio::time::sleep(CLAIM_INTERVAL) => {}
                 () = stop.wait() => return,
             }
-            let present = public.borrow_and_update().clone().unwrap_or_default();
+            let present = held.borrow_and_update().clone();
             if present.is_empty() || self.ledger.admission().state() != AdmissionState::Current {
                 schedule = ClaimSchedule::default();
                 continue;

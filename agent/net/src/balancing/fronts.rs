@@ -67,14 +67,19 @@ impl DataPlane {
                 self.rulesets.forget(&device)?;
                 front.create()?;
             }
-            in_namespace(&front.path(), || SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value)))?;
+            let action = || format!("create the front of load balancer {}", balancer.uid);
+            let parent = File::open(path).with_action(action)?;
+            in_namespace(&front.path(), || {
+                SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value))?;
+                // The device records the front, so it comes before anything else that could fail. It stays down until the rules exist.
+                add_devices(&device, &parent).with_action(action)
+            })?;
         }
         self.apply_front_rules(network, &self.health(network))?;
         network.local_fronts().try_for_each(|(balancer, _)| {
             let action = || format!("connect the front of load balancer {}", balancer.uid);
-            let parent = File::open(path).with_action(action)?;
             let front = self.front_namespace(&balancer.front_device()).path();
-            in_namespace(&front, || plug_in(balancer, network.mtu, &parent).with_action(action))
+            in_namespace(&front, || plug_in(balancer, network.mtu).with_action(action))
         })
     }
 
@@ -124,24 +129,23 @@ impl DataPlane {
     }
 }
 
-/// Connects the calling thread's namespace, a front, to the namespace `network`, and routes all its packets there.
-fn plug_in(balancer: &Balancer, mtu: u32, network: &File) -> io::Result<()> {
+/// Connects the calling thread's namespace, a front, to the namespace `network`, in which the peer is called `device`.
+fn add_devices(device: &str, network: &File) -> io::Result<()> {
     with_links(|netlink, links| match links.get(NETWORK_DEVICE) {
         Some(_) => Ok(()),
-        None => links::add_pair(
-            netlink,
-            [NETWORK_DEVICE, &balancer.front_device()],
-            [Mac::FRONT, Mac::GATEWAY],
-            network,
-        ),
-    })?;
+        None => links::add_pair(netlink, [NETWORK_DEVICE, device], [Mac::FRONT, Mac::GATEWAY], network),
+    })
+}
+
+/// Brings the devices of the calling thread's namespace up, and routes all its packets to its network.
+fn plug_in(balancer: &Balancer, mtu: u32) -> io::Result<()> {
     with_links(|netlink, links: &BTreeMap<String, Link>| {
         let (loopback, device) =
             links.get(LOOPBACK).zip(links.get(NETWORK_DEVICE)).ok_or(io::ErrorKind::NotFound)?;
         links::configure(netlink, loopback, LinkSettings { up: true, ..loopback.settings })?;
         links::configure(netlink, device, LinkSettings { mac: None, mtu, up: true })?;
         let mut tables = ForwardingTables::default();
-        // With the addresses, the kernel answers pings, and refuses the ports that have no member.
+        // The front answers pings for these addresses.
         tables
             .addresses
             .extend(balancer.addresses.iter().map(|address| (loopback.index, IpNet::from(*address))));

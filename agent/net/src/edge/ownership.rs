@@ -53,16 +53,19 @@ impl ProviderConfig {
 }
 
 impl DataPlane {
-    /// Returns the public addresses that the kernel delivers to networks.
+    /// Returns the public addresses that the kernel delivers to networks, or may start to at any moment as a standby.
     ///
     /// # Errors
     /// When the kernel cannot be read.
     pub fn public_addresses(&self) -> Result<BTreeSet<IpAddr>, Error> {
-        if self.edge.is_none() {
-            return self.uplink.public_addresses();
-        }
+        let Some(edge) = &self.edge else { return self.uplink.public_addresses() };
         self.on_provider("read the public addresses", |netlink, _| {
-            Ok(ForwardingTables::read(netlink)?.proxies.into_iter().map(|(_, address)| address).collect())
+            Ok(ForwardingTables::read(netlink)?
+                .proxies
+                .into_iter()
+                .map(|(_, address)| address)
+                .chain(edge.standby.addresses())
+                .collect())
         })
     }
 
@@ -71,11 +74,11 @@ impl DataPlane {
     /// # Errors
     /// When the kernel refuses the change.
     pub fn withdraw(&self, addresses: &BTreeSet<IpAddr>) -> Result<(), Error> {
-        if self.edge.is_none() {
-            return self.uplink.withdraw(addresses);
-        }
+        let Some(edge) = &self.edge else { return self.uplink.withdraw(addresses) };
+        edge.standby.withdraw(addresses);
         self.on_provider("withdraw public addresses", |netlink, link| {
-            let proxies = addresses.iter().map(|address| (link.index, *address)).collect();
+            let mut proxies = ForwardingTables::read(netlink)?.proxies;
+            proxies.retain(|(index, address)| *index == link.index && addresses.contains(address));
             ForwardingTables::default()
                 .write(&ForwardingTables { proxies, ..ForwardingTables::default() }, netlink)
         })
@@ -180,11 +183,13 @@ pub(super) fn hold(addresses: impl Iterator<Item = IpAddr>) -> io::Result<()> {
     if script.is_empty() { Ok(()) } else { nft(&script) }
 }
 
-/// Resumes answering for `address` despite earlier claims, and subjects it to later ones.
-pub(super) fn stop_yielding(address: IpAddr) -> io::Result<()> {
+/// Resumes answering for `addresses` despite earlier claims, and subjects them to later ones.
+pub(super) fn stop_yielding(addresses: &[IpAddr]) -> io::Result<()> {
     // Deleting an element fails unless it exists.
     let commands = [("add", "held"), ("add", "yielded"), ("delete", "yielded")];
-    nft(&commands.map(|(verb, set)| element(verb, set, address)).concat())
+    nft(&String::from_iter(
+        addresses.iter().flat_map(|address| commands.map(|(verb, set)| element(verb, set, *address))),
+    ))
 }
 
 /// Returns the command that adds `address` to the set for its IP version, or deletes it there.

@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use rustix::net::{RecvFlags, SendFlags, recv, sendto};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::announce::{self, BroadcastAddress};
 use super::{Edge, ownership};
 use crate::Mac;
-use crate::addressing::into_tokio;
 use crate::kernel::links::Link;
 use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::ForwardingTables;
@@ -23,7 +23,11 @@ use crate::kernel::tables::ForwardingTables;
 /// The time between two questions.
 const INTERVAL: Duration = Duration::from_millis(300);
 /// The number of unanswered questions in a row after which the standby takes over.
-const MAX_MISSES: u8 = 3;
+const MAX_MISSES: u32 = 3;
+/// The number of questions between two announcements of an address that this host has taken over.
+const REPEAT_EVERY: u32 = 3;
+/// The number of times in each interval that the sockets are read, so that the traffic of a busy link does not fill their buffers.
+const READS: u32 = 6;
 
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
@@ -43,6 +47,18 @@ impl Standby {
     pub(super) fn forget(&self, vni: u32) {
         lock(&self.0).by_vni.remove(&vni);
     }
+
+    /// Stops watching these addresses, in whichever network they are.
+    pub(super) fn withdraw(&self, addresses: &BTreeSet<IpAddr>) {
+        lock(&self.0).by_vni.retain(|_, own| {
+            own.retain(|address| !addresses.contains(address));
+            !own.is_empty()
+        });
+    }
+
+    pub(super) fn addresses(&self) -> BTreeSet<IpAddr> {
+        lock(&self.0).by_vni.values().flatten().copied().collect()
+    }
 }
 
 impl Edge {
@@ -55,14 +71,10 @@ impl Edge {
         let mut watched = lock(&self.standby.0);
         watched.by_vni.insert(vni, addresses);
         if !watched.is_running {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let watcher =
-                runtime.block_on(async { Watcher::open(provider, &self.provider.own_addresses()) })?;
+            let watcher = Watcher::open(provider, &self.provider.own_addresses())?;
             let shared = Arc::downgrade(&self.standby.0);
             // The new thread inherits the namespace.
-            std::thread::Builder::new()
-                .name("standby".to_owned())
-                .spawn(move || runtime.block_on(watcher.run(shared)))?;
+            std::thread::Builder::new().name("standby".to_owned()).spawn(move || watcher.run(&shared))?;
             watched.is_running = true;
         }
         Ok(())
@@ -73,7 +85,7 @@ impl Edge {
 #[derive(Default)]
 struct Holder {
     /// Questions since its last answer.
-    questions: u8,
+    questions: u32,
     has_answered: bool,
     /// Whether this host answers instead. Unknown at first, because an earlier agent may have taken over.
     is_replaced: Option<bool>,
@@ -84,8 +96,8 @@ struct Watcher {
     mac: Mac,
     /// The edge's own IPv4 address. A proxy entry ignores questions from 0.0.0.0.
     source: Option<Ipv4Addr>,
-    arp: tokio::net::UdpSocket,
-    icmp: tokio::net::UdpSocket,
+    arp: Socket,
+    icmp: Socket,
     holders: BTreeMap<IpAddr, Holder>,
 }
 
@@ -105,96 +117,110 @@ impl Watcher {
             index: provider.index,
             mac: provider.settings.mac.ok_or(io::ErrorKind::Unsupported)?,
             source,
-            arp: into_tokio(UdpSocket::from(arp))?,
-            icmp: into_tokio(UdpSocket::from(icmp))?,
+            arp,
+            icmp,
             holders: BTreeMap::new(),
         })
     }
 
-    async fn run(mut self, shared: Weak<Mutex<Watched>>) {
-        let mut ticks = tokio::time::interval(INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut arp, mut icmp) = ([0; 28], [0; 24]);
-        loop {
-            let answer = tokio::select! {
-                _ = ticks.tick() => {
-                    let Some(shared) = shared.upgrade() else { return };
-                    // The lock keeps a network's update from overtaking a takeover of one of its addresses.
-                    let mut watched = lock(&shared);
-                    watched.is_running = !watched.by_vni.is_empty();
-                    if !watched.is_running {
-                        return;
-                    }
-                    self.round(&watched.by_vni.values().flatten().copied().collect());
-                    None
-                }
-                // An ARP reply, with its sender's address.
-                Ok(28..) = self.arp.recv(&mut arp) => (arp[7] == 2).then(|| IpAddr::from([arp[14], arp[15], arp[16], arp[17]])),
-                // A neighbour advertisement, with its target.
-                Ok(24..) = self.icmp.recv(&mut icmp) => icmp.last_chunk::<16>().filter(|_| icmp[0] == ADVERTISEMENT).map(|target| IpAddr::from(*target)),
-            };
-            if let Some(holder) = answer.and_then(|address| self.holders.get_mut(&address)) {
-                (holder.questions, holder.has_answered) = (0, true);
+    fn run(mut self, shared: &Weak<Mutex<Watched>>) {
+        while let Some(shared) = shared.upgrade() {
+            // The lock keeps a network's update from overtaking a takeover of one of its addresses.
+            let mut watched = lock(&shared);
+            watched.is_running = !watched.by_vni.is_empty();
+            if !watched.is_running {
+                return;
+            }
+            let addresses: BTreeSet<IpAddr> = watched.by_vni.values().flatten().copied().collect();
+            self.holders.retain(|address, _| addresses.contains(address));
+            if let Err(error) = self.act() {
+                tracing::warn!(%error, "failed to take over or release a public address; retrying");
+            }
+            drop(watched);
+            drop(shared);
+            for address in addresses {
+                // A question that could not be sent says nothing about the holder.
+                let is_sent = self.ask(address).is_ok();
+                self.holders.entry(address).or_default().questions += u32::from(is_sent);
+                self.read_answers();
+            }
+            for _ in 0..READS {
+                std::thread::sleep(INTERVAL / READS);
+                self.read_answers();
             }
         }
     }
 
-    /// Acts on the answers so far, and asks for every address again.
-    fn round(&mut self, addresses: &BTreeSet<IpAddr>) {
-        let mut holders = std::mem::take(&mut self.holders);
-        holders.retain(|address, _| addresses.contains(address));
-        for address in addresses {
-            let holder = holders.entry(*address).or_default();
-            let is_silent = holder.questions >= MAX_MISSES;
-            if (is_silent || holder.has_answered) && holder.is_replaced != Some(is_silent) {
-                match self.answer_for(*address, is_silent) {
-                    Ok(()) => holder.is_replaced = Some(is_silent),
-                    Err(error) => {
-                        tracing::warn!(%address, %error, "failed to take over or release a public address; retrying")
-                    }
-                }
-            }
-            // A question that could not be sent says nothing about the holder.
-            if self.ask(*address).is_ok() {
-                holder.questions = holder.questions.saturating_add(1);
-            }
+    fn read_answers(&mut self) {
+        let (mut arp, mut icmp, mut answers) = ([0; 28], [0; 24], Vec::new());
+        while let Ok((length, _)) = recv(&self.arp, &mut arp, RecvFlags::DONTWAIT) {
+            // An ARP reply has its sender's address.
+            answers.extend(
+                (length == arp.len() && arp[7] == 2)
+                    .then(|| IpAddr::from([arp[14], arp[15], arp[16], arp[17]])),
+            );
         }
-        self.holders = holders;
+        while let Ok((length, _)) = recv(&self.icmp, &mut icmp, RecvFlags::DONTWAIT) {
+            let target = icmp.last_chunk::<16>().filter(|_| length == icmp.len() && icmp[0] == ADVERTISEMENT);
+            answers.extend(target.map(|target| IpAddr::from(*target)));
+        }
+        for address in answers {
+            self.holders
+                .entry(address)
+                .and_modify(|holder| (holder.questions, holder.has_answered) = (0, true));
+        }
     }
 
-    /// Starts or stops answering for an address.
-    fn answer_for(&self, address: IpAddr, answers: bool) -> io::Result<()> {
-        let (mut netlink, none) = (Netlink::default(), ForwardingTables::default());
-        let entry =
-            ForwardingTables { proxies: [(self.index, address)].into(), ..ForwardingTables::default() };
-        if !answers {
-            return match none.write(&entry, &mut netlink) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-                result => result,
-            };
+    /// Answers for the addresses whose holders are silent, and stops answering for the others.
+    fn act(&mut self) -> io::Result<()> {
+        let (mut netlink, none, mut taken) = (Netlink::default(), ForwardingTables::default(), Vec::new());
+        for (address, holder) in &self.holders {
+            let entry =
+                ForwardingTables { proxies: [(self.index, *address)].into(), ..ForwardingTables::default() };
+            if holder.questions >= MAX_MISSES {
+                let is_new = holder.is_replaced != Some(true);
+                // An announcement can be lost, and the kernel drops proxy entries when their link goes down.
+                if is_new || holder.questions % REPEAT_EVERY == 0 {
+                    entry.write(&none, &mut netlink)?;
+                    self.announce(*address)?;
+                }
+                taken.extend(is_new.then_some(*address));
+            } else if holder.has_answered && holder.is_replaced != Some(false) {
+                match none.write(&entry, &mut netlink) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    result => result?,
+                }
+            }
         }
-        tracing::warn!(%address, "the holder of a load balancer's address does not answer; taking over");
-        entry.write(&none, &mut netlink)?;
-        announce::announce(self.index, self.mac, address)?;
-        ownership::stop_yielding(address)
+        if !taken.is_empty() {
+            tracing::warn!(addresses = ?taken, "the holder of a load balancer does not answer; taking over");
+            ownership::stop_yielding(&taken)?;
+        }
+        for holder in
+            self.holders.values_mut().filter(|holder| holder.has_answered || holder.questions >= MAX_MISSES)
+        {
+            holder.is_replaced = Some(holder.questions >= MAX_MISSES);
+        }
+        Ok(())
+    }
+
+    fn announce(&self, address: IpAddr) -> io::Result<()> {
+        match address {
+            // Closing a packet socket takes milliseconds, which would add up with many addresses.
+            IpAddr::V4(address) => self.request(address, address),
+            IpAddr::V6(_) => announce::announce(self.index, self.mac, address),
+        }
+    }
+
+    fn request(&self, source: Ipv4Addr, target: Ipv4Addr) -> io::Result<()> {
+        let packet = announce::arp_request(self.mac, source, None, target);
+        sendto(&self.arp, &packet, SendFlags::DONTWAIT, &BroadcastAddress::on(self.index))?;
+        Ok(())
     }
 
     fn ask(&self, address: IpAddr) -> io::Result<()> {
         match address {
-            IpAddr::V4(target) => {
-                let question = announce::arp_request(
-                    self.mac,
-                    self.source.ok_or(io::ErrorKind::Unsupported)?,
-                    None,
-                    target,
-                );
-                rustix::net::sendto(
-                    &self.arp,
-                    &question,
-                    rustix::net::SendFlags::empty(),
-                    &BroadcastAddress::on(self.index),
-                )?;
-            }
+            IpAddr::V4(target) => self.request(self.source.ok_or(io::ErrorKind::Unsupported)?, target)?,
             IpAddr::V6(target) => {
                 // The last option is the source's link-layer address (RFC 4861). The kernel adds the checksum.
                 let question =
@@ -202,10 +228,10 @@ impl Watcher {
                         .concat();
                 let solicited_node =
                     Ipv6Addr::from_bits(0xff02 << 112 | 0x1_ff00_0000 | target.to_bits() & 0xff_ffff);
-                rustix::net::sendto(
+                sendto(
                     &self.icmp,
                     &question,
-                    rustix::net::SendFlags::empty(),
+                    SendFlags::DONTWAIT,
                     &SocketAddrV6::new(solicited_node, 0, 0, self.index),
                 )?;
             }

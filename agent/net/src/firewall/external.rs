@@ -4,10 +4,12 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use crate::balancing::check_sources;
 use crate::edge::{ProviderConfig, RESOLVERS, transit};
 use crate::firewall::{connection_limits, family};
 use crate::network::{Network, Subnet};
 use crate::policy::HostPolicy;
+use crate::routing::{HOST, HOST_V6};
 use crate::ruleset::Ruleset;
 use crate::verdict::SMTP_PORT;
 
@@ -65,7 +67,10 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     rules.chain("may_leave", "", may_leave);
     // Security groups identify members by address, so drop external packets with a source address inside the network.
     let own = |block: &IpNet| format!("{} saddr {} drop", family(block.addr()), block.trunc());
-    rules.chain("may_enter", "", network.blocks.iter().map(own));
+    // Health checks bypass the groups, and a front could pass a packet with their source address into the tunnel.
+    let hosts =
+        check_sources::BLOCKS.into_iter().chain([IpAddr::V4(HOST), IpAddr::V6(HOST_V6)].map(IpNet::from));
+    rules.chain("may_enter", "", network.blocks.iter().copied().chain(hosts).map(|block| own(&block)));
     let world = [
         // The guest has just migrated. Its new host would take the translated packet for another connection, and reset both.
         "iifname \"wan\" oifname \"vx\" drop",

@@ -47,12 +47,11 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
         "type filter hook forward priority 0; policy drop;",
         ["ct status dnat accept".to_owned()],
     );
-    // A stray packet of a balanced connection is not translated, and must not provoke a reset.
-    rules.chain(
-        "input",
-        "type filter hook input priority 0; policy accept;",
-        ["ct state invalid drop".to_owned()],
-    );
+    // A stray packet of a balanced connection is not translated, and must not provoke a reset. Other packets are refused without
+    // leaving a conntrack entry, which would keep a UDP flow from being translated once a member is back.
+    let refuse =
+        ["ct state invalid drop", "meta l4proto tcp reject with tcp reset", "meta l4proto udp reject"];
+    rules.chain("input", "type filter hook input priority 0; policy accept;", refuse.map(str::to_owned));
     rules
 }
 

@@ -157,6 +157,7 @@ impl Tx {
             (Spec::RouteTable(_), _) => self.check_routes(&object)?,
             (Spec::Nic(new), _) => {
                 let new = new.clone();
+                self.check_nic_of_balancer(&object)?;
                 self.admit_nic(&mut object, &new)?;
             }
             (Spec::LoadBalancer(_), _) => self.check_balancer(&object)?,

@@ -107,17 +107,14 @@ fn the_standby_takes_over_with_all_connections_and_steps_back() {
     let mut service = start(&link, &[1, 2], None);
     service.set_members(&[FAR]);
     let _servers = servers(&service);
-    let answered_by_standby = |service: &Service, count: usize| {
-        wait("the standby's addresses", || {
-            (service.hosts[1].public_addresses().unwrap().len() == count).then_some(())
-        });
-    };
+    let proxies = || ip(&format!("-n {}-edge neigh show proxy", link.lab.host(2))).lines().count();
+    let await_release = || wait("the standby steps back", || (proxies() == 0).then_some(()));
     await_resolution(&link, 1);
     let held = hold(&link);
     // The standby yields to these claims, and must take that back.
     for _ in 0..2 {
         service.hosts[0].claim(&PUBLIC).unwrap();
-        answered_by_standby(&service, 0);
+        await_release();
         let began = Instant::now();
         ip(&format!("-n {} link set p1 nomaster", link.lab.world()));
         await_resolution(&link, 2);
@@ -127,11 +124,11 @@ fn the_standby_takes_over_with_all_connections_and_steps_back() {
 
         service.hosts[1] = link.agent(2);
         wait("the first agent is gone", || service.hosts[1].apply(&service.tenant.on(2)).ok());
-        assert_eq!(service.hosts[1].public_addresses().unwrap().len(), 2, "a restart keeps the addresses");
+        assert_eq!(proxies(), 2, "a restart keeps the addresses");
         ip(&format!("-n {} link set p1 master lan", link.lab.world()));
         service.hosts[0].claim(&PUBLIC).unwrap();
         await_resolution(&link, 1);
-        answered_by_standby(&service, 0);
+        await_release();
         assert_alive(&held);
     }
 }
@@ -207,4 +204,45 @@ fn groups_apply_to_external_clients_and_a_removed_front_leaves_nothing() {
         assert!(left.lines().all(|line| !line.contains(" table ") || line.contains("table local")), "{left}");
         assert!(service.hosts[usize::from(host) - 1].public_addresses().unwrap().is_empty());
     }
+}
+
+#[test]
+fn an_external_packet_cannot_pose_as_a_health_check() {
+    let link = ProviderLink::new();
+    let mut service = start(&link, &[1], Some(CHECK));
+    let _servers = servers(&service);
+    service.await_health(1, [Healthy, Healthy]);
+    service.set_members(&[FAR]);
+    await_resolution(&link, 1);
+    let (member, world) = (service.guests[FAR].udp(8080), link.lab.world());
+    ip(&format!("-n {world} address add 241.0.0.9/32 dev lan"));
+    for source in ["241.0.0.9", "203.0.113.1"] {
+        udp(&world, source.parse().unwrap(), 0).send_to(source.as_bytes(), (PUBLIC[0], 80)).unwrap();
+    }
+    assert_eq!(next(&member), "203.0.113.1");
+}
+
+#[test]
+fn a_refused_udp_flow_is_balanced_once_a_member_is_back() {
+    let link = ProviderLink::new();
+    let mut service = start(&link, &[1], None);
+    service.set_members(&[]);
+    await_resolution(&link, 1);
+    let (member, client) =
+        (service.guests[FAR].udp(8080), udp(&link.lab.world(), "203.0.113.1".parse().unwrap(), 0));
+    client.connect((PUBLIC[0], 80)).unwrap();
+    client.send(b"early").unwrap();
+    assert_eq!(client.recv(&mut [0; 9]).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    service.set_members(&[FAR]);
+    client.send(b"late").unwrap();
+    assert_eq!(next(&member), "late");
+}
+
+#[test]
+fn a_standby_reports_its_addresses_until_they_are_withdrawn() {
+    let link = ProviderLink::new();
+    let service = start(&link, &[1, 2], None);
+    assert_eq!(service.hosts[1].public_addresses().unwrap(), PUBLIC.into());
+    service.hosts[1].withdraw(&PUBLIC.into()).unwrap();
+    assert_eq!(service.hosts[1].public_addresses().unwrap(), [].into());
 }

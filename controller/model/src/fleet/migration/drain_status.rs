@@ -45,9 +45,8 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
         let (state, message) = progress_of(state, migration);
         DrainItem { resource: detail.progress.subject.clone(), state, message }
     }));
-    // A drained host that is still a holder has no standby yet, or none at all.
     remaining.extend(state.balancers_held_by(host).map(|balancer| {
-        let (state, message) = match state.has_standby(balancer) {
+        let (state, message) = match state.can_hand_over(balancer) {
             true => (DrainItemState::Waiting, "moves to its standby"),
             false => (DrainItemState::Blocked, "no other host can receive the traffic of its public IP"),
         };

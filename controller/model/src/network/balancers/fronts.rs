@@ -1,29 +1,32 @@
 //! Chooses the hosts of public load balancers: a holder, which answers for the public addresses, and a standby.
 //!
 //! The standby takes over by itself within seconds. The choice here follows later, and only restores the redundancy. A front stays where
-//! it is until a better host exists, so an outage of the whole fleet, or of its link to the controllers, moves nothing.
+//! it is until a better host exists.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rempart_api::fleet::HostState;
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, Timestamp, Urn};
 
 use super::members::Balancer;
 use crate::core::command::network::NetworkCommand;
-use crate::core::object::{BalancerDetail, Detail, Object};
+use crate::core::object::{BalancerDetail, Detail, HostDetail, Object};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::core::tx::Tx;
 
-/// The number of hosts that a public balancer should have.
-const FRONTS: usize = 2;
+/// The time for which a host must have been reachable before it replaces an unreachable one. After an outage of the link to the
+/// controllers, the first hosts to reconnect would otherwise get every front.
+const SETTLING_MS: i64 = 60_000;
 
 /// The fitness of a host for the front that it has, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     Good,
     Draining,
+    /// The host is to be the standby, but has not reported its front yet.
+    Starting,
     Unreachable,
 }
 
@@ -35,8 +38,9 @@ impl Object {
 }
 
 impl State {
-    /// Returns the commands that give every public balancer its best hosts, and take them from the others.
-    pub fn front_changes(&self) -> Vec<NetworkCommand> {
+    /// Returns the commands that give every public balancer its best hosts, and take them from the others. A change can lead to
+    /// another, because a host becomes the holder by way of being the standby.
+    pub fn front_changes(&self, now: Timestamp) -> Vec<NetworkCommand> {
         let balancers = || self.of_kind(Kind::LoadBalancer).filter_map(|object| self.balancer(object));
         let mut load: BTreeMap<String, usize> = BTreeMap::new();
         let mut has_routed_blocks = None;
@@ -47,7 +51,7 @@ impl State {
         for balancer in balancers() {
             let has_routed_blocks = *has_routed_blocks.get_or_insert_with(|| self.has_routed_blocks());
             let (old, new) =
-                (balancer.object.front_hosts(), self.choose_fronts(&balancer, &load, has_routed_blocks));
+                (balancer.object.front_hosts(), self.choose_fronts(&balancer, &load, has_routed_blocks, now));
             if old != new {
                 new.iter()
                     .filter(|host| !old.contains(host))
@@ -63,14 +67,12 @@ impl State {
         balancer: &Balancer<'_>,
         load: &BTreeMap<String, usize>,
         has_routed_blocks: bool,
+        now: Timestamp,
     ) -> Vec<String> {
-        if balancer.public_addresses.is_empty() {
-            return Vec::new();
-        }
         let serves = |host: &str, address: IpAddr| match has_routed_blocks {
             true => self.serves_address(host, address),
             // The same answer, without a search of all hosts.
-            false => self.network_settings(host).is_some_and(|host| host.outside),
+            false => self.has_provider_interface(host),
         };
         let is_able = |host: &str| {
             // Agents of 0.3.0 know no fronts, and report no migration address with their network.
@@ -78,36 +80,69 @@ impl State {
                 .is_some_and(|host| !host.is_revoked() && host.uplink.migration_address.is_some())
                 && balancer.public_addresses.iter().all(|(public, _)| serves(host, *public))
         };
-        let mut hosts: Vec<String> =
-            balancer.object.front_hosts().iter().filter(|host| is_able(host)).cloned().collect();
+        if balancer.public_addresses.is_empty() {
+            return Vec::new();
+        }
+        let able = balancer.object.front_hosts().iter().map(String::as_str).filter(|host| is_able(host));
+        let mut hosts: Vec<(Fitness, &str)> = able.map(|host| (self.fitness(balancer, host), host)).collect();
         // The sort is stable, so the holder changes only if the standby is fitter.
-        hosts.sort_by_key(|host| self.fitness(host));
-        while hosts.iter().filter(|host| self.fitness(host) == Fitness::Good).count() < FRONTS {
-            let ready = self.of_kind(Kind::Host).filter(|object| {
-                matches!(&object.detail, Detail::Host(host) if host_state(object, host) == HostState::Ready && host.drain.is_none())
-            });
-            let candidates = ready
-                .map(|host| host.urn.name())
-                .filter(|name| hosts.iter().all(|own| own != name) && is_able(name));
+        hosts.sort_by_key(|(fitness, _)| *fitness);
+        let follows_outage = hosts.iter().any(|(fitness, _)| *fitness == Fitness::Unreachable);
+        let is_settled = |host: &HostDetail| {
+            host.since.is_some_and(|since| now.unix_ms() - since.unix_ms() >= SETTLING_MS)
+        };
+        let is_ready = |object: &Object| {
+            matches!(&object.detail, Detail::Host(host)
+                if host_state(object, host) == HostState::Ready && host.drain.is_none() && (!follows_outage || is_settled(host)))
+        };
+        while !matches!(hosts.get(1), Some((Fitness::Good | Fitness::Starting, _))) {
+            let ready = self.of_kind(Kind::Host).filter(|host| is_ready(host)).map(|host| host.urn.name());
+            let candidates = ready.filter(|name| hosts.iter().all(|(_, own)| own != name) && is_able(name));
             let Some(best) = candidates.min_by_key(|name| load.get(*name)) else { break };
-            hosts.push(best.to_owned());
-            hosts.sort_by_key(|host| self.fitness(host));
+            hosts.truncate(1);
+            hosts.push((Fitness::Starting, best));
         }
-        hosts.truncate(FRONTS);
-        hosts
+        hosts.into_iter().map(|(_, host)| host.to_owned()).collect()
     }
 
-    fn fitness(&self, host: &str) -> Fitness {
-        match self.host_detail(host) {
-            Some(host) if host.reachable && host.drain.is_some() => Fitness::Draining,
-            Some(host) if host.reachable => Fitness::Good,
-            _ => Fitness::Unreachable,
+    fn fitness(&self, balancer: &Balancer<'_>, name: &str) -> Fitness {
+        let Some(host) = self.host_detail(name).filter(|host| host.reachable) else {
+            return Fitness::Unreachable;
+        };
+        let is_holder = balancer.object.front_hosts().first().is_some_and(|holder| holder == name);
+        let has_reported =
+            balancer.public_addresses.iter().all(|(public, _)| host.addresses.public.contains_key(public));
+        if host.drain.is_some() {
+            Fitness::Draining
+        } else if is_holder || has_reported || !self.has_provider_interface(name) {
+            // A host with a routed block cannot stand by, so it has nothing to report.
+            Fitness::Good
+        } else {
+            Fitness::Starting
         }
     }
 
-    /// Returns whether a public balancer has a standby on a host that reports and is not being drained.
-    pub(crate) fn has_standby(&self, balancer: &Object) -> bool {
-        balancer.front_hosts().get(1).is_some_and(|host| self.fitness(host) == Fitness::Good)
+    fn has_provider_interface(&self, host: &str) -> bool {
+        self.network_settings(host).is_some_and(|host| host.outside)
+    }
+
+    /// Returns whether a second host is ready to take over the public addresses of a balancer by itself.
+    pub(crate) fn has_standby(&self, balancer: &Balancer<'_>) -> bool {
+        let standby = balancer.object.front_hosts().get(1);
+        standby.is_some_and(|host| {
+            self.has_provider_interface(host) && self.fitness(balancer, host) == Fitness::Good
+        })
+    }
+
+    /// Returns whether a host that is not being drained has the front of a balancer, or is about to get it.
+    pub(crate) fn can_hand_over(&self, object: &Object) -> bool {
+        self.balancer(object).is_some_and(|balancer| {
+            let hosts =
+                self.choose_fronts(&balancer, &BTreeMap::new(), self.has_routed_blocks(), self.core.clock);
+            hosts
+                .iter()
+                .any(|host| matches!(self.fitness(&balancer, host), Fitness::Good | Fitness::Starting))
+        })
     }
 
     /// Returns the balancers whose holder is `host`.

@@ -122,6 +122,24 @@ impl Tx {
         if faults.is_empty() { Ok(()) } else { Err(Refusal::invalid(faults)) }
     }
 
+    /// Refuses to give the NIC of a balancer public IPs that work on different hosts, because one front receives them all.
+    pub(crate) fn check_nic_of_balancer(&self, nic: &Object) -> Result<(), Refusal> {
+        let state = &self.state;
+        if !state.referrers(&nic.urn).any(|user| user.urn.kind() == Kind::LoadBalancer)
+            || !state.has_routed_blocks()
+        {
+            return Ok(());
+        }
+        let serves_all =
+            |host: &str| state.public_addresses(nic).all(|address| state.serves_address(host, address));
+        if state.public_addresses(nic).count() < 2 || state.hosts().any(|(host, _)| serves_all(host)) {
+            return Ok(());
+        }
+        let why =
+            "no host receives the traffic of all these public IPs; use a separate load balancer for each";
+        Err(Refusal::conflict_at("/spec/publicIpRefs", why))
+    }
+
     fn check_frontend_count(&self, balancer: &Object, network: &Urn) -> Result<(), Refusal> {
         let others =
             self.state.balancers_in(network).into_iter().filter(|other| other.object.uid != balancer.uid);

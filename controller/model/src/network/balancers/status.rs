@@ -72,12 +72,12 @@ impl State {
     /// Returns the balancers whose status a change can affect.
     pub(crate) fn balancers_affected_by(&self, change: &ObjectChange) -> Vec<Urn> {
         let (before, after) = (change.before.as_deref(), change.after.as_deref());
-        let is_reachable = |host: Option<&Object>| matches!(host.map(|host| &host.detail), Some(Detail::Host(host)) if host.reachable);
+        let facts = |host: Option<&Object>| match &host?.detail {
+            Detail::Host(host) => Some((host.reachable, host.drain.is_some(), host.addresses.public.len())),
+            _ => None,
+        };
         let is_relevant = match change.urn.kind() {
-            Kind::Host => {
-                is_reachable(before) != is_reachable(after)
-                    && self.of_kind(Kind::LoadBalancer).next().is_some()
-            }
+            Kind::Host => facts(before) != facts(after) && self.of_kind(Kind::LoadBalancer).next().is_some(),
             Kind::Nic | Kind::Instance => self.has_balancers(change.urn.tenant()),
             _ => false,
         };
@@ -116,11 +116,11 @@ pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
         ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
         ("members".to_owned(), json!(members)),
     ]);
-    let public = state.balancer(object).map(|balancer| balancer.public_addresses).unwrap_or_default();
-    if !public.is_empty() {
+    if let Some(balancer) = state.balancer(object).filter(|balancer| !balancer.public_addresses.is_empty()) {
+        let public = &balancer.public_addresses;
         fields
             .insert("publicAddresses".to_owned(), public.iter().map(|(address, _)| json!(address)).collect());
-        fields.insert("hasStandby".to_owned(), json!(state.has_standby(object)));
+        fields.insert("hasStandby".to_owned(), json!(state.has_standby(&balancer)));
     }
     fields
 }

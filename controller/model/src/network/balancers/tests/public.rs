@@ -1,10 +1,11 @@
 //! Public balancers: their addresses, and the hosts of their fronts.
 
+use rempart_api::Timestamp;
 use rempart_api::migration::{DrainFallback, DrainItemState};
 
 use super::*;
-use crate::core::command::HostAction;
 use crate::core::command::network::HostUplink;
+use crate::core::command::{HostAction, HostAddressesCommand};
 use crate::network::trace::trace_to_public_address;
 
 /// Joins host `hN` with a provider interface and an agent of this release.
@@ -17,11 +18,27 @@ fn join(world: &mut World, number: u8) {
     world.done(Command::Network(Box::new(NetworkCommand::Host(host, uplink))));
 }
 
-/// Runs the leader's round, and returns the balancer's hosts.
+/// Runs the leader's rounds at a time that is `later_ms` ahead, and returns the balancer's hosts. No host reports its front.
+fn choose(world: &mut World, later_ms: i64) -> String {
+    for _ in 0..4 {
+        let changes = world.state.front_changes(Timestamp::from_unix_ms(world.clock + later_ms));
+        if changes.is_empty() {
+            return world.get(&balancer()).front_hosts().join(" ");
+        }
+        changes.into_iter().for_each(|change| world.done(Command::Network(Box::new(change))));
+    }
+    panic!("the choice does not settle");
+}
+
+/// Like [`choose`], but the hosts report their fronts.
 fn settle(world: &mut World) -> String {
-    world.state.front_changes().into_iter().for_each(|change| world.done(Command::Network(Box::new(change))));
-    assert_eq!(world.state.front_changes(), []);
-    world.get(&balancer()).front_hosts().join(" ")
+    for host in choose(world, 0).split_whitespace() {
+        let public = Some([[203, 0, 113, 8].into(), [203, 0, 113, 9].into()].into());
+        let report =
+            HostAddressesCommand { host: host.to_owned(), own: [].into(), reserved: [].into(), public };
+        world.done(Command::HostAddresses(Box::new(report)));
+    }
+    choose(world, 0)
 }
 
 fn public(hosts: &[u8]) -> World {
@@ -130,4 +147,42 @@ fn a_trace_from_outside_needs_a_front_and_a_rule_of_the_members() {
         json!({"rules": [{"direction": "ingress", "ports": {"from": 8080}}]}),
     );
     assert!(last_step(&world).0);
+}
+
+#[test]
+fn the_first_host_to_return_from_an_outage_gets_fronts_only_after_a_minute() {
+    let mut world = public(&[2, 3, 4]);
+    assert_eq!(settle(&mut world), "h2 h3");
+    ["h2", "h3", "h4"].into_iter().for_each(|host| world.disconnect(host));
+    join(&mut world, 4);
+    assert_eq!(choose(&mut world, 0), "h2 h3");
+    assert_eq!(choose(&mut world, 60_000), "h4 h2");
+}
+
+#[test]
+fn a_drained_holder_waits_until_the_new_standby_has_reported() {
+    let mut world = public(&[2]);
+    settle(&mut world);
+    join(&mut world, 3);
+    world.host_action("h2", HostAction::Drain(DrainFallback::default())).unwrap();
+    assert!(!crate::fleet::migration::drain_status(&world.state, "h2").unwrap().settled);
+    assert_eq!(
+        (choose(&mut world, 0), &world.status(&balancer())["hasStandby"]),
+        ("h2 h3".to_owned(), &json!(false))
+    );
+    assert_eq!(settle(&mut world), "h3 h2");
+}
+
+#[test]
+fn addresses_that_are_routed_to_different_hosts_cannot_share_a_balancer() {
+    let mut world = public(&[2]);
+    let own = in_workspace(Kind::PublicIp, "own");
+    world.created(&own, json!({"version": "IPv4"}));
+    let uplink = HostUplink { routed_blocks: vec!["203.0.113.9/32".to_owned()], ..HostUplink::default() };
+    world.done(Command::Network(Box::new(NetworkCommand::Host("h1".to_owned(), uplink))));
+    refused(
+        world.workflow(&own, "move", json!({"nic": "web-lb"})).map(|_| crate::Answer::Done),
+        Conflict,
+        "no host receives",
+    );
 }
