@@ -59,7 +59,16 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
             }
         });
     }
-    Some(with_warnings(state, host, moves))
+    let mut preview = with_warnings(state, host, moves);
+    preview.warnings.extend(
+        state.balancers_held_by(host).filter(|balancer| !state.can_hand_over(balancer)).map(|balancer| {
+            format!(
+                "No other host can receive the public traffic of {}, which is down while this host is.",
+                balancer.urn
+            )
+        }),
+    );
+    Some(preview)
 }
 
 fn planned_move(state: &State, migration: &Object) -> Option<PlannedMove> {

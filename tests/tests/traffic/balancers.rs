@@ -14,8 +14,9 @@ use serde_json::{Value, json};
 use super::fixture::{Fixture, Guest};
 use crate::migration::scenario::{host, rempart};
 
-/// Sends about twenty requests a second, and notes the name on each page, or `failed`.
-const LOAD: &str = "(while :; do tiny-fetch web.internal | grep -o 'h1>[a-z]*<' | cut -c4- | tr -d '<' | grep . || echo failed; \
+/// Sends about twenty requests a second, and notes the name on each page, or `failed`. It uses the address, because names do not
+/// resolve while the agent restarts.
+const LOAD: &str = "(while :; do tiny-fetch $address | grep -o 'h1>[a-z]*<' | cut -c4- | tr -d '<' | grep . || echo failed; \
     usleep 50000; done >>/run/answers 2>/dev/null &)";
 
 /// Two members on different hosts, and a client on the host of `near`.
@@ -64,7 +65,9 @@ impl Service {
         }
         let service = Service { fixture, client, near, far };
         service.create_balancer().await;
-        service.client.command(LOAD, "").await;
+        let status = service.await_states(["healthy", "healthy"]).await;
+        service.client.command("until tiny-fetch web.internal | grep h1; do sleep 1; done", "<h1>").await;
+        service.client.command(&format!("address={}; {LOAD}", status["addresses"][0]), "").await;
         service.await_answers(&[&service.near, &service.far]).await;
         service
     }
@@ -86,7 +89,6 @@ impl Service {
             "the balancer was ready {:.2} s after the command began",
             began.elapsed().as_secs_f64()
         ));
-        self.await_states(["healthy", "healthy"]).await;
     }
 
     /// Returns the chains of the network on each host that runs.

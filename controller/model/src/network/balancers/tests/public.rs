@@ -84,6 +84,13 @@ fn the_only_host_of_a_balancer_cannot_be_drained() {
     settle(&mut world);
     world.host_action("h2", HostAction::Drain(DrainFallback::default())).unwrap();
     assert_eq!(settle(&mut world), "h2");
+    assert!(
+        crate::preview::preview_drain(&world.state, "h2")
+            .unwrap()
+            .warnings
+            .concat()
+            .contains("network-load-balancers/web")
+    );
     assert_eq!(
         crate::fleet::migration::drain_status(&world.state, "h2").unwrap().remaining[0].state,
         DrainItemState::Blocked
