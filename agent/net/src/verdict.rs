@@ -43,9 +43,9 @@ pub(crate) struct Connection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Allow,
-    /// Its packets are dropped until it is allowed again.
+    /// Drops the connection's packets until the rules allow it again.
     Revoke,
-    /// Its translation is obsolete, so its next packet is treated as the first.
+    /// Deletes the conntrack entry, whose NAT is stale, so that the next packet starts a new connection.
     Forget,
 }
 

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 /// Returns the size of the table for a number of members, healthy or not. Each gets its share to within about a quarter, up to 64.
 ///
-/// Loading slots is the main cost of a front, so few members get a small table. A table of another size assigns all connections anew,
+/// Loading slots is the main cost of a front, so few members get a small table. Resizing the table rehashes all connections,
 /// which affects an established one only in a later takeover. There are therefore just three sizes.
 pub(crate) const fn size(members: usize) -> u64 {
     match members {

@@ -207,7 +207,7 @@ fn connections_survive_migrations_that_separate_or_join_client_and_member() {
     let (mut service, _servers) = start(&lab, None);
     let held =
         [(CLIENT, VIP), (CLIENT, VIP_V6), (NEAR, VIP)].map(|(guest, address)| service.hold(guest, address));
-    // A connection that lost its entry could not be balanced anew.
+    // Without members, a connection survives only if it keeps its conntrack entry.
     service.set_members(&[]);
     for guest in [CLIENT, CLIENT, NEAR, NEAR, FAR, FAR] {
         migrate(&lab, &mut service, guest);

@@ -194,6 +194,9 @@ impl Planner<'_> {
 
     /// Warns about removed members that the labels still select.
     fn check_removed(&mut self, urn: &Urn, request: &ConfigureBalancer) -> Result<(), Refusal> {
+        if request.remove_members.is_empty() {
+            return Ok(());
+        }
         let members = self.state().member_statuses(&*self.existing(urn)?);
         for name in &request.remove_members {
             if members.iter().any(|member| member.by_label && member.instance.as_ref() == Some(name)) {

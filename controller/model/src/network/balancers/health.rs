@@ -33,9 +33,7 @@ impl Tx {
     pub(crate) fn record_health(&mut self, host: &str, changes: &BTreeMap<Uuid, HealthResults>) {
         for (uid, results) in changes {
             let Some(nic) = self.state.by_uid(*uid) else { continue };
-            let mut placements = self.state.referrers(&nic.urn).filter_map(|user| user.placement());
-            let is_on_host = placements.any(|placement| *placement.host == *host);
-            drop(placements);
+            let is_on_host = self.state.referrers(&nic.urn).any(|user| user.is_on_host(host));
             let mut nic = (**nic).clone();
             if let (Detail::Nic(detail), true) = (&mut nic.detail, is_on_host) {
                 detail.health.clone_from(results);

@@ -108,15 +108,16 @@ pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
     let mut healthy: BTreeMap<&str, bool> = BTreeMap::new();
     in_service.into_iter().for_each(|((nic, _), serves)| *healthy.entry(nic).or_insert(true) &= serves);
     let healthy = healthy.into_iter().filter(|(_, is_healthy)| *is_healthy).take(MAX_MEMBERS);
+    let balancer = state.balancer(object);
     let mut fields = Map::from_iter([
         (
             "addresses".to_owned(),
-            json!(state.balancer(object).map(|balancer| balancer.addresses).unwrap_or_default()),
+            json!(balancer.as_ref().map(|balancer| balancer.addresses).unwrap_or_default()),
         ),
         ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
         ("members".to_owned(), json!(members)),
     ]);
-    if let Some(balancer) = state.balancer(object).filter(|balancer| !balancer.public_addresses.is_empty()) {
+    if let Some(balancer) = balancer.filter(|balancer| !balancer.public_addresses.is_empty()) {
         let public = &balancer.public_addresses;
         fields
             .insert("publicAddresses".to_owned(), public.iter().map(|(address, _)| json!(address)).collect());
