@@ -5,7 +5,7 @@ use crate::reconcile::Observations;
 use crate::report::failure;
 use metrics::gauge;
 use rempart_daemon::metrics::ScrapeMetrics;
-use rempart_net::{BalancerTraffic, ConnectionUsage, Traffic};
+use rempart_net::{BalancerTraffic, ConnectionUsage, ProxyState, ProxyTraffic, Traffic};
 use rempart_proto::agent::v1::Presence;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -62,6 +62,30 @@ pub fn balancers(metrics: &mut ScrapeMetrics, traffic: BTreeMap<Uuid, BalancerTr
     metrics.counter("rempart_agent_balancer_connections_total", connections);
     let refused = labelled().map(|(labels, traffic)| (labels, traffic.refused));
     metrics.counter("rempart_agent_balancer_refused_connections_total", refused);
+}
+
+/// Adds the state and the traffic of this host's proxies, by the uid of their load balancer.
+pub fn proxies(metrics: &mut ScrapeMetrics, proxies: BTreeMap<Uuid, (ProxyState, ProxyTraffic)>) {
+    let proxies: Vec<_> =
+        proxies.into_iter().map(|(balancer, observed)| (balancer.to_string(), observed)).collect();
+    let labelled = || {
+        proxies.iter().map(|(balancer, (state, traffic))| (("balancer", balancer.as_str()), state, traffic))
+    };
+    metrics.gauge(
+        "rempart_agent_proxy_up",
+        labelled().map(|(label, state, _)| ([label], u64::from(*state != ProxyState::Failed))),
+    );
+    metrics.gauge(
+        "rempart_agent_proxy_connections",
+        labelled().map(|(label, _, traffic)| ([label], traffic.connections)),
+    );
+    let responses = labelled().flat_map(|(label, _, traffic)| {
+        ["1xx", "2xx", "3xx", "4xx", "5xx"]
+            .map(|class| [label, ("status", class)])
+            .into_iter()
+            .zip(traffic.responses)
+    });
+    metrics.counter("rempart_agent_proxy_responses_total", responses);
 }
 
 /// Sets every gauge.

@@ -22,8 +22,8 @@ use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Status, backup, compute, effective_rules, inference, load_balancer, migration, network, snapshot,
-    ssh_key, storage, user, workspace,
+    Status, backup, certificate, compute, effective_rules, inference, load_balancer, migration, network,
+    snapshot, ssh_key, storage, user, workspace,
 };
 use declare::kinds;
 use info::Declaration;
@@ -263,6 +263,12 @@ kinds! {
         provider: LoadBalancer, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: Imported(175),
         spec: load_balancer::LoadBalancerSpec, status: Some(load_balancer::LoadBalancerStatus),
         with: [short_name],
+    }
+    Certificate {
+        name: "certificate", collection: "certificates", noun: "certificate",
+        words: ["certificate", "certificates", "cert", "certs"],
+        provider: NetworkServices, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: Imported(172),
+        spec: certificate::CertificateSpec, status: Some(certificate::CertificateStatus),
     }
 }
 

@@ -12,6 +12,7 @@ pub mod audit;
 pub mod authorization;
 pub mod backup;
 pub mod catalogue;
+pub mod certificate;
 #[cfg(feature = "client")]
 pub mod client;
 pub mod cluster;

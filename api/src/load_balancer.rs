@@ -1,6 +1,6 @@
 //! Network load balancers: the resource of SECA's extension provider `seca.loadbalancer`, version `v1beta1`.
 //!
-//! Rempart adds `target.memberLabels`, `healthCheck.port`, and the status fields `addresses`, `publicAddresses`, `hasStandby`
+//! Rempart adds `http`, `target.memberLabels`, `healthCheck.port` and `.path`, and the status fields `addresses`, `publicAddresses`, `hasStandby`
 //! and `members`. It also accepts an empty list of members.
 
 use schemars::JsonSchema;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Reference, Status, StringMap};
 
-/// Desired state of a load balancer for TCP and UDP.
+/// Desired state of a load balancer for TCP, UDP, HTTP and HTTPS.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -44,12 +44,119 @@ pub struct Frontend {
     pub protocol: FrontendProtocol,
     /// The members and their port.
     pub target: FrontendTarget,
+    /// Makes a TCP frontend balance HTTP requests instead of connections. The members then see the balancer's address, and find the
+    /// client's in `X-Forwarded-For`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub http: Option<HttpSettings>,
+}
+
+/// The settings of a frontend for HTTP or HTTPS. Members always get plain HTTP/1.1.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct HttpSettings {
+    /// Up to 20 certificates of the same workspace, with which the frontend serves HTTPS. A client gets the one for the name that it
+    /// asks for, or else the first.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 20), extend("x-reference" = ["certificate"]))]
+    pub certificate_refs: Option<Vec<Reference>>,
+    /// Redirects every request to the balancer's lowest HTTPS port. The frontend's members are not used.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub redirect_to_https: Option<bool>,
+    /// Keeps each client with its member, by a cookie.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub sticky_sessions: Option<bool>,
+    /// Seconds for which a client or a member may be silent; defaults to 60.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(range(min = 1, max = 3600))]
+    pub idle_timeout: Option<u32>,
+}
+
+impl LoadBalancerSpec {
+    /// Returns whether any frontend is [proxied](Frontend::is_proxied).
+    pub fn has_proxy(&self) -> bool {
+        self.frontends.iter().any(Frontend::is_proxied)
+    }
+
+    /// Returns the lowest port that serves HTTPS.
+    pub fn https_port(&self) -> Option<u32> {
+        self.frontends
+            .iter()
+            .filter(|frontend| frontend.mode() == PortMode::Https)
+            .map(|frontend| frontend.port)
+            .min()
+    }
 }
 
 impl Frontend {
     /// Returns the port on which the members listen.
     pub fn target_port(&self) -> u32 {
         self.target.port.unwrap_or(self.port)
+    }
+
+    /// Returns the protocol that clients speak.
+    pub fn mode(&self) -> PortMode {
+        match (&self.http, self.protocol) {
+            (Some(HttpSettings { certificate_refs: Some(_), .. }), _) => PortMode::Https,
+            (Some(_), _) => PortMode::Http,
+            (None, FrontendProtocol::Tcp) => PortMode::Tcp,
+            (None, FrontendProtocol::Udp) => PortMode::Udp,
+            (None, FrontendProtocol::Both) => PortMode::Both,
+        }
+    }
+
+    /// Returns whether a proxy ends the clients' connections, and opens its own to the members.
+    pub fn is_proxied(&self) -> bool {
+        self.http.is_some() || self.sends_proxy_header()
+    }
+
+    /// Returns whether connections to the members begin with a header of the PROXY protocol.
+    pub fn sends_proxy_header(&self) -> bool {
+        self.target.proxy_protocol == Some(ProxyProtocol::V2)
+    }
+
+    /// Returns whether the frontend only redirects to HTTPS.
+    pub fn redirects(&self) -> bool {
+        self.http.as_ref().is_some_and(|http| http.redirect_to_https == Some(true))
+    }
+
+    /// Returns the certificates, the default one first.
+    pub fn certificate_refs(&self) -> &[Reference] {
+        self.http.as_ref().and_then(|http| http.certificate_refs.as_deref()).unwrap_or_default()
+    }
+}
+
+/// The protocol that the clients of a port speak.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs)]
+#[non_exhaustive]
+pub enum PortMode {
+    #[default]
+    Tcp,
+    Udp,
+    Both,
+    Http,
+    Https,
+}
+
+impl PortMode {
+    /// Returns the transport protocol.
+    pub const fn transport(self) -> FrontendProtocol {
+        match self {
+            PortMode::Tcp | PortMode::Http | PortMode::Https => FrontendProtocol::Tcp,
+            PortMode::Udp => FrontendProtocol::Udp,
+            PortMode::Both => FrontendProtocol::Both,
+        }
+    }
+
+    /// Returns the name in requests.
+    pub const fn name(self) -> &'static str {
+        match self {
+            PortMode::Http => "http",
+            PortMode::Https => "https",
+            other => other.transport().name(),
+        }
     }
 }
 
@@ -99,7 +206,7 @@ pub struct FrontendTarget {
     /// The distribution of connections. The guests of one host reach the members in turn, and external clients by a hash.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub algorithm: Option<BalancingAlgorithm>,
-    /// Must be `none`. Members see the client's address without the PROXY protocol.
+    /// With `v2`, which is only for TCP, members see the balancer's address, and find the client's in a PROXY protocol header.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub proxy_protocol: Option<ProxyProtocol>,
     /// The health check. Without one, every member whose instance is started gets connections.
@@ -126,13 +233,13 @@ pub enum ProxyProtocol {
 }
 
 /// A health check that opens a TCP connection to each member, also for a UDP frontend. It needs no security group rule.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct HealthCheck {
     /// Seconds between two checks.
     #[schemars(range(min = 1, max = 86400))]
     pub interval: u32,
-    /// Seconds within which the member must accept the connection.
+    /// Seconds within which the member must answer.
     #[schemars(range(min = 1, max = 600))]
     pub timeout: u32,
     /// The number of further attempts, a second apart, that must fail before the member gets no more connections.
@@ -145,12 +252,16 @@ pub struct HealthCheck {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<u32>,
+    /// A path such as `/health`. With it, the member must answer an HTTP GET request with a status from 200 to 399.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 256))]
+    pub path: Option<String>,
 }
 
 impl Default for HealthCheck {
     /// Returns the check that the workflow `configure` gives a new TCP frontend.
     fn default() -> HealthCheck {
-        HealthCheck { interval: 2, timeout: 1, retry: 1, kind: None, port: None }
+        HealthCheck { interval: 2, timeout: 1, retry: 1, kind: None, port: None, path: None }
     }
 }
 
@@ -177,7 +288,7 @@ pub struct LoadBalancerStatus {
     /// The addresses that external clients connect to.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub public_addresses: Vec<String>,
-    /// Whether a second host is ready to take over the public addresses. Absent for an internal balancer.
+    /// Whether a second host is ready to take over. Absent for an internal balancer without HTTP or the PROXY protocol, which has no host.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub has_standby: Option<bool>,
     /// The NICs that are in service for each of their frontends, in at least one IP version. At most 1000 are listed.
@@ -225,6 +336,8 @@ pub enum MemberState {
     Refused,
     /// The health check fails, because the guest does not answer in time.
     Unresponsive,
+    /// The health check fails, because the answer to its HTTP request is an error.
+    Failing,
     /// The instance is stopped or being deleted.
     Stopped,
     /// The NIC does not exist, is in another network, has no address in an IP version of the balancer, or has no placed instance.
@@ -253,6 +366,9 @@ impl MemberState {
             MemberState::Checking => "awaits its first health check",
             MemberState::Refused => "fails its health check, because nothing listens on the port",
             MemberState::Unresponsive => "fails its health check, because the guest does not answer",
+            MemberState::Failing => {
+                "fails its health check, because it answers the HTTP request with an error"
+            }
             MemberState::Stopped => "is stopped",
             MemberState::Unusable => "is not the NIC of an instance that the balancer can reach",
             MemberState::Unknown => "is on a host that does not report",

@@ -41,11 +41,13 @@ fn is_setting(kind: Kind, section: &str, key: &str) -> bool {
     }
     let required = fields::inlined_schema(kind).and_then(|schema| schema["required"].as_array());
     // Omitting the keys of a service account or an endpoint revokes them, and a revocation must never be ignored.
-    // An endpoint has its own rule for keeping its private key.
+    // Endpoints and certificates have their own rules for keeping a private key.
     kind.info().provider.name().starts_with("rempart.")
         && !matches!(
             (kind, key),
-            (Kind::ServiceAccount, "keys") | (Kind::ModelEndpoint, "apiKeys" | "privateKey")
+            (Kind::ServiceAccount, "keys")
+                | (Kind::ModelEndpoint, "apiKeys" | "privateKey")
+                | (Kind::Certificate, "privateKey")
         )
         && !required.is_some_and(|required| required.iter().any(|field| field == key))
 }

@@ -206,6 +206,8 @@ restarted automatically, whatever its priority.")]
     #[command(skip)]
     LoadBalancer(crate::commands::load_balancer::Command),
     #[command(skip)]
+    Certificate(crate::commands::certificate::Command),
+    #[command(skip)]
     BackupSchedule(backup_schedule::Command),
     #[command(skip)]
     Volume(volume::Command),

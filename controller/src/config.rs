@@ -15,9 +15,11 @@ use rempart_model::ClusterVersion;
 use crate::auth::Issuers;
 use crate::http::StatusTable;
 
+mod acme;
 mod backup;
 mod identity;
 
+pub use acme::AcmeOptions;
 pub use backup::{BackupArgs, BackupKey, RestoreArgs, VolumeKey};
 
 pub use identity::{
@@ -201,6 +203,9 @@ pub struct RunArgs {
     /// Image storage.
     #[command(flatten)]
     pub blobs: BlobOptions,
+    /// Automatic certificates.
+    #[command(flatten)]
+    pub acme: AcmeOptions,
     /// Certificates and TLS.
     #[command(flatten)]
     pub certificates: CertificateOptions,

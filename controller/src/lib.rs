@@ -7,6 +7,7 @@ pub mod audit_trail;
 pub mod auth;
 pub mod backup;
 pub mod blob;
+mod certificate_orders;
 pub mod config;
 pub mod console;
 mod distributions;

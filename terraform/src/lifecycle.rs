@@ -101,7 +101,7 @@ impl Lifecycle<'_> {
             Kind::Host => from_api(&resource.spec, &hosts::without_defaults(known, &view.spec)),
             _ => from_api(&resource.spec, &view.spec),
         };
-        if matches!(resource.kind, Kind::BackupBucket | Kind::ModelEndpoint) {
+        if matches!(resource.kind, Kind::BackupBucket | Kind::ModelEndpoint | Kind::Certificate) {
             // The server never returns the secret, so keep the known value.
             let configured = secrets(resource)
                 .filter_map(|one| Some((one.name.clone(), known.get(&one.name)?.text()?.into())));

@@ -8,6 +8,7 @@
 //! particular host. The rules are in `firewall/balancers.rs`, and the reasons in `docs/design/0044-load-balancers.md`.
 //!
 //! External clients have no host here, so a public balancer also has a front on two hosts (`fronts.rs`).
+//! So has a balancer for HTTP or the PROXY protocol. Its fronts run proxies, which stand in for the members (`proxy_addresses.rs`).
 
 pub(crate) mod check_sources;
 pub(crate) mod fronts;
@@ -15,5 +16,6 @@ pub(crate) mod health;
 pub(crate) mod in_service;
 mod numbering;
 pub(crate) mod prober;
+pub(crate) mod proxy_addresses;
 pub(crate) mod return_paths;
 pub(crate) mod slots;

@@ -27,6 +27,7 @@ use crate::kernel::tables::ForwardingTables;
 use crate::kernel::{connections, marked_routes, rates};
 use crate::network::{Network, tap};
 use crate::policy::{HostPolicy, SharedPolicy};
+use crate::proxy::Proxies;
 use crate::routing::{self, LOOPBACK, TUNNEL};
 use crate::survey::HostSurvey;
 use crate::tunnels::TunnelFilter;
@@ -79,7 +80,8 @@ pub struct DataPlane {
     pub(crate) uplink: Uplink,
     policy: SharedPolicy,
     addressing: AddressServers,
-    health: HealthMonitor,
+    pub(crate) health: HealthMonitor,
+    pub(crate) proxies: Proxies,
     pub(crate) tunnels: TunnelFilter,
 }
 
@@ -94,6 +96,7 @@ impl DataPlane {
         let tunnels = TunnelFilter::new(host.namespace.clone(), notes.clone());
         DataPlane {
             health: HealthMonitor::new(host.rulesets_dir.clone()),
+            proxies: Proxies::new(&host),
             host,
             rulesets: notes,
             edge,
@@ -165,6 +168,7 @@ impl DataPlane {
         in_namespace(&path, || {
             self.apply_devices(network).with_action(|| format!("set the routes of network {}", network.uid))
         })?;
+        self.apply_proxies(network, &self.health(network))?;
         self.health.watch(network, &path)?;
         self.addressing.serve(network, &path, self.external_access().1)
     }
@@ -174,7 +178,7 @@ impl DataPlane {
         self.health.results(network)
     }
 
-    /// Waits until the results of health checks have changed, and returns their networks. The results take effect with the next
+    /// Waits until the results of health checks or the states of proxies have changed, and returns their networks. The results take effect with the next
     /// [`DataPlane::apply_health`] or [`DataPlane::apply`].
     pub async fn health_changed(&self) -> BTreeSet<Uuid> {
         self.health.changed().await
@@ -185,7 +189,9 @@ impl DataPlane {
     /// # Errors
     /// When the kernel rejects the rules.
     pub fn apply_health(&self, network: &Network) -> Result<(), Error> {
-        self.apply_front_rules(network, &self.health(network))?;
+        let health = self.health(network);
+        self.apply_proxies(network, &health)?;
+        self.apply_front_rules(network, &health)?;
         in_namespace(&self.path(network.uid), || self.apply_rules(&self.served(network)))
     }
 

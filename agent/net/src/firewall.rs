@@ -34,7 +34,8 @@ const GUEST: [&str; 11] = [
     "ip6 saddr fe80::/10 udp dport { 5353, 5355 } drop",
     "icmpv6 type { mld-listener-query, mld-listener-report, mld-listener-done, mld2-listener-report } drop",
     "ip protocol igmp drop",
-    "update @spoofed { iifname counter }",
+    // The proxy of a removed front also gets here, with its last packets.
+    "iifname \"nic*\" update @spoofed { iifname counter }",
     "drop",
 ];
 

@@ -1,8 +1,8 @@
 //! The network data plane of one host: configures the kernel to forward the packets of tenants' guests.
 //!
 //! [`Network`] is the complete desired state of a tenant's network on this host. [`DataPlane::apply`] realises it as a network
-//! namespace with routes, neighbours, a VXLAN device to other hosts, and nftables rules. Forwarding then needs only the kernel and
-//! continues while the agent is down. For the rationale, see `docs/design/0021-networks-that-carry-packets.md`.
+//! namespace with routes, neighbours, a VXLAN device to other hosts, and nftables rules. Forwarding then needs only the kernel, and
+//! HAProxy for some load balancers, so it continues while the agent is down. For the rationale, see `docs/design/0021-networks-that-carry-packets.md`.
 //!
 //! Deliberately missing: persistence (the agent's ledger stores the values), and the assignment of networks (the controllers decide
 //! it).
@@ -20,6 +20,7 @@ mod kernel;
 mod mac;
 mod network;
 mod policy;
+mod proxy;
 mod responders;
 mod routing;
 mod ruleset;
@@ -37,11 +38,12 @@ pub use error::Error;
 pub use kernel::connections::transfer::TrackedConnection;
 pub use mac::Mac;
 pub use network::{
-    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, IcmpType, InvalidNetwork,
-    IpVersion, LocalNic, Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule,
-    SecurityGroup, Subnet, tap,
+    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck, HttpSettings, IcmpType,
+    InvalidNetwork, IpVersion, LocalNic, Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress,
+    RemoteNic, Route, Rule, SecurityGroup, Subnet, tap,
 };
 pub use policy::HostPolicy;
+pub use proxy::{ProxyState, ProxyTraffic};
 pub use survey::{HostSurvey, firewall_problems};
 pub use traffic::{BalancerTraffic, ConnectionUsage, Traffic};
 pub use uplink::UplinkConfig;

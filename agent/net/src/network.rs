@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use balancer::{Balancer, Front, FrontRole, Frontend, HealthCheck};
+pub use balancer::{Balancer, Front, FrontRole, Frontend, HealthCheck, HttpCheck, HttpSettings, PemBundle};
 pub use check::InvalidNetwork;
 
 use crate::Mac;
@@ -91,7 +91,7 @@ impl Network {
     }
 
     pub(crate) fn has_health_checks(&self) -> bool {
-        self.frontends().any(|frontend| frontend.check.is_some())
+        self.frontends().any(|frontend| frontend.check.is_some() || frontend.is_proxied())
     }
 
     /// Returns the public addresses that this host answers for.

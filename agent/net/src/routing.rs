@@ -9,8 +9,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 
 use crate::Mac;
-use crate::balancing::check_sources;
 use crate::balancing::return_paths::ReturnPaths;
+use crate::balancing::{check_sources, proxy_addresses};
 use crate::edge::{EDGE, RESOLVERS, WAN};
 use crate::kernel::links::Link;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
@@ -53,6 +53,7 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
             tables.neighbours.insert((tap, *address), nic.mac);
         }
     }
+    let proxies = proxy_addresses::of(network);
     if let Some(link) = links.get(TUNNEL)
         && let Some(own) = link.tunnel
     {
@@ -73,6 +74,8 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
         let remote = remote.chain(checkers.iter().map(|(host, sources)| (*host, sources.as_slice())));
         let fronts = network.front_hosts().filter(|host| *host != own.local);
         let remote = remote.chain(fronts.map(|host| (host, &[][..])));
+        let others = proxies.iter().filter(|((_, host), _)| *host != own.local);
+        let remote = remote.chain(others.map(|((_, host), addresses)| (*host, addresses.as_slice())));
         // Proxy ARP answers only for an address that has a route. No packet takes this one: it is translated or refused first.
         let virtual_addresses = network.balancers.iter().flat_map(|balancer| &balancer.addresses);
         tables
@@ -88,12 +91,16 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
             tables.routes.extend(routes);
         }
     }
+    let host = links.get(TUNNEL).and_then(|link| Some(link.tunnel?.local));
     // Inserted last, to override the routes into the tunnel.
     for (balancer, _) in network.local_fronts() {
         let Some(front) = index(&balancer.front_device()) else { continue };
         tables.neighbours.insert((front, router(Mac::FRONT)), Mac::FRONT);
         let hop = NextHop::Router(front, router(Mac::FRONT));
-        tables.routes.extend(balancer.addresses.iter().map(|address| (IpNet::from(*address), hop)));
+        let of_proxy = host.and_then(|host| proxies.get(&(balancer.uid, host))).into_iter().flatten();
+        tables
+            .routes
+            .extend(balancer.addresses.iter().chain(of_proxy).map(|address| (IpNet::from(*address), hop)));
     }
     tables
 }

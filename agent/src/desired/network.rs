@@ -3,8 +3,9 @@
 use super::hostname::short;
 use super::wire::uid;
 use rempart_net::{
-    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, IcmpType, IpVersion, LocalNic,
-    Network, NetworkSpec, Peers, PortRange, PublicAddress, RemoteNic, Route, Rule, SecurityGroup, Subnet,
+    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck, HttpSettings, IcmpType,
+    IpVersion, LocalNic, Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress, RemoteNic, Route,
+    Rule, SecurityGroup, Subnet,
 };
 use rempart_proto::agent::v1 as wire;
 use std::str::FromStr;
@@ -108,24 +109,6 @@ fn local_nic(nic: wire::LocalNic) -> Result<LocalNic, String> {
 }
 
 fn balancer(balancer: wire::Balancer) -> Result<Balancer, String> {
-    let check = |check: wire::HealthCheck| {
-        let wire::HealthCheck { port, interval_seconds, timeout_seconds, retries } = check;
-        Ok::<_, String>(HealthCheck {
-            port: narrow(port)?,
-            interval_seconds,
-            timeout_seconds,
-            retries: narrow(retries)?,
-        })
-    };
-    let frontend = |frontend: wire::Frontend| {
-        Ok(Frontend {
-            protocols: all(frontend.protocols, narrow)?,
-            port: narrow(frontend.port)?,
-            target_port: narrow(frontend.target_port)?,
-            members: parsed(&frontend.members)?,
-            check: frontend.check.map(check).transpose()?,
-        })
-    };
     Ok(Balancer {
         uid: uid(&balancer.uid)?,
         hostname: short(&balancer.hostname),
@@ -133,6 +116,39 @@ fn balancer(balancer: wire::Balancer) -> Result<Balancer, String> {
         groups: all(balancer.groups, |one| uid(&one))?,
         frontends: all(balancer.frontends, frontend)?,
         front: balancer.front.map(front).transpose()?,
+    })
+}
+
+fn frontend(frontend: wire::Frontend) -> Result<Frontend, String> {
+    let wire::Frontend { target_port, sends_proxy_header, .. } = frontend;
+    let check = |check: wire::HealthCheck| {
+        let wire::HealthCheck { port, interval_seconds, timeout_seconds, retries, path } = check;
+        let http = path
+            .map(|path| HttpCheck { path, sends_proxy_header: sends_proxy_header && port == target_port });
+        Ok::<_, String>(HealthCheck {
+            port: narrow(port)?,
+            interval_seconds,
+            timeout_seconds,
+            retries: narrow(retries)?,
+            http,
+        })
+    };
+    let http = |http: wire::HttpSettings| {
+        Ok::<_, String>(HttpSettings {
+            certificates: http.has_tls.then(|| http.certificates.into_iter().map(PemBundle).collect()),
+            redirect_port: http.redirect_port.map(narrow).transpose()?,
+            is_sticky: http.is_sticky,
+            idle_seconds: narrow(http.idle_seconds)?,
+        })
+    };
+    Ok(Frontend {
+        protocols: all(frontend.protocols, narrow)?,
+        port: narrow(frontend.port)?,
+        target_port: narrow(target_port)?,
+        members: parsed(&frontend.members)?,
+        check: frontend.check.map(check).transpose()?,
+        sends_proxy_header,
+        http: frontend.http.map(http).transpose()?,
     })
 }
 
@@ -144,6 +160,8 @@ fn front(front: wire::Front) -> Result<Front, String> {
     };
     Ok(Front {
         role,
+        has_upper_ports: front.has_upper_ports,
+        acme_thumbprint: front.acme_thumbprint,
         hosts: parsed(&front.hosts)?,
         public_addresses: all(front.public_addresses, public_address)?,
     })

@@ -1,10 +1,10 @@
-//! Puts the results of health checks in force, and publishes those of this host's own guests for the controllers.
+//! Puts the results of health checks in force, and publishes those of this host's own guests for the controllers, with the states of its proxies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rempart_net::{BalancerTraffic, Health, Network};
+use rempart_net::{BalancerTraffic, Health, Network, ProxyState, ProxyTraffic};
 use rempart_proto::agent::v1 as wire;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -34,6 +34,11 @@ impl Networks {
             .filter_map(|network| self.plane.balancer_traffic(network).ok())
             .flatten()
             .collect()
+    }
+
+    /// Returns the state and the counters of this host's proxies, by load balancer.
+    pub fn proxies(&self) -> BTreeMap<Uuid, (ProxyState, ProxyTraffic)> {
+        self.plane.proxies()
     }
 
     /// Follows the results of the health checks until the agent stops.
@@ -75,7 +80,12 @@ impl Networks {
                 self.local_results(network).into_iter().take(MAX_RESULTS / balanced.len())
             };
             let results = balanced.iter().flat_map(share).collect();
-            let report = Some(wire::MemberHealth { results });
+            let proxies = self
+                .proxies()
+                .into_iter()
+                .map(|(balancer, (state, _))| proxy_report(balancer, state))
+                .collect();
+            let report = Some(wire::MemberHealth { results, proxies });
             std::mem::replace(known, report) != *known
         });
     }
@@ -89,10 +99,20 @@ impl Networks {
                 Health::Healthy => wire::Health::Healthy,
                 Health::Refused => wire::Health::Refused,
                 Health::Unresponsive => wire::Health::Unresponsive,
+                Health::Failing => wire::Health::Failing,
             };
             let nic_uid = nics.get(&target.ip())?.to_string();
             Some(wire::HealthResult { nic_uid, target: target.to_string(), health: health.into() })
         });
         results.collect()
     }
+}
+
+fn proxy_report(balancer: Uuid, state: ProxyState) -> wire::ProxyReport {
+    let state = match state {
+        ProxyState::Failed => wire::ProxyState::Failed,
+        ProxyState::Serving => wire::ProxyState::Serving,
+        ProxyState::ServingChallenges => wire::ProxyState::ServingChallenges,
+    };
+    wire::ProxyReport { balancer_uid: balancer.to_string(), state: state.into() }
 }

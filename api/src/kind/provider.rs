@@ -24,11 +24,13 @@ pub enum Provider {
     Inference,
     /// SECA's extension for network load balancers.
     LoadBalancer,
+    /// Rempart's own: network resources that SECA has no kind for.
+    NetworkServices,
 }
 
 impl Provider {
     /// Every provider, those of SECA's foundation first.
-    pub const ALL: [Provider; 13] = [
+    pub const ALL: [Provider; 14] = [
         Provider::Region,
         Provider::Authorization,
         Provider::Workspace,
@@ -42,6 +44,7 @@ impl Provider {
         Provider::Snapshots,
         Provider::Inference,
         Provider::LoadBalancer,
+        Provider::NetworkServices,
     ];
 
     /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
@@ -60,6 +63,7 @@ impl Provider {
             Provider::Snapshots => "rempart.storage",
             Provider::Inference => "rempart.inference",
             Provider::LoadBalancer => "seca.loadbalancer",
+            Provider::NetworkServices => "rempart.network",
         }
     }
 
@@ -79,6 +83,7 @@ impl Provider {
             Provider::Snapshots => "rempart.storage/v1",
             Provider::Inference => "rempart.inference/v1",
             Provider::LoadBalancer => "seca.loadbalancer/v1beta1",
+            Provider::NetworkServices => "rempart.network/v1",
         }
     }
 
@@ -95,7 +100,7 @@ impl Provider {
         match self {
             Provider::Snapshots => Some(Provider::Storage),
             Provider::Inference => Some(Provider::Compute),
-            Provider::LoadBalancer => Some(Provider::Network),
+            Provider::LoadBalancer | Provider::NetworkServices => Some(Provider::Network),
             _ => None,
         }
     }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::StringMap;
-use crate::load_balancer::FrontendProtocol;
+use crate::load_balancer::PortMode;
 
 /// Request body of `configure`. An omitted field has its default in a new balancer, and keeps its value in an existing one.
 ///
@@ -26,7 +26,7 @@ pub struct ConfigureBalancer {
     /// releases those that were allocated for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_ip: Option<bool>,
-    /// Frontends to add, with the members of the first existing one. An existing frontend only gets the new target port.
+    /// Frontends to add, with the members of the first existing one. An existing frontend only gets the new target port and protocol.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 50))]
     pub add_ports: Vec<PortMapping>,
@@ -48,6 +48,27 @@ pub struct ConfigureBalancer {
     /// Changes of the health checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health_check: Option<HealthCheckChange>,
+    /// Names of the certificates of every HTTPS port, the default one first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20))]
+    pub certificates: Option<Vec<String>>,
+    /// The DNS names of the balancer's own automatic certificate, which every HTTPS port gets. Unless port 80 exists, it is added
+    /// for the certificate authority's validation, and redirects to HTTPS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 100))]
+    pub domains: Option<Vec<String>>,
+    /// Whether port 80 redirects to HTTPS. With `true`, the port is added unless it exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redirect_to_https: Option<bool>,
+    /// Whether the HTTP and HTTPS ports keep each client with its member, by a cookie.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sticky_sessions: Option<bool>,
+    /// Seconds for which a client or a member of an HTTP or HTTPS port may be silent; defaults to 60.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_timeout: Option<u32>,
+    /// Whether the `tcp` ports send a header of the PROXY protocol, version 2, to their members.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy_protocol: Option<bool>,
 }
 
 /// A port of a balancer, and the port of its members.
@@ -57,17 +78,17 @@ pub struct ConfigureBalancer {
 pub struct PortMapping {
     /// The port that clients connect to.
     pub port: u32,
-    /// The port on which the members listen; defaults to the same.
+    /// The port on which the members listen; defaults to the same, or to 80 for `https`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub target_port: Option<u32>,
-    /// The transport protocol; defaults to `tcp`.
+    /// The protocol of the clients; defaults to `tcp`.
     #[serde(default)]
-    pub protocol: FrontendProtocol,
+    pub protocol: PortMode,
 }
 
 /// Changes of a balancer's health checks. A frontend without a check gets one if no other has one, or if `port` is given. A UDP
 /// frontend needs `port`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct HealthCheckChange {
@@ -77,7 +98,7 @@ pub struct HealthCheckChange {
     /// Seconds between two checks; defaults to 2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<u32>,
-    /// Seconds within which a member must accept the connection; defaults to 1.
+    /// Seconds within which a member must answer; defaults to 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u32>,
     /// The number of further attempts after a failure; defaults to 1.
@@ -86,4 +107,7 @@ pub struct HealthCheckChange {
     /// The TCP port to check. With 0, and by default, each frontend checks its target port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
+    /// The path of an HTTP check. It applies to the HTTP and HTTPS ports, or to all ports if there are none. An empty text removes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
 }

@@ -22,6 +22,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "public-ip",
             "security-group",
             "load-balancer",
+            "certificate",
             "ssh-key",
             "model",
             "endpoint",

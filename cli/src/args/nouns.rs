@@ -12,7 +12,7 @@ use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArg
 use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
-    backup, backup_schedule, cluster, console, create, endpoint, failover, host, image, launch,
+    backup, backup_schedule, certificate, cluster, console, create, endpoint, failover, host, image, launch,
     load_balancer, migration, model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot,
     ssh, ssh_key, user, volume,
 };
@@ -62,6 +62,9 @@ pub(crate) enum Invocation {
     /// Manage load balancers
     #[command(subcommand, visible_alias = "lb")]
     LoadBalancer(WithOwn<load_balancer::Command>),
+    /// Manage the TLS certificates of load balancers
+    #[command(subcommand, visible_alias = "cert")]
+    Certificate(WithOwn<certificate::Command>),
     /// Manage SSH keys
     #[command(subcommand)]
     SshKey(WithOwn<ssh_key::Command>),
@@ -260,6 +263,7 @@ impl From<Invocation> for Command {
             }
             Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
             Invocation::LoadBalancer(verb) => verb.resolve(Kind::LoadBalancer, Command::LoadBalancer),
+            Invocation::Certificate(verb) => verb.resolve(Kind::Certificate, Command::Certificate),
             Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Model(verb) => verb.resolve(Kind::Model, Command::Model),
             Invocation::User(verb) => verb.resolve(Kind::User, Command::User),

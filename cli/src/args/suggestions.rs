@@ -158,6 +158,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
         Kind::ModelEndpoint => format!("model serve {name} --model MODEL"),
         Kind::LoadBalancer => format!("load-balancer create {name} --port PORT --member INSTANCE"),
+        Kind::Certificate => format!("certificate request {name} --domain DOMAIN"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),
         _ => {
@@ -222,7 +223,9 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         Some("create" | "new" | "add" | "download") if kind == Kind::Model => {
             format!("rempart model pull {name} REPOSITORY --hub URL")
         }
-        Some("create" | "new" | "add" | "serve") if kind == Kind::ModelEndpoint => {
+        Some("create" | "new" | "add" | "serve")
+            if matches!(kind, Kind::ModelEndpoint | Kind::Certificate) =>
+        {
             format!("rempart model serve {name} --model MODEL")
         }
         Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),

@@ -26,7 +26,6 @@ use crate::plumbing::{argument, input};
 
 /// The name of an endpoint's first key.
 const FIRST_KEY: &str = "default";
-const MAX_PEM_BYTES: u64 = 32 << 10;
 
 /// Subcommands of `endpoint`.
 #[derive(Debug, Subcommand)]
@@ -147,11 +146,11 @@ impl Serve {
         request.tokens_per_minute = limits.tokens_per_minute;
         request.public_ip = (access.public || access.internal).then_some(access.public);
         request.certificate = match &access.certificate {
-            Some(file) => Some(input::text(file, MAX_PEM_BYTES).await?),
+            Some(file) => Some(input::pem(file).await?),
             None => access.no_certificate.then(String::new),
         };
         if let Some(file) = &access.private_key {
-            request.private_key = Some(PrivateKey(input::text(file, MAX_PEM_BYTES).await?.into()));
+            request.private_key = Some(PrivateKey(input::pem(file).await?.into()));
         }
         Ok(request)
     }

@@ -1,6 +1,6 @@
 //! `rempart load-balancer`: creates load balancers, and changes their ports, members and health checks.
 
-use rempart_api::load_balancer::FrontendProtocol;
+use rempart_api::load_balancer::PortMode;
 use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, PortMapping, Workflow};
 use rempart_api::{Kind, StringMap};
 
@@ -13,13 +13,14 @@ use crate::plumbing::workflow::{self, DryRunOption};
 /// Subcommands of `load-balancer`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Create a load balancer for TCP and UDP
+    /// Create a load balancer for TCP, UDP, HTTP or HTTPS
     #[command(after_help = "\
 Examples: rempart load-balancer create web --port 80:8080 --member web-1 --member web-2
           rempart load-balancer create dns --port 53/both --member-label role=dns --public
+          rempart load-balancer create shop --port 443:8080/https --domain shop.example.eu --member web-1 --public
 
-Instances of the same network reach it as NAME.internal. Members see the client's address, so their security groups
-must admit the clients.")]
+Instances of the same network reach it as NAME.internal. The security groups of the members must admit the clients,
+or the load balancer itself for HTTP, HTTPS and the PROXY protocol.")]
     Create {
         #[command(flatten)]
         balancer: BalancerArgs,
@@ -29,7 +30,7 @@ must admit the clients.")]
         #[command(flatten)]
         settings: Settings,
     },
-    /// Change the ports, member labels, public address or health checks of a load balancer
+    /// Change the ports, certificates, member labels, public address or health checks of a load balancer
     #[command(after_help = "\
 Examples: rempart load-balancer update web --port 443:8443 --remove-port 80
           rempart load-balancer update web --check-interval 10 --check-retries 3")]
@@ -82,7 +83,7 @@ pub(crate) struct MemberArgs {
 /// Options of `create` and `update`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Settings {
-    /// Port to serve, as PORT[:TARGET-PORT][/tcp|udp|both]; may be repeated
+    /// Port to serve, as PORT[:TARGET-PORT][/tcp|udp|both|http|https]; may be repeated
     #[arg(long = "port", value_name = "PORT", value_parser = port_mapping)]
     ports: Vec<PortMapping>,
     /// Make the instances with this label members; if repeated, they need all the labels
@@ -94,16 +95,52 @@ pub(crate) struct Settings {
     /// Security group that admits clients (default: every client)
     #[arg(long, value_name = "NAME", value_parser = argument::name)]
     security_group: Option<String>,
+    /// Pass the client's address to the members of tcp ports in a PROXY protocol v2 header
+    #[arg(long, overrides_with = "no_proxy_protocol")]
+    proxy_protocol: bool,
+    /// Send no PROXY protocol header (default)
+    #[arg(long)]
+    no_proxy_protocol: bool,
+    #[command(flatten, next_help_heading = "HTTP and HTTPS")]
+    http: Box<HttpOptions>,
     #[command(flatten, next_help_heading = "Health checks")]
     check: CheckOptions,
 }
 
 #[derive(Debug, clap::Args)]
+struct HttpOptions {
+    /// Domain of the load balancer's own automatic certificate; may be repeated, and replaces the earlier ones
+    #[arg(long = "domain", value_name = "DOMAIN", value_delimiter = ',')]
+    domains: Vec<String>,
+    /// Existing certificate for the https ports; may be repeated, and replaces the earlier ones
+    #[arg(long = "certificate", value_name = "NAME", value_parser = argument::name)]
+    certificates: Vec<String>,
+    /// Redirect port 80 to HTTPS (default if --domain adds that port)
+    #[arg(long, overrides_with = "no_redirect_http")]
+    redirect_http: bool,
+    /// Pass the requests on port 80 to the members
+    #[arg(long)]
+    no_redirect_http: bool,
+    /// Keep each client with its member, by a cookie
+    #[arg(long, overrides_with = "no_sticky_sessions")]
+    sticky_sessions: bool,
+    /// Balance every request anew (default)
+    #[arg(long)]
+    no_sticky_sessions: bool,
+    /// Seconds for which a client or a member may be silent (default: 60)
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600))]
+    idle_timeout: Option<u32>,
+}
+
+#[derive(Debug, clap::Args)]
 struct CheckOptions {
+    /// Path that must answer an HTTP request with a status from 200 to 399; "" only opens a connection (default)
+    #[arg(long, value_name = "PATH")]
+    check_path: Option<String>,
     /// Seconds between two checks (default: 2)
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=86_400))]
     check_interval: Option<u32>,
-    /// Seconds within which a member must accept the connection (default: 1)
+    /// Seconds within which a member must answer (default: 1)
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=600))]
     check_timeout: Option<u32>,
     /// Further attempts before a member counts as unhealthy (default: 1)
@@ -113,7 +150,7 @@ struct CheckOptions {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u32).range(0..=65_535))]
     check_port: Option<u32>,
     /// Do not check the members
-    #[arg(long, conflicts_with_all = ["check_interval", "check_timeout", "check_retries", "check_port"])]
+    #[arg(long, conflicts_with_all = ["check_interval", "check_timeout", "check_retries", "check_port", "check_path"])]
     no_check: bool,
 }
 
@@ -123,6 +160,14 @@ impl Settings {
         (check.interval, check.timeout) = (self.check.check_interval, self.check.check_timeout);
         (check.retry, check.port, check.off) =
             (self.check.check_retries, self.check.check_port, self.check.no_check);
+        check.path.clone_from(&self.check.check_path);
+        let (http, switch) = (&self.http, |on: bool, off: bool| (on || off).then_some(on));
+        request.domains = (!http.domains.is_empty()).then(|| http.domains.clone());
+        request.certificates = (!http.certificates.is_empty()).then(|| http.certificates.clone());
+        request.redirect_to_https = switch(http.redirect_http, http.no_redirect_http);
+        request.sticky_sessions = switch(http.sticky_sessions, http.no_sticky_sessions);
+        request.idle_timeout = http.idle_timeout;
+        request.proxy_protocol = switch(self.proxy_protocol, self.no_proxy_protocol);
         request.health_check = Some(check).filter(|check| *check != HealthCheckChange::default());
         request.public_ip = self.public.then_some(true);
         request.add_ports.clone_from(&self.ports);
@@ -196,10 +241,12 @@ fn port_mapping(text: &str) -> Parsed<PortMapping> {
     let mut mapping = PortMapping::default();
     (mapping.port, mapping.target_port) = (port(own)?, target.map(port).transpose()?);
     mapping.protocol = match protocol.to_ascii_lowercase().as_str() {
-        "tcp" => FrontendProtocol::Tcp,
-        "udp" => FrontendProtocol::Udp,
-        "both" | "tcp+udp" => FrontendProtocol::Both,
-        _ => return Err("the protocol must be tcp, udp or both, as in 53/udp".to_owned()),
+        "tcp" => PortMode::Tcp,
+        "udp" => PortMode::Udp,
+        "both" | "tcp+udp" => PortMode::Both,
+        "http" => PortMode::Http,
+        "https" => PortMode::Https,
+        _ => return Err("the protocol must be tcp, udp, both, http or https, as in 53/udp".to_owned()),
     };
     Ok(mapping)
 }
@@ -220,7 +267,7 @@ fn port_mappings_have_an_optional_target_port_and_protocol() {
         ("0", "1 to 65535"),
         ("80:", "1 to 65535"),
         ("80:1:2", "1 to 65535"),
-        ("80/http", "tcp, udp or both"),
+        ("80/sctp", "tcp, udp, both, http or https"),
     ] {
         assert!(parse(text).unwrap_err().contains(cause), "{text}");
     }

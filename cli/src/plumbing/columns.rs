@@ -401,6 +401,17 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             REASON,
         ],
+        Kind::Certificate => &[
+            NAME,
+            ("TYPE", |row| if row.spec("/domains").is_null() { "uploaded" } else { "automatic" }.into()),
+            ("DOMAINS", |row| {
+                format_value(row.view.spec.get("domains").unwrap_or(row.status("/validFor"))).into()
+            }),
+            ("EXPIRES", |row| format_value(row.status("/expiresAt")).get(..10).unwrap_or_default().into()),
+            ("USED-BY", |row| format_value(row.status("/usedBy")).into()),
+            AGE,
+            REASON,
+        ],
         Kind::ModelEndpoint => &[
             NAME,
             STATE,

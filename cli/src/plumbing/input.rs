@@ -55,6 +55,14 @@ pub(crate) async fn text(path: &Path, max_bytes: u64) -> Result<String> {
     decode(bytes).ok_or_else(|| not_text_failure(Path::new(&display_name(path))))
 }
 
+/// Reads a certificate chain or a private key. The server checks the content.
+pub(crate) async fn pem(path: &Path) -> Result<String> {
+    decode(bytes(path, 32 << 10).await?).ok_or_else(|| {
+        Failure::usage(format!("{} is not in PEM format", display_name(path)))
+            .next("Convert it with openssl: x509 or pkey with -inform der, or pkcs12 for a .pfx or .p12 file")
+    })
+}
+
 /// Returns the failure for a file that is not valid text.
 pub(crate) fn not_text_failure(path: &Path) -> Failure {
     Failure::file("read", path, &std::io::ErrorKind::InvalidData.into())

@@ -49,6 +49,7 @@ fn explain_own_condition(state: &State, object: &Object, verdicts: &VerdictCache
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))
         .or_else(|| network::balancers::status::explain(state, object))
+        .or_else(|| network::certificates::status::explain(state, object))
         .or_else(explain_dangling)
         .or_else(|| network::explain::explain(state, object))
         .or_else(|| explain_overlap(state, object));

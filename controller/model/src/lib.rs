@@ -58,13 +58,14 @@ pub use self::core::envelope::{DecodeError, ENVELOPE_FORMAT, Envelope};
 pub use self::core::explanation::Explanation;
 pub use self::core::object::{
     AbortRequest, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail, BlocklistEntry,
-    BlocksDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower, DetachingDisk, Detail,
-    DownloadProgress, DrainDetail, EncryptedUpload, Failure, Fence, FenceObstacle, GuestImpact, Hardware,
-    HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential, HostDetail, ImageCapture,
-    ImageDetail, ImageDownload, ImportedIdentity, IncomingPlacement, InstanceDetail, InstanceSettings,
-    InternetAccess, Layout, Mac, MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail,
-    NicDetail, Object, ObservedState, OffCause, Owner, PendingBootVolume, PendingChange, PendingDataVolume,
-    PendingSize, Placement, Preflight, PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata,
+    BlocksDetail, CertificateDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,
+    DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, Failure, Fence, FenceObstacle,
+    GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential,
+    HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, IncomingPlacement,
+    InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType,
+    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail, Object, ObservedState,
+    OffCause, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
+    Placement, Preflight, ProxyState, PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata,
     SavedNic, SavedPublicIp, ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail,
     SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
     UserDetail, VolumeBackups, VolumeDetail,
@@ -102,8 +103,9 @@ pub use fleet::migration::{
 pub use fleet::orphans::orphans;
 pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
-pub use inference::endpoint::{check_certificate, without_byte_order_mark};
-pub use network::balancers::desired::{DesiredBalancer, DesiredFront, DesiredFrontend};
+pub use network::balancers::desired::{DesiredBalancer, DesiredFront, DesiredFrontend, DesiredHttp};
+pub use network::certificates::ServedCertificate;
+pub use network::certificates::facts::{check_certificate, renewal_time, without_byte_order_mark};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
 };

@@ -1,9 +1,10 @@
-//! Tenant networks: their blocks, addresses, routes, security groups and load balancers, and the installation's network policy.
+//! Tenant networks: their blocks, addresses, routes, security groups, load balancers and certificates, and the installation's network policy.
 
 mod address_pools;
 mod addresses;
 pub(crate) mod balancers;
 mod blocks;
+pub(crate) mod certificates;
 pub(crate) mod desired;
 pub(crate) mod explain;
 mod host_addresses;

@@ -63,7 +63,7 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
     preview.warnings.extend(
         state.balancers_held_by(host).filter(|balancer| !state.can_hand_over(balancer)).map(|balancer| {
             format!(
-                "No other host can receive the public traffic of {}, which is down while this host is.",
+                "No other host can receive the traffic of {}, which is down while this host is.",
                 balancer.urn
             )
         }),

@@ -187,6 +187,11 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
             endpoint.private_key = None;
             Cow::Owned(endpoint.into())
         }
+        Spec::Certificate(certificate) if certificate.private_key.is_some() => {
+            let mut certificate = (**certificate).clone();
+            certificate.private_key = None;
+            Cow::Owned(certificate.into())
+        }
         Spec::Host(host) if host.bmc_password.is_some() => {
             Cow::Owned(rempart_api::fleet::HostSpec { bmc_password: None, ..(**host).clone() }.into())
         }
@@ -266,6 +271,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
         }
         (Spec::ModelEndpoint(spec), _) => members = endpoint_status(state, object, spec),
         (Spec::LoadBalancer(_), _) => members = network::balancers::status::fields(state, object),
+        (Spec::Certificate(_), _) => members = network::certificates::status::fields(state, object),
         (Spec::BackupSchedule(_), _) => {
             let outlook = Outlook::of(state, object);
             members.extend(outlook.next_run.map(|time| ("nextRunAt".to_owned(), json!(time))));

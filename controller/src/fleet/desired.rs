@@ -60,7 +60,7 @@ pub(super) fn full_state(
 ) -> Result<Desired, Status> {
     *sent = LastSent::default();
     carried.policy_changed(state);
-    let networks = carried.changes(state, host, |_| true, sent);
+    let networks = carried.changes(&fleet.inner.sealer, state, host, |_| true, sent);
     let migrations = changed_migrations(fleet, state, host, sent)?;
     let (orders, drained) = (Some(orders.clone()), changed_drain(state, host, sent));
     let instances = fencing::evicted(state, host).collect();
@@ -96,7 +96,7 @@ pub(super) fn policy_update(
             &state.on_host(host).map(|object| object.urn.clone()).collect(),
             sent,
         )?;
-        desired.networks = carried.changes(&state, host, |_| true, sent);
+        desired.networks = carried.changes(&fleet.inner.sealer, &state, host, |_| true, sent);
     }
     desired.network_policy = carried.unsent_policy(&state, host);
     Ok((desired != empty_message(&state)).then_some(desired))

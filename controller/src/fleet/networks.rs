@@ -13,6 +13,7 @@ use rempart_proto::agent::v1 as proto;
 use uuid::Uuid;
 
 use super::last_sent::LastSent;
+use crate::pki::Sealer;
 
 /// The networks that a host has reported or been sent.
 #[derive(Debug, Default)]
@@ -60,6 +61,7 @@ impl CarriedNetworks {
     /// Returns the updates for `host` among the networks for which `may_differ` holds, and the removals among those that it has.
     pub(super) fn changes(
         &mut self,
+        sealer: &Sealer,
         state: &State,
         host: &str,
         may_differ: impl Fn(&Urn) -> bool,
@@ -71,7 +73,7 @@ impl CarriedNetworks {
             let Some(network) = state.desired_network(host, urn) else { continue };
             // A network that returns to a host may equal the last one sent, which the host has removed since.
             let is_new = self.uids.insert(*uid);
-            let message = message(network);
+            let message = message(network, sealer);
             if sent.changed(urn, &message.encode_to_vec()) || is_new {
                 changes.push(message);
             }
@@ -88,7 +90,7 @@ impl CarriedNetworks {
     }
 }
 
-fn message(network: DesiredNetwork) -> proto::Network {
+fn message(network: DesiredNetwork, sealer: &Sealer) -> proto::Network {
     proto::Network {
         uid: network.uid.to_string(),
         absent: false,
@@ -96,7 +98,11 @@ fn message(network: DesiredNetwork) -> proto::Network {
         mtu: network.mtu,
         blocks_smtp: network.blocks_smtp,
         blocks: network.blocks,
-        balancers: network.balancers.into_iter().map(super::balancers::message).collect(),
+        balancers: network
+            .balancers
+            .into_iter()
+            .map(|balancer| super::balancers::message(balancer, sealer))
+            .collect(),
         subnets: network.subnets.into_iter().map(subnet).collect(),
         remote_nics: network.remote_nics.into_iter().map(remote_nic).collect(),
         groups: network.groups.into_iter().map(group).collect(),

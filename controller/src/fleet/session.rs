@@ -251,7 +251,7 @@ async fn serve(
                 let all_networks = itself || desired.migrations.is_some();
                 if all_networks || changed.iter().any(|urn| urn.kind() == Kind::Network) {
                     let may_differ = |urn: &Urn| all_networks || changed.contains(urn);
-                    desired.networks = carried.changes(&state, host, may_differ, &mut sent);
+                    desired.networks = carried.changes(&fleet.inner.sealer, &state, host, may_differ, &mut sent);
                 }
                 let now_ordered = orders(&state, host);
                 if now_ordered != ordered {

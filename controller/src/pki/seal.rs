@@ -1,11 +1,13 @@
 //! Sealing: secrets in files, the log, rows and backups are encrypted, and useless without `root.key`.
 //!
-//! Six keys are derived from the root key, one per use: files, secrets, the nonces of secrets, marks (MACs), volumes, and their
+//! Seven keys are derived from the root key, one per use: files, secrets, the nonces of secrets, marks (MACs), ACME accounts, volumes, and their
 //! backups. A secret's nonce is derived from its name and text, so sealing is deterministic and a repeated PUT changes nothing. A
 //! secret does not open under another name.
 //!
 //! Invariants: sealed text and plaintext are never confused because of their prefix (client text with that prefix is refused
 //! earlier), and text that fails to open is never shown.
+
+mod certificates;
 
 use std::borrow::Cow;
 
@@ -39,6 +41,7 @@ pub struct Sealer {
     macs: hmac::Key,
     backups: hmac::Key,
     volumes: hmac::Key,
+    acme_accounts: hmac::Key,
 }
 
 impl std::fmt::Debug for Sealer {
@@ -89,6 +92,7 @@ impl Sealer {
                 macs: marks,
                 backups,
                 volumes,
+                acme_accounts: hmac::Key::new(hmac::HMAC_SHA256, &derived("ACME accounts")?),
             })
         };
         keys().ok_or_else(|| "cannot derive keys from the root key".to_owned())
@@ -212,6 +216,7 @@ fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {
 fn may_have_secrets(spec: &Spec) -> bool {
     match spec {
         Spec::ModelEndpoint(endpoint) => endpoint.private_key.is_some(),
+        Spec::Certificate(certificate) => certificate.private_key.is_some(),
         Spec::Instance(instance) => instance.user_data.is_some(),
         Spec::BackupBucket(_) => true,
         Spec::Host(host) => host.bmc_password.is_some(),

@@ -1,4 +1,4 @@
-//! Gives public load balancers their holder and standby, and replaces hosts that fail or are drained.
+//! Gives the fronts of load balancers their holder and standby, and replaces hosts that fail or are drained.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use rempart_model::Command;
 use crate::raft::Node;
 use crate::replica::{Replica, now, propose_as_system};
 
-/// The pause between two rounds. It is short because a new public balancer waits for it.
+/// The pause between two rounds. It is short because a new balancer waits for it.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The longest time between two rounds. A host can become eligible without any change of the state, and a proposal can fail.

@@ -19,6 +19,7 @@ use super::core::{Core, Listeners};
 use super::exposure::exposure;
 use super::internal::{InternalServices, serve_internal};
 use super::services::{Services, cluster_version_limit};
+use crate::certificate_orders::{AcmeClient, CertificateOrders};
 use crate::config::RunArgs;
 use crate::download::Downloader;
 use crate::history;
@@ -64,6 +65,12 @@ impl RunningController {
         services: Services,
         listeners: Listeners,
     ) -> anyhow::Result<RunningController> {
+        let acme = settings
+            .acme
+            .acme_directory
+            .clone()
+            .map(|directory| AcmeClient::new(directory, settings.acme.acme_ca_file.as_deref()));
+        let acme = acme.transpose().map_err(anyhow::Error::msg)?;
         let mut background = BackgroundTasks::default();
         background.spawn(
             "membership watcher",
@@ -99,6 +106,13 @@ impl RunningController {
             max_bytes: settings.blobs.upload_max_bytes,
         };
         background.spawn("image downloads", downloads.run());
+        let orders = CertificateOrders {
+            node: node.clone(),
+            replica: replica.clone(),
+            sealer: keys.sealer.clone(),
+            client: acme,
+        };
+        background.spawn("certificate orders", orders.run());
         background.spawn("metrics sweeper", services.http.metrics.clone().sweep_forever());
         let machine =
             ServerMonitor { data_dir: settings.data_dir.clone(), credentials: keys.credentials.clone(), web };

@@ -1,4 +1,4 @@
-//! The health of a tenant's load balancers in Prometheus's text format.
+//! The health of a tenant's load balancers, and the expiry of its certificates, in Prometheus's text format.
 
 use std::fmt::Write as _;
 
@@ -10,13 +10,17 @@ const GAUGES: [(&str, &str); 2] = [
     ("rempart_load_balancer_members_in_service", "Members that are known to get new connections."),
 ];
 
-/// Renders the gauges of those balancers of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
+const EXPIRY: &str = "rempart_certificate_expiry_timestamp_seconds";
+
+/// Renders the gauges of those balancers and certificates of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
 pub(super) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Object) -> bool) -> String {
     let mut samples = Vec::new();
     for balancer in state.of_tenant(Kind::LoadBalancer, tenant).filter(|balancer| may_read(balancer)) {
         let Spec::LoadBalancer(spec) = &balancer.spec else { continue };
         let (urn, members) = (&balancer.urn, state.member_statuses(balancer));
-        for (position, frontend) in spec.frontends.iter().enumerate() {
+        for (position, frontend) in
+            spec.frontends.iter().enumerate().filter(|(_, frontend)| !frontend.redirects())
+        {
             for version in [4, 6] {
                 let has_version = |address: &String| address.contains(':') == (version == 6);
                 let own = members
@@ -43,6 +47,21 @@ pub(super) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Obje
         for (labels, values) in &samples {
             let _ = writeln!(text, "{gauge}{{{labels}}} {}", values[position]);
         }
+    }
+    let certificates = state.of_tenant(Kind::Certificate, tenant).filter(|certificate| may_read(certificate));
+    for (position, certificate) in certificates.enumerate() {
+        if position == 0 {
+            let _ = writeln!(
+                text,
+                "# HELP {EXPIRY} End of the validity; 0 until it is issued or uploaded.\n# TYPE {EXPIRY} gauge"
+            );
+        }
+        let (workspace, name) = (certificate.urn.workspace(), certificate.urn.name());
+        let seconds = certificate.certificate_expiry().map_or(0, |end| end.unix_ms() / 1000);
+        let _ = writeln!(
+            text,
+            r#"{EXPIRY}{{tenant="{tenant}",workspace="{workspace}",name="{name}"}} {seconds}"#
+        );
     }
     text
 }

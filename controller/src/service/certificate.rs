@@ -1,4 +1,4 @@
-//! Checks the TLS certificate that a tenant uploads for a model endpoint. This needs its clear key and the clock, so `apply` cannot.
+//! Checks the TLS certificate that a tenant uploads for a model endpoint or a load balancer. This needs its clear key and the clock, so `apply` cannot.
 
 use rempart_api::inference::PrivateKey;
 use rempart_model::{FieldError, Object, Refusal, Spec, check_certificate, without_byte_order_mark};
@@ -10,19 +10,20 @@ use super::Service;
 use crate::replica::now;
 
 impl Service {
-    /// Refuses a request that would leave an endpoint with a certificate and key that its gateway could not serve.
+    /// Refuses a request that would leave a resource with a certificate and key that could not be served.
     ///
     /// The request may give either of them alone. `prefix` is the JSON Pointer of the object that holds them.
     pub(super) fn check_certificate(
         &self,
-        endpoint: Option<&Object>,
+        existing: Option<&Object>,
         prefix: &str,
         chain: Option<&str>,
         key: Option<&PrivateKey>,
     ) -> Result<(), Refusal> {
-        let opened = endpoint.and_then(|endpoint| self.inner.sealer.open(endpoint).ok());
-        let stored = match opened.as_ref().map(|endpoint| &endpoint.spec) {
+        let opened = existing.and_then(|object| self.inner.sealer.open(object).ok());
+        let stored = match opened.as_ref().map(|object| &object.spec) {
             Some(Spec::ModelEndpoint(spec)) => (spec.certificate.as_deref(), spec.private_key.as_ref()),
+            Some(Spec::Certificate(spec)) => (spec.certificate.as_deref(), spec.private_key.as_ref()),
             _ => (None, None),
         };
         match (chain.or(stored.0), key.or(stored.1)) {
@@ -38,7 +39,7 @@ impl Service {
 fn check_pair(prefix: &str, chain: &str, key: &PrivateKey) -> Result<(), Refusal> {
     let refuse =
         |field: &str, why: &str| Refusal::invalid(vec![FieldError::new(format!("{prefix}/{field}"), why)]);
-    check_certificate(chain, now()).map_err(|why| refuse("certificate", &why))?;
+    check_certificate(chain, now()).map_err(|why| refuse("certificate", why))?;
     let chain =
         CertificateDer::pem_slice_iter(without_byte_order_mark(chain).as_bytes()).collect::<Result<_, _>>();
     let chain =
@@ -55,7 +56,7 @@ fn check_pair(prefix: &str, chain: &str, key: &PrivateKey) -> Result<(), Refusal
         Ok(_) => Ok(()),
         Err(rustls::Error::InconsistentKeys(_)) => Err(refuse(
             "privateKey",
-            "does not belong to the certificate; the endpoint's own certificate must come first in the chain",
+            "does not belong to the certificate; the server's own certificate must come first in the chain",
         )),
         Err(rustls::Error::InvalidCertificate(_)) => Err(refuse(
             "certificate",

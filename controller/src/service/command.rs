@@ -117,9 +117,18 @@ impl Service {
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
         rempart_model::check_time_zone(state, &put)?;
-        if let Spec::ModelEndpoint(spec) = &put.spec {
-            let stored = state.get(urn).map(|endpoint| &**endpoint);
-            self.check_certificate(stored, "/spec", spec.certificate.as_deref(), spec.private_key.as_ref())?;
+        let upload = match &put.spec {
+            Spec::ModelEndpoint(spec) => Some((&spec.certificate, &spec.private_key)),
+            Spec::Certificate(spec) => Some((&spec.certificate, &spec.private_key)),
+            _ => None,
+        };
+        if let Some((chain, key)) = upload {
+            self.check_certificate(
+                state.get(urn).map(|stored| &**stored),
+                "/spec",
+                chain.as_deref(),
+                key.as_ref(),
+            )?;
         }
         if let (Spec::Migration(spec), None) = (&put.spec, state.get(urn)) {
             state.check_version(put.spec.since())?;

@@ -410,6 +410,9 @@ pub fn remove_networks(data_dir: &Path) -> anyhow::Result<()> {
     for entry in fs::read_dir("/run/netns").into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.starts_with(&prefix) {
+            if name[prefix.len()..].starts_with("frt") {
+                stop_proxy(&name)?;
+            }
             checked(Command::new("ip").args(["netns", "delete", &name]).output()?, "ip netns delete")?;
         }
     }
@@ -419,6 +422,19 @@ pub fn remove_networks(data_dir: &Path) -> anyhow::Result<()> {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
     }
+}
+
+/// Ends the processes in the front of a load balancer, which outlive their agent.
+fn stop_proxy(front: &str) -> anyhow::Result<()> {
+    let listed = Command::new("ip").args(["netns", "pids", front]).output()?;
+    for pid in String::from_utf8_lossy(&listed.stdout)
+        .lines()
+        .filter_map(|pid| rustix::process::Pid::from_raw(pid.parse().ok()?))
+    {
+        // A worker may have ended with its master.
+        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+    }
+    Ok(())
 }
 
 /// Writes a file that only its owner may read.

@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 22] = [
+const ADVERTISED: [&str; 23] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -33,6 +33,7 @@ const ADVERTISED: [&str; 22] = [
     "rempart.storage",
     "rempart.inference",
     "seca.loadbalancer",
+    "rempart.network",
     "rempart.assistant",
     "rempart.cluster",
     "rempart.console",

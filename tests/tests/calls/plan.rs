@@ -82,9 +82,10 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
 
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 33] = [
+    const ORDER: [Kind; 34] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
+        Kind::Certificate,
         Kind::Instance,
         Kind::Snapshot,
         Kind::Backup,
@@ -172,7 +173,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 25] = [
+    const TENANT_KINDS: [(usize, Kind); 26] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
@@ -187,6 +188,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::BackupBucket),
         (2, Kind::ModelEndpoint),
         (3, Kind::LoadBalancer),
+        (2, Kind::Certificate),
         (2, Kind::Image),
         (2, Kind::Network),
         (4, Kind::Subnet),
@@ -238,7 +240,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::BackupTarget | Kind::Model => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
-        Kind::LoadBalancer => &["l0"],
+        Kind::LoadBalancer | Kind::Certificate => &["l0"],
         Kind::Migration => &["g0"],
     }
 }

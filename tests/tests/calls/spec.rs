@@ -185,6 +185,7 @@ fn network(rng: &mut SeededRng, kind: Kind) -> Value {
             }
             spec
         }
+        Kind::Certificate => json!({ "domains": [rng.pick(&["a.example", "b.example", "*.example"])] }),
         Kind::LoadBalancer => {
             let target = json!({ "members": Vec::from_iter(rng.one_in(3).then(|| rng.pick(&["c0", "c5"]))) });
             let frontend =

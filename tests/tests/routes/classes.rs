@@ -133,7 +133,8 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.workflow", true, "instances" | "networks" | "network-load-balancers", "/delete") => {
             AccessClass::WorkspaceResource
         }
-        ("seca.loadbalancer", true, "network-load-balancers", "") => AccessClass::WorkspaceResource,
+        ("seca.loadbalancer", true, "network-load-balancers", "")
+        | ("rempart.network", true, "certificates", "") => AccessClass::WorkspaceResource,
         ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,
         (

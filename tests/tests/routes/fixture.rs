@@ -202,6 +202,7 @@ fn sample_resources() -> Vec<(Urn, Value)> {
             in_workspace(Kind::LoadBalancer),
             json!({ "nicRef": ITEM, "frontends": [{ "port": 1, "protocol": "tcp", "target": {} }] }),
         ),
+        (in_workspace(Kind::Certificate), json!({ "domains": ["a.example"] })),
         (in_workspace(Kind::PublicIp), json!({ "version": "IPv4" })),
         (in_workspace(Kind::SecurityGroupRule), json!({ "direction": "egress", "ports": { "from": 1 } })),
         (in_workspace(Kind::SecurityGroup), json!({ "ruleRefs": [ITEM] })),

@@ -26,6 +26,8 @@ pub(super) async fn check(servers: &StockServers) {
     servers.run("rempart lb update front --public");
     wait_for_external(servers, "peer web").await;
 
+    check_proxies(servers).await;
+
     servers.run(MIGRATE);
     wait_for_members(servers, "peer web").await;
     let answers = |server: &usize| !servers.on(*server, &format!("{IN_EDGE} ip neigh show proxy")).is_empty();
@@ -33,6 +35,7 @@ pub(super) async fn check(servers: &StockServers) {
     servers.on(holder, &format!("{IN_EDGE} nft add chain netdev rempart mute '{{ type filter hook ingress device prov priority -1; policy drop; }}'"));
     wait_for_external(servers, "peer web").await;
     assert!(answers(&(3 - holder)), "the standby has taken over");
+    wait_for_https(servers).await;
     servers.run(&in_guest("kill $(pidof httpd)"));
     wait_for_members(servers, "peer").await;
     servers.run("rempart lb show front | grep 'web.*refused'");
@@ -46,14 +49,50 @@ pub(super) async fn check(servers: &StockServers) {
                 "for _ in $(seq 100); do {rules} | grep -E 'vips|jhash' >/dev/null || exit 0; sleep 3; done; false"
             ),
         );
+        servers.on(server, "for _ in $(seq 100); do (ls /run/rempart/proxies; systemctl list-units --all 'rempart-proxy@*') | grep frt || exit 0; sleep 3; done; false");
     }
+}
+
+/// Adds an HTTPS port, and checks that its proxies are confined, outlive the agent, and reload and restart inside their unit.
+async fn check_proxies(servers: &StockServers) {
+    let upload = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=web -addext subjectAltName=DNS:web.example -keyout web.key -out web.pem
+        rempart cert upload web --certificate web.pem --private-key web.key";
+    servers.run(upload);
+    servers.run("rempart lb update front --port 443/https --certificate web");
+    let master = "$(systemctl show -P MainPID 'rempart-proxy@*')";
+    for server in SERVERS {
+        servers.on(server, "for _ in $(seq 40); do journalctl -u 'rempart-proxy@*' | grep 'Loading success' && exit; sleep 3; done; journalctl -n 40 >&2; false");
+    }
+    wait_for_https(servers).await;
+    for server in SERVERS {
+        servers.on(server, &format!(
+            r"pid={master}; grep -P '^Uid:\t[1-9]' /proc/$pid/status; grep -P '^CapBnd:\t0+$' /proc/$pid/status
+            test ! -e /proc/$pid/root/run/rempart; test ! -e /proc/$pid/root/var/lib/rempart
+            systemctl reload 'rempart-proxy@*'; systemctl restart rempart-agent; test $pid = {master}; kill -KILL $pid"
+        ));
+    }
+    wait_for_https(servers).await;
+    servers.run(upload);
+    wait_for_https(servers).await;
+}
+
+/// Waits until both members answer with the latest certificate.
+async fn wait_for_https(servers: &StockServers) {
+    let requests =
+        format!("curl -sS -m 60 --cacert web.pem --connect-to ::{NETWORK}.128: 'https://web.example/?[1-4]'");
+    servers
+        .wait_for(&format!("{requests} | grep -o '<h1>[a-z]*' | sort -u | wc -l | grep -x 2 || ! sleep 2"))
+        .await;
+    servers.log_progress("HTTPS requests reach both members");
 }
 
 /// Waits until the status lists these members as healthy, and until they alone answer the guest `web`, in both IP versions.
 async fn wait_for_members(servers: &StockServers, names: &str) {
     let count = 2 * names.split(' ').count();
     servers
-        .wait_for(&format!("rempart lb show front | grep -c ' healthy$' | grep -x {count} || ! sleep 5"))
+        .wait_for(&format!(
+            "rempart lb show front | grep -c '/tcp .* healthy$' | grep -x {count} || ! sleep 5"
+        ))
         .await;
     for address in servers.run("rempart lb show front -o json | jq -r '.status.addresses[]'").lines() {
         let request = format!(

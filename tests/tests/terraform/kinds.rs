@@ -203,10 +203,16 @@ fn samples() -> Vec<Sample> {
             json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.12"] }),
         ),
         sample(
+            in_workspace(Kind::Certificate, "item"),
+            json!({ "domains": ["a.example"] }),
+            json!({ "domains": ["b.example"] }),
+        ),
+        sample(
             in_workspace(Kind::LoadBalancer, "item"),
             json!({ "nicRef": "front", "frontends": [{ "port": 80, "protocol": "tcp", "target": {
                 "members": ["item"], "memberLabels": { "app": "web" }, "healthCheck": { "interval": 2, "timeout": 1, "retry": 0 },
-            } }] }),
+            } }, { "port": 81, "protocol": "tcp", "target": {}, "http": {} },
+            { "port": 443, "protocol": "tcp", "target": {}, "http": { "certificateRefs": ["item"] } }] }),
             json!({
                 "nicRef": "front", "securityGroupRef": "item", "frontendPort": 1, "backendPort": 1,
                 "frontends": [{ "port": 53, "protocol": "both", "target": { "members": ["other"], "port": 5353 } }],
@@ -323,6 +329,8 @@ async fn every_kind_is_imported_and_its_drift_detected() {
             Kind::BackupTarget => &["same_disk"],
             // Never shown.
             Kind::BackupBucket => &["secret_access_key"],
+            // Only for uploads, which the sample is not.
+            Kind::Certificate => &["certificate", "private_key"],
             // With ports or without.
             Kind::SecurityGroupRule => &["icmp"],
             _ => &[],

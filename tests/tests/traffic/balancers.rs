@@ -1,5 +1,7 @@
 //! An internal load balancer under load, while its members are drained, migrate and die, and while agents restart.
 
+mod https;
+mod pebble;
 mod public;
 
 use std::collections::BTreeSet;
@@ -138,32 +140,23 @@ impl Service {
         self.client.command("echo failures=$(grep -c failed /run/answers).", "failures=0.").await;
         self.fixture.log_progress(&format!("no request has failed: {step}"));
     }
+}
 
-    async fn migrate(&self, guest: &Guest) -> Guest {
-        let urn = rempart_api::Urn::global(Kind::Migration, &format!("{}-from-{}", guest.name, guest.host));
-        self.fixture
-            .operator
-            .put(&urn, &json!({ "spec": { "resource": guest.uid } }))
-            .await
-            .expect("accepted");
-        until_some("the migration to succeed", 2 * WAIT_TIMEOUT, || async {
-            let status = self
-                .fixture
-                .operator
-                .get(&urn)
-                .await
-                .map_err(|error| error.to_string())?
-                .status
-                .unwrap_or_default();
-            if status["phase"] == "finished" && status["outcome"] == "succeeded" {
-                Ok(())
-            } else {
-                Err(status.to_string())
-            }
-        })
-        .await;
-        self.fixture.moved(guest, 1 - guest.host)
-    }
+/// Migrates a guest between the first two hosts.
+async fn migrate(fixture: &Fixture, guest: &Guest) -> Guest {
+    let urn = rempart_api::Urn::global(Kind::Migration, &format!("{}-from-{}", guest.name, guest.host));
+    fixture.operator.put(&urn, &json!({ "spec": { "resource": guest.uid } })).await.expect("accepted");
+    until_some("the migration to succeed", 2 * WAIT_TIMEOUT, || async {
+        let status =
+            fixture.operator.get(&urn).await.map_err(|error| error.to_string())?.status.unwrap_or_default();
+        if status["phase"] == "finished" && status["outcome"] == "succeeded" {
+            Ok(())
+        } else {
+            Err(status.to_string())
+        }
+    })
+    .await;
+    fixture.moved(guest, 1 - guest.host)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -235,9 +228,9 @@ async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
 async fn service_survives_migrations_and_the_death_of_a_host_without_controllers() {
     let mut service = Service::start().await;
     // Each of them leaves or joins the host of another.
-    service.near = service.migrate(&service.near).await;
-    service.client = service.migrate(&service.client).await;
-    service.far = service.migrate(&service.far).await;
+    service.near = migrate(&service.fixture, &service.near).await;
+    service.client = migrate(&service.fixture, &service.client).await;
+    service.far = migrate(&service.fixture, &service.far).await;
     service.await_states(["healthy", "healthy"]).await;
     service.await_answers(&[&service.near, &service.far]).await;
     service.assert_no_failure("both members and the client have migrated").await;

@@ -46,6 +46,19 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
         home,
         "lb create front --port 80:8080 --member web --member zz --member-label app=web -w w",
     );
+    let own = rcgen::generate_simple_self_signed(["own.example".to_owned()]).expect("a certificate");
+    put(
+        &lab,
+        Kind::Certificate,
+        "own",
+        json!({ "certificate": own.cert.pem(), "privateKey": own.signing_key.serialize_pem() }),
+    )
+    .await;
+    succeeds(
+        &lab,
+        home,
+        "lb update front --port 80:8080/http --port 443/https --certificate own --domain a.example -w w",
+    );
     succeeds(&lab, home, "nic delete zz -w w --yes");
     create_sku(&lab.operator, "zz-safe", &[("encryption", "luks")]).await;
     put(&lab, Kind::BlockStorage, "data", json!({ "sizeGB": 1, "skuRef": "skus/zz-safe" })).await;
@@ -68,6 +81,10 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
         (&target["members"], &target["memberLabels"]),
         (&json!([{ "resource": "nics/web" }]), &json!({ "app": "web" }))
     );
+    assert_eq!(after["spec"]["frontends"][1]["http"], before["spec"]["frontends"][1]["http"]);
+    let specs = ["front", "own"]
+        .map(|name| json_of(&lab, home, &format!("certificate {name} -w back"))["spec"].take());
+    assert_eq!(specs, [json!({ "domains": ["a.example"] }), json!({})]);
     assert!(succeeds(&lab, home, "lb delete front -w back --dry-run").contains("front-lb"));
     let rules = &json_of(&lab, home, "security-group a -w back")["spec"]["rules"];
     assert!(

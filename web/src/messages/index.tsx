@@ -2,7 +2,6 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { language, t } from "../locales";
-import { fields } from "./fields";
 import { asSentence, forPeople } from "./present";
 import { translator, type Catalogue, type Translate } from "./translate";
 
@@ -52,10 +51,10 @@ export function parseFieldErrors(detail: string, pointers: readonly string[]): F
 }
 
 /** Returns the form label of a field, or its dotted path if it has none: `cidr.ipv4` for `/spec/cidr/ipv4`. */
-function fieldLabel(pointer: string): string {
+function fieldLabel(pointer: string, labels: Record<string, string> | undefined): string {
   const names = pointer.replace(/^\/(spec\/)?/, "").split("/");
   const own = names.findLast((name) => !/^\d+$/.test(name)) ?? "";
-  return fields[language]?.[own] ?? names.join(".").replaceAll("~1", "/").replaceAll("~0", "~");
+  return labels?.[own] ?? names.join(".").replaceAll("~1", "/").replaceAll("~0", "~");
 }
 
 const capitalise = (text: string) => text.replace(/^\p{Ll}(?=[\p{L}’]* )/u, (first) => first.toUpperCase());
@@ -74,9 +73,10 @@ export async function localiseProblem(
     // Do not capitalise a message that starts with a resource name.
     return { message: message.split(" ")[0] === detail.split(" ")[0] ? message : capitalise(message), fieldErrors: [] };
   }
+  const labels = (await import("./fields").catch(() => undefined))?.fields[language];
   const fieldErrors = found.map(({ pointer, reason }) => ({ pointer, reason: localise(reason) }));
   const message = fieldErrors
-    .map(({ pointer, reason }) => t.labelled(fieldLabel(pointer), reason))
+    .map(({ pointer, reason }) => t.labelled(fieldLabel(pointer, labels), reason))
     .join(language === "fr" ? "\u00a0; " : "; ");
   if (!fieldErrors.some(({ reason }) => untranslated.has(reason))) return { message, fieldErrors };
   const inEnglish = forPeople(detail);

@@ -20,10 +20,6 @@ pub(crate) const BLOCKS: [IpNet; 2] =
 
 /// Returns the source addresses of every host of a network, by tunnel address. `own` is this host's.
 pub(crate) fn by_host(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, [IpAddr; 2]> {
-    let sources = |(host, number): (IpAddr, u32)| {
-        let v4 = Ipv4Addr::from_bits(FIRST_V4.to_bits() + number);
-        let v6 = Ipv6Addr::from_bits(FIRST_V6.to_bits() + u128::from(number));
-        (host, [v4.into(), v6.into()])
-    };
+    let sources = |(host, number): (IpAddr, u32)| (host, numbering::addresses(BLOCKS, number));
     numbering::hosts(network, own).into_iter().map(sources).collect()
 }

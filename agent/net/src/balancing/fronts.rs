@@ -1,4 +1,4 @@
-//! Creates and removes the fronts of public load balancers.
+//! Creates and removes the fronts of load balancers that are public or have a proxy.
 //!
 //! ```text
 //!   edge ──> network: public to virtual address ──> front: virtual address to member ──> network ──> member
@@ -17,6 +17,7 @@ use ipnet::IpNet;
 
 use super::health::HealthResults;
 use super::in_service::MembersInService;
+use super::proxy_addresses;
 use crate::Mac;
 use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
@@ -26,7 +27,8 @@ use crate::kernel::links::{self, Link, LinkSettings, with_links};
 use crate::kernel::namespace::{Namespace, in_namespace, sysctl};
 use crate::kernel::netlink::Netlink;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
-use crate::network::{Balancer, Network};
+use crate::network::{Balancer, Front, Network};
+use crate::proxy::config::ProxyConfig;
 use crate::routing::LOOPBACK;
 use crate::verdict::{Connection, Verdict};
 
@@ -36,7 +38,10 @@ pub(crate) const DEVICE_PREFIX: &str = "frt";
 /// The device that leads from a front to its network.
 const NETWORK_DEVICE: &str = "eth0";
 
-const SYSCTLS: [(&str, &str); 7] = [
+const SYSCTLS: [(&str, &str); 9] = [
+    // The proxy has no capabilities, and opens many short connections.
+    ("ipv4/ip_unprivileged_port_start", "0"),
+    ("ipv4/tcp_tw_reuse", "1"),
     ("ipv4/conf/all/rp_filter", "0"),
     ("ipv4/conf/default/rp_filter", "0"),
     // Every packet leaves by the device on which it came.
@@ -60,10 +65,11 @@ impl DataPlane {
         let wanted: Vec<String> =
             network.local_fronts().map(|(balancer, _)| balancer.front_device()).collect();
         self.remove_fronts(path, &wanted)?;
-        for (balancer, _) in network.local_fronts() {
+        for (balancer, Front { has_upper_ports, .. }) in network.local_fronts() {
             let device = balancer.front_device();
             let front = self.front_namespace(&device);
             if !front.exists() {
+                self.proxies.remove(&front)?;
                 self.rulesets.forget(&device)?;
                 front.create()?;
             }
@@ -71,15 +77,22 @@ impl DataPlane {
             let parent = File::open(path).with_action(action)?;
             in_namespace(&front.path(), || {
                 SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value))?;
+                sysctl(
+                    "ipv4/ip_local_port_range",
+                    if *has_upper_ports { "33280\t65535" } else { "1024\t33279" },
+                )?;
                 // The device records the front, so it comes before anything else that could fail. It stays down until the rules exist.
                 add_devices(&device, &parent).with_action(action)
             })?;
         }
         self.apply_front_rules(network, &self.health(network))?;
+        let proxies = proxy_addresses::of(network);
         network.local_fronts().try_for_each(|(balancer, _)| {
             let action = || format!("connect the front of load balancer {}", balancer.uid);
             let front = self.front_namespace(&balancer.front_device()).path();
-            in_namespace(&front, || plug_in(balancer, network.mtu).with_action(action))
+            let of_proxy = proxies.get(&(balancer.uid, self.host.tunnel_address)).into_iter().flatten();
+            let addresses: Vec<IpAddr> = balancer.addresses.iter().chain(of_proxy).copied().collect();
+            in_namespace(&front, || plug_in(&addresses, network.mtu).with_action(action))
         })
     }
 
@@ -105,6 +118,21 @@ impl DataPlane {
         })
     }
 
+    /// Hands each proxy of this host its configuration, without waiting for the result, and stops those that have no port left.
+    pub(crate) fn apply_proxies(&self, network: &Network, health: &HealthResults) -> Result<(), Error> {
+        network.local_fronts().try_for_each(|(balancer, front)| {
+            let namespace = self.front_namespace(&balancer.front_device());
+            if !balancer.has_proxy() {
+                return self.proxies.remove(&namespace);
+            }
+            self.proxies.set(
+                &namespace,
+                ProxyConfig::of(balancer, front, health),
+                self.health.announcer(network.uid),
+            )
+        })
+    }
+
     /// Removes the fronts of the network at `path`, except those whose devices are in `keep`.
     pub(crate) fn remove_fronts(&self, path: &Path, keep: &[String]) -> Result<(), Error> {
         let action = || "remove the front of a load balancer".to_owned();
@@ -114,6 +142,7 @@ impl DataPlane {
         {
             // The device is the only record of the front, so it goes last. The open file keeps the kernel from deleting it first.
             let front = self.front_namespace(device);
+            self.proxies.remove(&front)?;
             let _pinned = File::open(front.path());
             self.rulesets.forget(device)?;
             if front.exists() {
@@ -138,7 +167,7 @@ fn add_devices(device: &str, network: &File) -> io::Result<()> {
 }
 
 /// Brings the devices of the calling thread's namespace up, and routes all its packets to its network.
-fn plug_in(balancer: &Balancer, mtu: u32) -> io::Result<()> {
+fn plug_in(addresses: &[IpAddr], mtu: u32) -> io::Result<()> {
     with_links(|netlink, links: &BTreeMap<String, Link>| {
         let (loopback, device) =
             links.get(LOOPBACK).zip(links.get(NETWORK_DEVICE)).ok_or(io::ErrorKind::NotFound)?;
@@ -146,9 +175,7 @@ fn plug_in(balancer: &Balancer, mtu: u32) -> io::Result<()> {
         links::configure(netlink, device, LinkSettings { mac: None, mtu, up: true })?;
         let mut tables = ForwardingTables::default();
         // The front answers pings for these addresses.
-        tables
-            .addresses
-            .extend(balancer.addresses.iter().map(|address| (loopback.index, IpNet::from(*address))));
+        tables.addresses.extend(addresses.iter().map(|address| (loopback.index, IpNet::from(*address))));
         tables.neighbours.insert((device.index, GATEWAY_V6.into()), Mac::GATEWAY);
         let everywhere = [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()]
             .map(|any| IpNet::new_assert(any, 0));

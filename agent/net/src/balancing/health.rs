@@ -17,17 +17,19 @@ use uuid::Uuid;
 
 use super::prober::{CheckTargets, Prober};
 use crate::error::{Error, ErrorContext as _};
-use crate::network::{Frontend, HealthCheck, Network};
+use crate::network::{Balancer, Frontend, HealthCheck, Network};
 
 /// The result of a member's health check, after its retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Health {
-    /// The member accepted the connection.
+    /// The member accepted the connection, and the request if there is one.
     Healthy,
     /// Nothing listens on the port.
     Refused,
     /// The member did not answer in time, or has no route.
     Unresponsive,
+    /// The answer to the HTTP request is an error, or is not HTTP.
+    Failing,
 }
 
 /// The results of a network's health checks, by the address and port that are checked. Those without a result yet are absent.
@@ -54,9 +56,13 @@ impl ResultBoard {
     fn record(&self, network: Uuid, target: SocketAddr, health: Health) {
         let old = lock(&self.results).get_mut(&network).map(|results| results.insert(target, health));
         if old.is_some_and(|old| old != Some(health)) {
-            lock(&self.changed).insert(network);
-            self.notify.notify_one();
+            self.announce(network);
         }
+    }
+
+    fn announce(&self, network: Uuid) {
+        lock(&self.changed).insert(network);
+        self.notify.notify_one();
     }
 }
 
@@ -118,6 +124,12 @@ impl HealthMonitor {
         self.save(network, &HealthResults::new())
     }
 
+    /// Returns a function that makes [`HealthMonitor::changed`] return `network`.
+    pub(crate) fn announcer(&self, network: Uuid) -> impl Fn() + Send + 'static {
+        let board = self.board.clone();
+        move || board.announce(network)
+    }
+
     /// Waits until results have changed, and returns their networks.
     pub(crate) async fn changed(&self) -> BTreeSet<Uuid> {
         self.board.notify.notified().await;
@@ -129,11 +141,14 @@ impl HealthMonitor {
     }
 }
 
-/// Returns the checks of a network. If several frontends check the same port of a member, the strictest settings apply.
+/// Returns the checks of a network. If several frontends check the same port of a member, the strictest settings and the first path apply.
 fn targets(network: &Network) -> CheckTargets {
     let mut targets = CheckTargets::new();
-    for (target, check) in network.frontends().flat_map(Frontend::checks) {
-        let known: &mut HealthCheck = targets.entry(target).or_insert(check);
+    let balancers = network.balancers_for_guests();
+    let of_proxies = balancers.iter().flat_map(Balancer::proxied_frontends);
+    for (target, check) in network.frontends().chain(of_proxies).flat_map(Frontend::checks) {
+        let known: &mut HealthCheck = targets.entry(target).or_insert_with(|| check.clone());
+        known.http = known.http.take().or_else(|| check.http.clone());
         known.interval_seconds = known.interval_seconds.min(check.interval_seconds);
         known.timeout_seconds = known.timeout_seconds.min(check.timeout_seconds);
         known.retries = known.retries.min(check.retries);
@@ -141,6 +156,6 @@ fn targets(network: &Network) -> CheckTargets {
     targets
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,9 @@
 //! Numbers of 24 bits for hosts and fronts. They need no allocation, and do not change when others come or go, except in a collision.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use ipnet::IpNet;
 
 use crate::{Mac, Network};
 
@@ -25,6 +27,14 @@ pub(super) fn unique<K: Ord>(wishes: BTreeMap<K, [u8; 3]>) -> BTreeMap<K, u32> {
         (key, number)
     };
     wishes.into_iter().map(assign).collect()
+}
+
+/// Returns the address that has this number in each of the blocks.
+pub(super) fn addresses(blocks: [IpNet; 2], number: u32) -> [IpAddr; 2] {
+    blocks.map(|block| match block.addr() {
+        IpAddr::V4(first) => Ipv4Addr::from_bits(first.to_bits() + number).into(),
+        IpAddr::V6(first) => Ipv6Addr::from_bits(first.to_bits() + u128::from(number)).into(),
+    })
 }
 
 #[test]

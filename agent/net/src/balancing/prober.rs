@@ -11,15 +11,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
-use tokio::net::TcpSocket;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::AbortHandle;
-use tokio::time::{Interval, MissedTickBehavior, sleep, timeout};
+use tokio::time::{Instant, Interval, MissedTickBehavior, sleep, timeout_at};
 
 use super::health::Health;
 use crate::error::{Error, ErrorContext as _};
 use crate::kernel::namespace::in_namespace;
-use crate::network::HealthCheck;
+use crate::network::{HealthCheck, HttpCheck};
 use crate::routing::{HOST, HOST_V6};
 
 /// The packet mark by which the rules recognise this host's checks.
@@ -33,6 +34,12 @@ const MAX_IN_FLIGHT: usize = 128;
 
 /// The pause before a retry.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// A header of the PROXY protocol, version 2, with the command LOCAL, which stands for a connection without a client.
+const LOCAL_PROXY_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
+
+/// The most bytes of a response that are read before its connection is closed.
+const MAX_RESPONSE_BYTES: u64 = 16 << 10;
 
 /// The checks of a network, by the address and port that they connect to.
 pub(super) type CheckTargets = BTreeMap<SocketAddr, HealthCheck>;
@@ -90,7 +97,8 @@ async fn supervise(
             is_wanted
         });
         for (target, check) in wanted {
-            let start = || (check, tokio::spawn(monitor(target, check, shared.clone())).abort_handle());
+            let start =
+                || (check.clone(), tokio::spawn(monitor(target, check, shared.clone())).abort_handle());
             tasks.entry(target).or_insert_with(start);
         }
     }
@@ -102,7 +110,7 @@ async fn monitor(target: SocketAddr, check: HealthCheck, shared: Arc<Shared<impl
     loop {
         let permit = shared.in_flight.acquire().await;
         shared.pace.lock().await.tick().await;
-        let outcome = connect(target, Duration::from_secs(check.timeout_seconds.into())).await;
+        let outcome = probe(target, &check).await;
         drop(permit);
         let result = match outcome {
             Ok(health) => {
@@ -124,21 +132,50 @@ async fn monitor(target: SocketAddr, check: HealthCheck, shared: Arc<Shared<impl
     }
 }
 
-/// Opens a connection to `target`, and closes it at once.
-async fn connect(target: SocketAddr, patience: Duration) -> io::Result<Health> {
+/// Opens a connection to `target`, sends the check's request if it has one, and closes the connection.
+async fn probe(target: SocketAddr, check: &HealthCheck) -> io::Result<Health> {
     let socket = Socket::new(Domain::for_address(target), Type::STREAM, None)?;
     socket.set_nonblocking(true)?;
     socket.set_mark(CHECK_MARK)?;
     // Close with a reset. An orderly close would hold a conntrack entry on both hosts for two minutes.
     socket.set_linger(Some(Duration::ZERO))?;
     socket.bind(&SocketAddr::new(if target.is_ipv4() { HOST.into() } else { HOST_V6.into() }, 0).into())?;
-    Ok(match timeout(patience, TcpSocket::from_std_stream(socket.into()).connect(target)).await {
-        Ok(Ok(_)) => Health::Healthy,
+    let deadline = Instant::now() + Duration::from_secs(check.timeout_seconds.into());
+    Ok(match timeout_at(deadline, TcpSocket::from_std_stream(socket.into()).connect(target)).await {
+        Ok(Ok(stream)) => match &check.http {
+            Some(request) => get(stream, target, request, deadline).await,
+            None => Health::Healthy,
+        },
         // A server that resets the connection at once has accepted it first.
         Ok(Err(error)) if matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
-            Health::Healthy
+            if check.http.is_some() {
+                Health::Failing
+            } else {
+                Health::Healthy
+            }
         }
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Health::Refused,
         Ok(Err(_)) | Err(_) => Health::Unresponsive,
     })
+}
+
+/// Sends a GET request, and judges the status of its response.
+async fn get(mut stream: TcpStream, target: SocketAddr, check: &HttpCheck, deadline: Instant) -> Health {
+    let header = if check.sends_proxy_header { LOCAL_PROXY_HEADER } else { &[] };
+    let request = format!(
+        "GET {} HTTP/1.1\r\nHost: {target}\r\nUser-Agent: rempart-health-check\r\nConnection: close\r\n\r\n",
+        check.path
+    );
+    let mut response = Vec::new();
+    // Reading to the end spares the member an error in its log. Only the status counts, even if the end does not come in time.
+    let exchange = async {
+        stream.write_all(&[header, request.as_bytes()].concat()).await?;
+        stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut response).await
+    };
+    let is_late = timeout_at(deadline, exchange).await.is_err();
+    match response.strip_prefix(b"HTTP/1.") {
+        Some([_, b' ', b'2' | b'3', ..]) => Health::Healthy,
+        _ if is_late && response.is_empty() => Health::Unresponsive,
+        _ => Health::Failing,
+    }
 }

@@ -6,11 +6,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 use super::{any_of, chain_of};
-use crate::balancing::check_sources;
 use crate::balancing::health::HealthResults;
 use crate::balancing::in_service::members_in_service;
 use crate::balancing::prober::CHECK_MARK;
+use crate::balancing::{check_sources, proxy_addresses};
 use crate::network::{Balancer, Direction, Frontend, IpVersion, LocalNic, Network};
 use crate::ruleset::Ruleset;
 
@@ -39,19 +41,28 @@ impl Family {
 
 /// Returns the rules for the chain `from`, which precede a NIC's egress rules.
 pub(super) fn forwarding(network: &Network) -> Vec<String> {
-    let rules = |Family { name, number, .. }: &Family| {
+    let rules = |(Family { name, number, .. }, proxies): (&Family, IpNet)| {
         [
             // The packet was not translated, because its port has no frontend or no member in service. A stray packet of an
             // existing connection must not provoke a reset.
             format!("ct state invalid {name} daddr @vips{number} drop"),
             format!("{name} daddr @refused{number} goto refuse"),
+            // A proxy on another host connects to a member.
+            format!("iifname \"vx\" {name} saddr @vips{number} tcp flags & (syn | ack) == syn accept"),
             // The former host of a migrating client has translated this reply, which is now the task of this host.
             format!("iifname \"vx\" {name} saddr @vips{number} drop"),
             // The client's egress rules have judged the connection by its virtual address.
             format!("ct status dnat ct original {name} daddr @vips{number} accept"),
+            // Guests reach a proxy only through its balancer's address.
+            format!("iifname \"nic*\" {name} daddr {proxies} drop"),
         ]
     };
-    FAMILIES.iter().filter(|_| !network.balancers.is_empty()).flat_map(rules).collect()
+    FAMILIES
+        .iter()
+        .zip(proxy_addresses::BLOCKS)
+        .filter(|_| !network.balancers.is_empty())
+        .flat_map(rules)
+        .collect()
 }
 
 /// Returns the rules for the chain `to`, which let the health checks of other hosts bypass a member's ingress rules.
@@ -73,6 +84,7 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network, health: &HealthResults
         return;
     }
     let (mut egress, mut admit, mut balance, mut sources) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let balancers = network.balancers_for_guests();
     for family @ Family { name, number, address_type, .. } in &FAMILIES {
         let addresses = family.select(network.balancers.iter().flat_map(|balancer| &balancer.addresses));
         rules.set(&format!("vips{number}"), &format!("type {address_type};"), texts(&addresses));
@@ -86,7 +98,7 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network, health: &HealthResults
         egress.push(format!("{name} daddr @vips{number} iifname vmap @out"));
         admit.push(format!("iifname \"nic*\" {name} daddr @vips{number} goto admit{number}"));
         balance.push(format!("iifname \"nic*\" {name} daddr @opened{number} goto balance{number}"));
-        add_dispatch(rules, network, health, family);
+        add_dispatch(rules, &balancers, health, family);
         sources.push(add_hairpin(rules, network, family));
     }
     if network.has_health_checks() {
@@ -109,9 +121,9 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network, health: &HealthResults
 }
 
 /// Adds the chains that lead from a virtual address to the groups and the frontends of its balancer.
-fn add_dispatch(rules: &mut Ruleset, network: &Network, health: &HealthResults, family: &Family) {
+fn add_dispatch(rules: &mut Ruleset, balancers: &[Balancer], health: &HealthResults, family: &Family) {
     let (mut admit, mut balance) = (Vec::new(), Vec::new());
-    for balancer in &network.balancers {
+    for balancer in balancers {
         let addresses = family.select(&balancer.addresses);
         if addresses.is_empty() {
             continue;

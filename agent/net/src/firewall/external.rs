@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::balancing::check_sources;
+use crate::balancing::{check_sources, proxy_addresses};
 use crate::edge::{ProviderConfig, RESOLVERS, transit};
 use crate::firewall::{connection_limits, family};
 use crate::network::{Network, Subnet};
@@ -68,8 +68,10 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     // Security groups identify members by address, so drop external packets with a source address inside the network.
     let own = |block: &IpNet| format!("{} saddr {} drop", family(block.addr()), block.trunc());
     // Health checks bypass the groups, and a front could pass a packet with their source address into the tunnel.
-    let hosts =
-        check_sources::BLOCKS.into_iter().chain([IpAddr::V4(HOST), IpAddr::V6(HOST_V6)].map(IpNet::from));
+    let hosts = check_sources::BLOCKS
+        .into_iter()
+        .chain(proxy_addresses::BLOCKS)
+        .chain([IpAddr::V4(HOST), IpAddr::V6(HOST_V6)].map(IpNet::from));
     rules.chain("may_enter", "", network.blocks.iter().copied().chain(hosts).map(|block| own(&block)));
     let world = [
         // The guest has just migrated. Its new host would take the translated packet for another connection, and reset both.

@@ -1,4 +1,4 @@
-//! The rules for public load balancers: those inside a front, and those by which a network reaches its fronts.
+//! The rules for the fronts of load balancers: those inside a front, and those by which a network reaches its fronts.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -24,7 +24,7 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
             balancer.frontends.iter().enumerate()
         {
             let members = family.select(&members_in_service(frontend, health));
-            if members.is_empty() {
+            if members.is_empty() || frontend.is_proxied() {
                 continue;
             }
             let size = slots::size(family.select(&frontend.members).len());
@@ -51,7 +51,15 @@ pub(crate) fn rules(balancer: &Balancer, health: &HealthResults) -> Ruleset {
     // leaving a conntrack entry, which would keep a UDP flow from being translated once a member is back.
     let refuse =
         ["ct state invalid drop", "meta l4proto tcp reject with tcp reset", "meta l4proto udp reject"];
-    rules.chain("input", "type filter hook input priority 0; policy accept;", refuse.map(str::to_owned));
+    let ports: Vec<String> = balancer.proxied_frontends().map(|frontend| frontend.port.to_string()).collect();
+    let to_proxy = balancer
+        .has_proxy()
+        .then(|| ["ct state established accept".to_owned(), format!("tcp dport {} accept", any_of(&ports))]);
+    rules.chain(
+        "input",
+        "type filter hook input priority 0; policy accept;",
+        to_proxy.into_iter().flatten().chain(refuse.map(str::to_owned)),
+    );
     rules
 }
 
@@ -63,7 +71,9 @@ pub(super) fn exemption(network: &Network) -> Option<String> {
 /// Returns the rules for the chain `from`, which pass external connections to this host's fronts, and on to the members.
 pub(super) fn forwarding(network: &Network) -> Vec<String> {
     let to_front = format!("iifname \"wan\" oifname \"{DEVICE_PREFIX}*\" accept");
-    exemption(network).map_or_else(Vec::new, |from_front| vec![to_front, from_front])
+    // A proxy has no reason to connect to the external network.
+    let outwards = format!("iifname \"{DEVICE_PREFIX}*\" oifname \"wan\" drop");
+    exemption(network).map_or_else(Vec::new, |from_front| vec![to_front, outwards, from_front])
 }
 
 /// Adds the chains that record a connection's return path, and route its replies by it. `host` is this host's tunnel address.
@@ -78,13 +88,11 @@ pub(super) fn add_return_paths(rules: &mut Ruleset, network: &Network, host: IpA
         "ct direction reply accept".to_owned(),
     ];
     steer.extend(paths.fronts.iter().map(|(mark, device)| format!("iifname \"{device}\" {}", record(mark))));
-    // A host with a front also sends the packets of its own guests, whose replies need no mark.
-    steer.extend(
-        network
-            .blocks
-            .iter()
-            .map(|block| format!("{} saddr {} accept", super::family(block.addr()), block.trunc())),
-    );
+    // A host with a front also sends the packets of its own guests, whose replies need no mark. Its proxies send from a virtual address.
+    steer.extend(network.blocks.iter().map(|block| {
+        let Family { name, number, .. } = &FAMILIES[usize::from(block.addr().is_ipv6())];
+        format!("{name} saddr {} {name} saddr != @vips{number} accept", block.trunc())
+    }));
     let from_host = |(mark, host): (&u32, &IpAddr)| {
         format!("iifname \"vx\" ether saddr {} {}", Mac::of_host(*host), record(mark))
     };

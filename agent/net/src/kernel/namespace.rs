@@ -30,6 +30,10 @@ impl Namespace {
         Namespace { name, mounts_of }
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     pub(crate) fn path(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}/root/run/netns/{}", self.mounts_of, self.name))
     }

@@ -1,4 +1,4 @@
-//! The desired state of a load balancer. The hosts of its network get the same value, except for their role in its front.
+//! The desired state of a load balancer. The hosts of its network get the same value, except for their role in its front, and for its certificates.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::{Network, PublicAddress};
 
-/// A load balancer for TCP and UDP.
+/// A load balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balancer {
     /// The balancer's identifier, from which its chains are named.
@@ -20,13 +20,29 @@ pub struct Balancer {
     pub groups: Vec<Uuid>,
     /// The ports on which it accepts connections.
     pub frontends: Vec<Frontend>,
-    /// Present if external clients can reach it.
+    /// Present if external clients can reach it, or if it has a proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub front: Option<Front>,
 }
 
-/// The entrance of a public balancer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+impl Balancer {
+    /// Returns the frontends that its proxy serves.
+    pub(crate) fn proxied_frontends(&self) -> impl Iterator<Item = &Frontend> {
+        self.frontends.iter().filter(|frontend| frontend.is_proxied())
+    }
+
+    /// Returns the first virtual address in the IP version of `peer`.
+    pub(crate) fn address_like(&self, peer: IpAddr) -> Option<IpAddr> {
+        self.addresses.iter().copied().find(|own| own.is_ipv4() == peer.is_ipv4())
+    }
+
+    pub(crate) fn has_proxy(&self) -> bool {
+        self.proxied_frontends().next().is_some()
+    }
+}
+
+/// The entrance of a balancer that is public or has a proxy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Front {
     /// The public addresses, each with the virtual address that it maps to.
     pub public_addresses: Vec<PublicAddress>,
@@ -34,6 +50,13 @@ pub struct Front {
     pub hosts: Vec<IpAddr>,
     /// The role of this host, if it is one of them.
     pub role: Option<FrontRole>,
+    /// Whether the proxy on this host has the upper half of the source ports. Both proxies connect from the balancer's address, so a member
+    /// can tell their connections apart only by the port.
+    #[serde(default)]
+    pub has_upper_ports: bool,
+    /// The thumbprint of the ACME account whose challenges the proxy answers on port 80.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acme_thumbprint: Option<String>,
 }
 
 /// The role of a host that has a front. In either role, it forwards the packets that reach it.
@@ -66,7 +89,7 @@ impl Network {
 }
 
 /// A port of a balancer, with the members that serve it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frontend {
     /// IANA protocol numbers: 6, 17, or both.
     pub protocols: Vec<u8>,
@@ -74,30 +97,76 @@ pub struct Frontend {
     pub port: u16,
     /// The port on which the members listen.
     pub target_port: u16,
-    /// The members' addresses. A connection goes to one of its own IP version.
+    /// The members' addresses. Without a proxy, a connection goes to one of its own IP version.
     pub members: Vec<IpAddr>,
     /// The health check. Without one, every member gets connections.
     pub check: Option<HealthCheck>,
+    /// Whether connections to the members begin with a header of the PROXY protocol, version 2.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sends_proxy_header: bool,
+    /// Present if the port serves HTTP or HTTPS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpSettings>,
+}
+
+/// The settings of a port for HTTP or HTTPS.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpSettings {
+    /// The certificates of an HTTPS port, the default one first. With an empty list, the port closes all connections.
+    pub certificates: Option<Vec<PemBundle>>,
+    /// The HTTPS port to which all requests are redirected.
+    pub redirect_port: Option<u16>,
+    /// Whether a cookie keeps each client with its member.
+    pub is_sticky: bool,
+    /// The time for which a client or a member may be silent.
+    pub idle_seconds: u16,
+}
+
+/// A certificate chain and its private key, in PEM format. `Debug` omits them.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PemBundle(pub String);
+
+impl std::fmt::Debug for PemBundle {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to.write_str("PemBundle")
+    }
 }
 
 /// The settings of a health check, which opens a TCP connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthCheck {
     /// The member's port.
     pub port: u16,
     /// The time between two checks.
     pub interval_seconds: u32,
-    /// The time within which the member must accept the connection.
+    /// The time within which the member must answer.
     pub timeout_seconds: u32,
     /// The number of further attempts that must fail before the member is unhealthy.
     pub retries: u8,
+    /// A request that must succeed on the connection.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpCheck>,
+}
+
+/// The GET request of a health check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpCheck {
+    /// The path, in printable ASCII.
+    pub path: String,
+    /// Whether the member expects a header of the PROXY protocol first.
+    pub sends_proxy_header: bool,
 }
 
 impl Frontend {
+    /// Returns whether a proxy ends the clients' connections, and opens its own to the members.
+    pub(crate) fn is_proxied(&self) -> bool {
+        self.http.is_some() || self.sends_proxy_header
+    }
+
     /// Returns the address and port at which each member is checked, with the settings.
-    pub(crate) fn checks(&self) -> impl Iterator<Item = (SocketAddr, HealthCheck)> + '_ {
-        self.members
-            .iter()
-            .filter_map(|member| Some((SocketAddr::new(*member, self.check?.port), self.check?)))
+    pub(crate) fn checks(&self) -> impl Iterator<Item = (SocketAddr, &HealthCheck)> {
+        self.members.iter().filter_map(|member| {
+            self.check.as_ref().map(|check| (SocketAddr::new(*member, check.port), check))
+        })
     }
 }

@@ -109,6 +109,12 @@ impl NetworkSpec {
                 )
             })?;
         }
+        // This is the only text that enters the configuration of a proxy.
+        let thumbprint =
+            balancer.front.as_ref().and_then(|front| front.acme_thumbprint.as_deref()).unwrap_or_default();
+        ensure(thumbprint.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)), || {
+            format!("balancer {uid} has an invalid ACME thumbprint")
+        })?;
         let mut ports = HashSet::new();
         for frontend in &balancer.frontends {
             let port = frontend.port;
@@ -116,9 +122,14 @@ impl NetworkSpec {
             ensure(frontend.protocols.iter().all(is_valid), || {
                 format!("balancer {uid} has an unknown or repeated protocol on port {port}")
             })?;
-            ensure(frontend.check.is_none_or(|check| check.interval_seconds > 0), || {
+            ensure(frontend.check.as_ref().is_none_or(|check| check.interval_seconds > 0), || {
                 format!("balancer {uid} has a health check without an interval on port {port}")
             })?;
+            let request = frontend.check.as_ref().and_then(|check| check.http.as_ref());
+            ensure(
+                request.is_none_or(|request| request.path.bytes().all(|byte| byte.is_ascii_graphic())),
+                || format!("balancer {uid} has an invalid path in the health check of port {port}"),
+            )?;
             for member in &frontend.members {
                 ensure(self.subnet_block(*member).is_some(), || {
                     format!("member {member} of balancer {uid} is not in any subnet")

@@ -1,8 +1,10 @@
 //! Load balancers: spreading, health checks, draining, security groups and migrations.
 
 mod figures;
+mod proxies;
 mod public;
 mod service;
+mod web;
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};

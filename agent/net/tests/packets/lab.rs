@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use rempart_net::{DataPlane, HostConfig, Mac, ProviderConfig, UplinkConfig};
+use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::runtime::{Handle, Runtime};
@@ -129,6 +130,11 @@ impl Lab {
         std::fs::remove_file(self.rulesets_dir.path().join(format!("{host}/{rules}.json"))).unwrap();
     }
 
+    /// Returns the path of a temporary file.
+    pub fn file(&self, name: &str) -> String {
+        self.rulesets_dir.path().join(name).display().to_string()
+    }
+
     /// Writes an executable shell script and returns its path.
     pub fn script(&self, body: &str) -> String {
         // Written by a child process: a descriptor of ours could be inherited by another test's child, and make it "busy".
@@ -171,8 +177,21 @@ impl Lab {
 impl Drop for Lab {
     fn drop(&mut self) {
         for namespace in &self.namespaces() {
+            if namespace.contains("-frt") {
+                kill_all(namespace);
+            }
             let _ = Command::new("ip").args(["netns", "delete", namespace]).status();
         }
+    }
+}
+
+/// Ends the processes in one of the lab's namespaces.
+pub fn kill_all(namespace: &str) {
+    for pid in
+        ip(&format!("netns pids {namespace}")).lines().filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
+    {
+        // A worker may have ended with its master.
+        let _ = kill_process(pid, Signal::KILL);
     }
 }
 

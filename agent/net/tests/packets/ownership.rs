@@ -31,7 +31,7 @@ fn provider_config(host: u8) -> ProviderConfig {
 
 pub struct ProviderLink {
     pub lab: Lab,
-    rulesets_dir: tempfile::TempDir,
+    pub rulesets_dir: tempfile::TempDir,
 }
 
 impl ProviderLink {

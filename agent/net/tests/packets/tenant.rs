@@ -79,6 +79,7 @@ impl Tenant {
         let mut balancers = self.balancers.clone();
         for front in balancers.iter_mut().flat_map(|balancer| &mut balancer.front) {
             let position = front.hosts.iter().position(|other| *other == (self.tunnels)(host));
+            front.has_upper_ports = host == 2;
             front.role = position.map(|position| [FrontRole::Holder, FrontRole::Standby][position]);
         }
         let spec = NetworkSpec {

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 21] = [
+pub(super) const NOUNS: [&str; 22] = [
     "instance",
     "volume",
     "snapshot",
@@ -19,6 +19,7 @@ pub(super) const NOUNS: [&str; 21] = [
     "public-ip",
     "security-group",
     "load-balancer",
+    "certificate",
     "ssh-key",
     "model",
     "endpoint",

@@ -174,6 +174,12 @@ impl TargetCatalog {
             }
         }
         let spec = &mut body["spec"];
+        if kind == Kind::Certificate
+            && spec["privateKey"].is_null()
+            && spec.as_object_mut().and_then(|spec| spec.remove("certificate")).is_some()
+        {
+            notes.push(format!("{name} is empty, because an export has no private keys. Upload it again: rempart certificate upload"));
+        }
         let zone = spec["zone"].as_str().filter(|zone| !zone.is_empty()).map(str::to_owned);
         if let (Some(old), Some(first)) = (zone, self.zones.first())
             && !self.zones.contains(&old)

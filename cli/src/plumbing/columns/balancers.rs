@@ -12,10 +12,14 @@ fn read(view: &ResourceView) -> Option<(LoadBalancerSpec, LoadBalancerStatus)> {
     serde_json::from_value(view.spec.clone()).ok().zip(view.status_as().ok())
 }
 
-/// Formats a frontend as the option `--port` takes it.
+/// Formats a frontend as the option `--port` takes it, with a note on a redirect or the PROXY protocol.
 fn port(frontend: &Frontend) -> String {
+    if frontend.redirects() {
+        return format!("{}/http(redirect)", frontend.port);
+    }
+    let note = if frontend.sends_proxy_header() { "(proxy)" } else { "" };
     let target = frontend.target.port.map(|port| format!(":{port}")).unwrap_or_default();
-    format!("{}{target}/{}", frontend.port, frontend.protocol.name())
+    format!("{}{target}/{}{note}", frontend.port, frontend.mode().name())
 }
 
 pub(super) fn ports(view: &ResourceView) -> Cell {
@@ -27,7 +31,7 @@ pub(super) fn ports(view: &ResourceView) -> Cell {
 pub(super) fn public(view: &ResourceView) -> Cell {
     let Some((_, status)) = read(view) else { return "".into() };
     let caveat = if status.has_standby == Some(false) { " (no standby)" } else { "" };
-    format!("{}{caveat}", status.public_addresses.join(",")).into()
+    format!("{}{caveat}", status.public_addresses.join(",")).trim_start().into()
 }
 
 /// Formats the number of healthy members, and of all.

@@ -105,19 +105,45 @@ fn explain_option(workflow: &Workflow, problem: &Problem, failure: Failure) -> F
         Workflow::Serve(_) | Workflow::AddKey(_) | Workflow::RevokeKey(_) => {
             Failure { text: with_endpoint_options(&failure.text), ..failure }
         }
-        Workflow::Configure(_) => Failure { text: without_pointers(&failure.text), ..failure },
+        Workflow::Configure(_) => Failure { text: with_balancer_options(&failure.text), ..failure },
         _ => failure,
     }
 }
 
-/// Removes the JSON Pointers from the refusal of a load balancer. Its messages name the port or the member themselves.
-fn without_pointers(message: &str) -> String {
+/// The fields of load balancers, of certificates and of the workflow `configure`, with the options that set them.
+const BALANCER_OPTIONS: [(&[&str], &str); 8] = [
+    (&["certificate", "certificates", "certificateRefs"], "--certificate:"),
+    (&["privateKey"], "--private-key:"),
+    (&["domains"], "--domain:"),
+    (&["redirectToHttps"], "--redirect-http:"),
+    (&["stickySessions"], "--sticky-sessions:"),
+    (&["idleTimeout"], "--idle-timeout:"),
+    (&["proxyProtocol"], "--proxy-protocol:"),
+    (&["path"], "--check-path:"),
+];
+
+/// Replaces each JSON Pointer in the refusal of a load balancer or certificate with its option, or removes it if the message names the
+/// port or the member itself.
+pub(crate) fn with_balancer_options(message: &str) -> String {
     let is_redundant = |word: &&str| {
         let is_named =
             ["/addMembers/", "/removeMembers/", "/removePorts/"].iter().any(|field| word.starts_with(field));
         is_named || word.starts_with("/spec/frontends/") && word.ends_with("/port:")
     };
-    message.split(' ').filter(|word| !is_redundant(word)).collect::<Vec<_>>().join(" ")
+    let option = |word: &str| {
+        let field = word
+            .strip_prefix('/')?
+            .strip_suffix(':')?
+            .rsplit('/')
+            .find(|part| part.parse::<usize>().is_err())?;
+        BALANCER_OPTIONS.iter().find(|(fields, _)| fields.contains(&field)).map(|(_, option)| *option)
+    };
+    message
+        .split(' ')
+        .filter(|word| !is_redundant(word))
+        .map(|word| option(word).unwrap_or(word))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 /// The fields of an endpoint's spec and of the workflow `serve`, with the options that set them.

@@ -278,7 +278,8 @@ impl Tx {
                         },
                     );
                 }
-                if !strong.insert(target.clone()) {
+                // Several ports of a load balancer may share a certificate.
+                if !strong.insert(target.clone()) && link.kind != Kind::Certificate {
                     faults.push(FieldError::new(link.pointer, format!("{target} is listed more than once")));
                 }
             }

@@ -13,6 +13,7 @@ use crate::core::spec::Spec;
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::{Tx, check_version, resume_phase};
 use crate::fleet::failover::bmc;
+use crate::network::certificates;
 use crate::storage::backups::apply::keep_secret;
 
 impl Tx {
@@ -160,7 +161,8 @@ impl Tx {
                 self.check_nic_of_balancer(&object)?;
                 self.admit_nic(&mut object, &new)?;
             }
-            (Spec::LoadBalancer(_), _) => self.check_balancer(&object)?,
+            (Spec::LoadBalancer(_), _) => self.admit_balancer(&mut object)?,
+            (Spec::Certificate(new), old) => certificates::rules::admit(new, &mut object.detail, old)?,
             (Spec::PublicIp(new), _) => {
                 let new = new.clone();
                 self.admit_public_ip(&mut object, &new)?;

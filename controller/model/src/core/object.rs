@@ -1,6 +1,7 @@
 //! A stored resource: the client's spec, the control plane's decisions, and the host's reports.
 
 mod backup;
+mod balancer;
 mod cpu;
 mod fence;
 mod hardware;
@@ -30,6 +31,7 @@ use super::command::network::{CheckResult, HealthResults, HostUplink};
 use super::spec::Spec;
 use super::transition::Overdue;
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
+pub use balancer::{BalancerDetail, CertificateDetail, IssuedCertificate, OrderFailure, ProxyState};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
@@ -285,8 +287,10 @@ pub enum Detail {
     Model(Box<ModelDetail>),
     /// Detail of a user account.
     User(Box<UserDetail>),
-    /// Detail of a public load balancer that has a host.
+    /// Detail of a load balancer that has a host.
     LoadBalancer(Box<BalancerDetail>),
+    /// Detail of an automatic certificate that has been ordered.
+    Certificate(Box<CertificateDetail>),
 }
 
 impl Detail {
@@ -360,16 +364,6 @@ impl<'de> Deserialize<'de> for Mac {
             serde::de::Error::custom(format!("{text:?} is not a MAC address such as 02:00:5e:00:53:01"))
         })
     }
-}
-
-/// Internal state of a public load balancer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct BalancerDetail {
-    /// The network of its NIC, which may be deleted in the same entry as the balancer.
-    pub network: Urn,
-    /// The hosts that have its front, the holder first.
-    pub hosts: Vec<String>,
 }
 
 /// Internal state of a public IP.

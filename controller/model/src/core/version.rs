@@ -185,7 +185,7 @@ impl ClusterVersion {
     pub const WITH_IMAGE_DOWNLOADS: ClusterVersion = ClusterVersion(5);
     /// Audit rows record what a PUT has changed.
     pub const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
-    /// The first version with load balancers, their provider in roles, their quota, and the health of their members.
+    /// The first version with load balancers and certificates, their providers in roles, their quota, and the health of their members.
     pub const WITH_LOAD_BALANCERS: ClusterVersion = ClusterVersion(5);
 
     /// Returns the next version.

@@ -36,7 +36,9 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
     check_text(faults, &*at, &permission.provider, 64);
     let is_offered = |provider: &Provider| match provider {
         Provider::Inference => state.core.version >= ClusterVersion::WITH_MODEL_ENDPOINTS,
-        Provider::LoadBalancer => state.core.version >= ClusterVersion::WITH_LOAD_BALANCERS,
+        Provider::LoadBalancer | Provider::NetworkServices => {
+            state.core.version >= ClusterVersion::WITH_LOAD_BALANCERS
+        }
         _ => true,
     };
     if provider_of(&permission.provider).filter(is_offered).is_none() {

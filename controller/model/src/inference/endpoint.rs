@@ -7,7 +7,6 @@
 //!
 //! Invariants: an endpoint with a public address has a certificate; a certificate has its key; the key is never shown.
 
-mod certificate;
 mod parts;
 mod rules;
 pub(crate) mod status;
@@ -24,7 +23,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
-pub use certificate::{check_certificate, without_byte_order_mark};
+use crate::network::certificates::facts::without_byte_order_mark;
 pub(crate) use parts::{PartNames, revision};
 
 /// The context length of an endpoint that sets none, unless its model has a shorter one.

@@ -23,6 +23,7 @@ impl State {
         dependents.extend(self.volumes_affected_by_sku(change).map(|volume| volume.urn.clone()));
         dependents.extend(self.groups_affected_by(change));
         dependents.extend(self.balancers_affected_by(change));
+        dependents.extend(self.certificates_affected_by(change));
         dependents.extend(before.or(after).and_then(Object::manager).cloned());
         if let Some(Spec::Backup(backup)) = before.or(after).map(|object| &object.spec) {
             let schedule = backup.schedule.iter().map(|name| change.urn.sibling(Kind::BackupSchedule, name));

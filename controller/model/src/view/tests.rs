@@ -123,7 +123,8 @@ fn populated() -> (World, Vec<Urn>) {
     world.created(&in_w1(Kind::Nic, "front"), json!({"subnetRef": "networks/n1/subnets/s"}));
     let frontend = json!({"port": 80, "protocol": "tcp", "target": {"members": ["nic"]}});
     world.created(&in_w1(Kind::LoadBalancer, "lb"), json!({"nicRef": "front", "frontends": [frontend]}));
-    urns.extend([endpoint(), in_w1(Kind::LoadBalancer, "lb")]);
+    world.created(&in_w1(Kind::Certificate, "c"), json!({"domains": ["example.eu"]}));
+    urns.extend([endpoint(), in_w1(Kind::Certificate, "c"), in_w1(Kind::LoadBalancer, "lb")]);
     (world, urns)
 }
 
@@ -206,6 +207,7 @@ fn every_status_matches_its_api_type() {
             Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
             Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
             Kind::LoadBalancer => status_round_trip::<rempart_api::load_balancer::LoadBalancerStatus>(&view),
+            Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
             Kind::BackupSchedule => status_round_trip::<ScheduleStatus>(&view),
@@ -251,7 +253,7 @@ fn view_values_match_the_api_contract() {
     );
     assert_eq!(
         view_json(&world, &workspace("w1"))["status"]["resourceCount"],
-        27,
+        28,
         "with what is in its network"
     );
     let image = view_json(&world, &Urn::in_tenant(Kind::Image, "t1", "i"));

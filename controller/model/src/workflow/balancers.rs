@@ -1,9 +1,12 @@
 //! The workflows of load balancers: `configure`, which creates or changes one, and `delete`.
 
+mod certificates;
+mod frontends;
+
 use std::collections::BTreeSet;
 
-use rempart_api::load_balancer::{Frontend, FrontendProtocol, HealthCheck, LoadBalancerSpec};
-use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, KeepReason, PortMapping};
+use rempart_api::load_balancer::LoadBalancerSpec;
+use rempart_api::workflow::{ConfigureBalancer, KeepReason};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::json;
 
@@ -14,6 +17,7 @@ use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::network::desired::network_of;
+use frontends::{edit_checks, edit_ports, edit_proxy};
 
 impl Planner<'_> {
     pub(super) fn configure_balancer(
@@ -26,6 +30,7 @@ impl Planner<'_> {
             ("/removePorts", request.remove_ports.len(), 50),
             ("/addMembers", request.add_members.len(), 1000),
             ("/removeMembers", request.remove_members.len(), 1000),
+            ("/certificates", request.certificates.as_ref().map_or(0, Vec::len), 20),
         ] {
             if count > max {
                 return Err(invalid(pointer, format!("must have at most {max} items; got {count}")));
@@ -47,6 +52,7 @@ impl Planner<'_> {
         self.edit_balancer(urn, &network, &mut spec, request)?;
         self.update(urn, |put| put.spec = Spec::from(spec))?;
         request.public_ip.map_or(Ok(()), |is_public| self.set_public(urn, is_public))?;
+        self.warn_of_closed_members(urn);
         self.check_removed(urn, request)
     }
 
@@ -78,6 +84,7 @@ impl Planner<'_> {
             request,
         )?;
         self.create(self.put_spec(urn, spec.into()), None)?;
+        self.warn_of_closed_members(urn);
         request.public_ip.map_or(Ok(()), |is_public| self.set_public(urn, is_public))
     }
 
@@ -121,7 +128,7 @@ impl Planner<'_> {
 
     /// Applies the request to the spec of the balancer `urn` in `network`.
     fn edit_balancer(
-        &self,
+        &mut self,
         urn: &Urn,
         network: &Urn,
         spec: &mut LoadBalancerSpec,
@@ -135,6 +142,8 @@ impl Planner<'_> {
             spec.security_group_ref = group.as_ref().map(Reference::to_urn);
         }
         edit_ports(spec, request)?;
+        edit_proxy(spec, request)?;
+        self.edit_certificates(urn, spec, request)?;
         let (mut added, mut removed) = (Vec::new(), Vec::new());
         for (position, name) in request.add_members.iter().enumerate() {
             let pointer = format!("/addMembers/{position}");
@@ -174,7 +183,7 @@ impl Planner<'_> {
                 frontend.target.member_labels = Some(labels.clone()).filter(|labels| !labels.is_empty());
             }
         }
-        request.health_check.map_or(Ok(()), |change| edit_checks(&mut spec.frontends, &change))
+        request.health_check.as_ref().map_or(Ok(()), |change| edit_checks(&mut spec.frontends, change))
     }
 
     /// Returns the NICs of the instance called `name`, or else the NIC of that name.
@@ -189,6 +198,15 @@ impl Planner<'_> {
                 format!("{urn} does not exist, nor does a NIC of that name"),
             )
             .with_code(ErrorCode::NotFound, [urn.clone()])),
+        }
+    }
+
+    /// Warns if a member drops the connections of the proxy. It would still count as healthy, because checks bypass security groups.
+    fn warn_of_closed_members(&mut self, urn: &Urn) {
+        let state = self.state();
+        let closed = state.get(urn).and_then(|object| state.member_closed_to_proxy(&state.balancer(object)?));
+        if let Some((member, source, port)) = closed {
+            self.warn(format!("the security groups of {member} do not admit the load balancer; allow TCP port {port} from {source}"));
         }
     }
 
@@ -224,81 +242,18 @@ impl Planner<'_> {
         }
     }
 
-    /// Deletes a balancer, with the NIC and the public IPs that were created for it.
+    /// Deletes a balancer, with the NIC, the public IPs and the certificate that were created for it.
     pub(super) fn delete_balancer(&mut self, urn: &Urn) -> Result<(), Refusal> {
         let balancer = self.existing(urn)?;
         let state = self.state().clone();
         let nic = state.balancer_nic(&balancer).map(|nic| &**nic);
         let addresses = nic.into_iter().flat_map(|nic| state.linked(nic, Kind::PublicIp));
+        let certificates =
+            state.parts_of(urn).filter(|part| part.urn.kind() == Kind::Certificate).map(|part| &**part);
         self.delete(urn)?;
-        self.release(&balancer, &Vec::from_iter(nic.into_iter().chain(addresses).cloned()))
+        self.release(
+            &balancer,
+            &Vec::from_iter(nic.into_iter().chain(addresses).chain(certificates).cloned()),
+        )
     }
-}
-
-/// Removes and adds frontends.
-fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalancer) -> Result<(), Refusal> {
-    let model = spec.frontends.first().cloned().unwrap_or_default();
-    // The balancer has no checks on purpose if a frontend that could have the default one has none.
-    let first_tcp = spec.frontends.iter().find(|frontend| frontend.protocol != FrontendProtocol::Udp);
-    let check = first_tcp
-        .map_or(Some(model.target.health_check.unwrap_or_default()), |frontend| frontend.target.health_check);
-    for (position, port) in request.remove_ports.iter().enumerate() {
-        if !spec.frontends.iter().any(|frontend| frontend.port == *port) {
-            return Err(invalid(
-                &format!("/removePorts/{position}"),
-                format!("the load balancer has no port {port}"),
-            ));
-        }
-    }
-    spec.frontends.retain(|frontend| !request.remove_ports.contains(&frontend.port));
-    let kept = spec.frontends.len();
-    for PortMapping { port, target_port, protocol, .. } in &request.add_ports {
-        if let Some(same) =
-            spec.frontends[..kept].iter_mut().find(|own| (own.port, own.protocol) == (*port, *protocol))
-        {
-            same.target.port = *target_port;
-            continue;
-        }
-        let mut frontend = model.clone();
-        (frontend.port, frontend.protocol, frontend.target.port) = (*port, *protocol, *target_port);
-        frontend.target.health_check = check.filter(|check| can_check(*protocol, check));
-        spec.frontends.push(frontend);
-    }
-    if spec.frontends.is_empty() {
-        return Err(invalid(
-            "/removePorts/0",
-            "the last port cannot be removed; add another, or delete the load balancer",
-        ));
-    }
-    Ok(())
-}
-
-/// Returns whether a check suits a frontend by default. A UDP service does not usually listen on the same TCP port.
-fn can_check(protocol: FrontendProtocol, check: &HealthCheck) -> bool {
-    protocol != FrontendProtocol::Udp || check.port.is_some()
-}
-
-fn edit_checks(frontends: &mut [Frontend], change: &HealthCheckChange) -> Result<(), Refusal> {
-    let is_checked = |frontend: &Frontend| frontend.target.health_check.is_some();
-    // New timings leave a frontend without a check alone, unless the request turns the checks on.
-    let is_for_all = change.port.is_some() || !frontends.iter().any(is_checked);
-    frontends
-        .iter_mut()
-        .filter(|frontend| is_for_all || is_checked(frontend))
-        .for_each(|frontend| edit_check(frontend, change));
-    if change.off || change.port == Some(0) || frontends.iter().any(is_checked) {
-        return Ok(());
-    }
-    Err(invalid("/healthCheck/port", "a load balancer with only UDP ports needs a TCP port to check"))
-}
-
-fn edit_check(frontend: &mut Frontend, change: &HealthCheckChange) {
-    let old = frontend.target.health_check;
-    let mut check = old.unwrap_or_default();
-    check.interval = change.interval.unwrap_or(check.interval);
-    check.timeout = change.timeout.unwrap_or(check.timeout);
-    check.retry = change.retry.unwrap_or(check.retry);
-    check.port = change.port.or(check.port).filter(|port| *port != 0);
-    let is_kept = can_check(frontend.protocol, &check) || old.is_some_and(|old| old.port.is_none());
-    frontend.target.health_check = Some(check).filter(|_| is_kept && !change.off);
 }

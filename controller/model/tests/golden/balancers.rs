@@ -49,8 +49,12 @@ pub(crate) fn rows(objects: &[Object]) -> [Object; 3] {
     if let Detail::Nic(detail) = &mut nic.detail {
         detail.health = health();
     }
-    let detail =
-        BalancerDetail { network: urn().sibling(Kind::Network, "n1"), hosts: vec!["h1".into(), "h2".into()] };
+    let detail = BalancerDetail {
+        network: urn().sibling(Kind::Network, "n1"),
+        hosts: vec!["h1".into(), "h2".into()],
+        proxies: [].into(),
+        upper_ports: None,
+    };
     let public = Object { detail: Detail::LoadBalancer(Box::new(detail)), ..balancer.clone() };
     [balancer, nic, public]
 }

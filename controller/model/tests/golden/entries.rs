@@ -112,6 +112,7 @@ labels!(spec_label, SPECS, Spec {
     ModelEndpoint => "model-endpoint",
     User => "user",
     LoadBalancer => "load-balancer",
+    Certificate => "certificate",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -405,6 +406,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::users::commands())
         .chain([crate::workflows::restore_in_place()])
         .chain(crate::balancers::commands())
+        .chain(crate::proxies::commands())
         .map(envelope)
         .collect()
 }

@@ -40,6 +40,7 @@ labels!(detail_label, DETAILS, Detail {
     Model => "model",
     User => "user",
     LoadBalancer => "load-balancer",
+    Certificate => "certificate",
     BackupSchedule => "backup-schedule",
 });
 
@@ -439,6 +440,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::gpus::instance(&objects));
     objects.extend(crate::images::rows(&objects));
     objects.extend(crate::balancers::rows(&objects));
+    objects.extend(crate::proxies::rows(&objects));
     objects
 }
 

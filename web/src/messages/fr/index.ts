@@ -1,6 +1,7 @@
 // French API messages by id. `../translate.ts` describes the placeholders.
 
 import balancers from "./balancers.json";
+import certificates from "./certificates.json";
 import consoles from "./consoles.json";
 import endpoints from "./endpoints.json";
 import errors from "./errors.json";
@@ -19,6 +20,7 @@ export const messages = {
   ...errors,
   ...networks,
   ...balancers,
+  ...certificates,
   ...permissions,
   ...uploads,
   ...consoles,

@@ -1,15 +1,19 @@
-//! A benchmark for `make bench`: the CPU cost of a request through a load balancer, beside that of a direct one.
+//! A benchmark for `make bench`: the CPU cost of a request through a load balancer, beside that of a direct one or of bare HAProxy.
 
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use rempart_net::{HttpSettings, Peers};
+use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use socket2::SockRef;
 
-use super::public;
-use super::service::{CLIENT, FAR, VIP};
-use crate::lab::{inside, udp};
+use super::service::{CLIENT, FAR, NEAR, VIP};
+use super::{public, web};
+use crate::lab::{inside, udp, wait};
 use crate::ownership::ProviderLink;
+use crate::tenant::ingress;
 
 const BURST: u32 = 100;
 const BURSTS: usize = 300;
@@ -55,6 +59,67 @@ fn measure_balanced_request_cost() {
     });
     println!("CPU of a request to a guest on another host, and its ratio through a load balancer:");
     println!("  TCP, open connection: {tcp}\n  TCP, new connection: {new}\n  UDP, 64 bytes: {datagrams}");
+}
+
+/// Bare HAProxy runs with its defaults in a guest on the proxy's host, so its packets cross the same hosts. All processes share one CPU,
+/// which makes a request's duration the CPU time of the client, the proxy, both hosts and the server.
+#[test]
+#[ignore = "figures, not a test: make bench"]
+fn measure_proxied_request_cost() {
+    let mut one_cpu = CpuSet::new();
+    one_cpu.set(sched_getcpu());
+    sched_setaffinity(None, &one_cpu).unwrap();
+    let link = ProviderLink::new();
+    let (mut service, lab) = (public::start(&link, &[1], None), &link.lab);
+    web::start_member(&service.guests[FAR], "far");
+    service.tenant.groups[NEAR].rules.push(ingress(&[80, 443], Peers::Any));
+    let (bundle, [config, pem]) =
+        (web::certificate(lab, "web", "web"), ["bare.cfg", "bare.pem"].map(|name| lab.file(name)));
+    std::fs::write(&pem, &bundle.0).unwrap();
+    let https = HttpSettings { certificates: Some(vec![bundle]), ..web::HTTP };
+    let began = Instant::now();
+    service
+        .serve(vec![service.proxied(80, &[FAR], Some(web::HTTP)), service.proxied(443, &[FAR], Some(https))]);
+    println!(
+        "Both hosts have applied a new proxy, and it serves, after {:.2} s.",
+        began.elapsed().as_secs_f64()
+    );
+
+    let (bare, member) = (&service.guests[NEAR], service.guests[FAR].v4());
+    std::fs::write(
+        &config,
+        format!("listen web\nmode http\nbind :80\nbind :443 ssl crt {pem}\nserver far {member}:8080\n"),
+    )
+    .unwrap();
+    let mut haproxy = Command::new("ip")
+        .args(["netns", "exec", &bare.namespace, "haproxy", "-q", "-f", &config])
+        .spawn()
+        .unwrap();
+    let client = &service.guests[CLIENT].namespace;
+    wait("bare HAProxy answers", || web::curl(client, bare.v4(), "web").starts_with("far").then_some(()));
+    let paths = [(client, bare.v4()), (client, VIP), (&lab.world(), public::PUBLIC[0])];
+    println!("CPU of a request through bare HAProxy, and its ratio through a load balancer:");
+    for (name, options, count) in [
+        ("HTTP, open connection", "http", 1000_u16),
+        ("HTTP, new connection", "-H Connection:close http", 300),
+        ("HTTPS, open connection", "-k https", 1000),
+        ("HTTPS, full handshake", "-k --no-sessionid -H Connection:close https", 100),
+    ] {
+        let mut best = [f64::MAX; 3];
+        for (path, (namespace, address)) in paths.iter().enumerate().cycle().take(3 * 15) {
+            let began = Instant::now();
+            let answers = web::curl(namespace, *address, &format!("--http1.1 {options}://web/[1-{count}]"));
+            best[path] = best[path].min(began.elapsed().as_secs_f64() * 1e6 / f64::from(count));
+            assert_eq!(answers.matches("far<").count(), usize::from(count));
+        }
+        let [bare, internal, public] = best;
+        println!(
+            "  {name}: {bare:.0} us; internal {:.2} times, public {:.2} times",
+            internal / bare,
+            public / bare
+        );
+    }
+    haproxy.kill().and_then(|()| haproxy.wait()).unwrap();
 }
 
 /// Times `request` on the direct, the internal and the public path, each from its namespace. They take turns, and the tenth percentile

@@ -29,7 +29,8 @@ pub fn start(link: &ProviderLink, hosts: &[u8], check: Option<HealthCheck>) -> S
     let pairs =
         PUBLIC.into_iter().zip([VIP, VIP_V6]).map(|(public, private)| PublicAddress { public, private });
     let hosts = hosts.iter().map(|host| tunnel_address(*host)).collect();
-    service.tenant.balancers[0].front = Some(Front { public_addresses: pairs.collect(), hosts, role: None });
+    service.tenant.balancers[0].front =
+        Some(Front { public_addresses: pairs.collect(), hosts, ..Front::default() });
     service.apply();
     service
 }
@@ -78,7 +79,7 @@ fn external_clients_reach_healthy_members_which_see_their_address() {
             port,
             target_port: 8080,
             members,
-            check: None,
+            ..Frontend::default()
         });
         service.apply();
         let ends =
@@ -167,7 +168,7 @@ fn groups_apply_to_external_clients_and_a_removed_front_leaves_nothing() {
         port: 1,
         target_port: 1,
         members,
-        check: None,
+        ..Frontend::default()
     });
     service.set_members(&[FAR]);
     await_resolution(&link, 1);

@@ -15,7 +15,7 @@ use crate::tenant::{Tenant, egress, ingress};
 pub const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 100));
 pub const VIP_V6: IpAddr = IpAddr::V6(Ipv6Addr::new(0xfd10, 0, 0, 0, 0, 0, 0, 100));
 pub const CHECK: HealthCheck =
-    HealthCheck { port: 8080, interval_seconds: 1, timeout_seconds: 1, retries: 0 };
+    HealthCheck { port: 8080, interval_seconds: 1, timeout_seconds: 1, retries: 0, http: None };
 
 /// The indexes of the guests. The client and the near member are on host 1, the far member is on host 2.
 pub const CLIENT: usize = 0;
@@ -37,8 +37,14 @@ impl Service {
             let group = tenant.group(vec![egress(), ingress(ports, Peers::Any)]);
             tenant.nic(host, last, &[group]);
         }
-        let frontend =
-            Frontend { protocols: vec![6, 17], port: 80, target_port: 8080, members: Vec::new(), check };
+        let frontend = Frontend {
+            protocols: vec![6, 17],
+            port: 80,
+            target_port: 8080,
+            members: Vec::new(),
+            check,
+            ..Frontend::default()
+        };
         tenant.balancers.push(Balancer {
             uid: Uuid::new_v4(),
             hostname: "web".to_owned(),

@@ -1,4 +1,4 @@
-//! The commands and stored types of the network policy, of network checks and of health checks.
+//! The commands and stored types of the network policy, of network checks, and of load balancers and their certificates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,6 +8,8 @@ use rempart_api::Timestamp;
 use rempart_api::fleet_network::{CheckFailure, NetworkPolicy, NetworkPolicyChange};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use crate::core::object::{IssuedCertificate, ProxyState};
 
 /// See [`super::Command::Network`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,8 +29,14 @@ pub enum NetworkCommand {
     Checked(String, CheckResult),
     /// The host with this name replaces the health check results of some of its NICs, which are given by uid.
     Health(String, BTreeMap<Uuid, HealthResults>),
-    /// The leader replaces the hosts of the public load balancer with this uid. The first is the holder.
+    /// The leader replaces the hosts of the load balancer with this uid. The first is the holder.
     Fronts(Uuid, Vec<String>),
+    /// The host with this name reports its proxy of the load balancer with this uid.
+    Proxy(String, Uuid, ProxyState),
+    /// The leader has obtained the automatic certificate with this uid.
+    Issued(Uuid, IssuedCertificate),
+    /// The leader has failed to obtain it, for this reason.
+    OrderFailed(Uuid, String),
 }
 
 /// The results of the load balancers' health checks of one NIC, by the address and port that were checked.
@@ -44,6 +52,8 @@ pub enum HealthResult {
     Refused,
     /// The guest did not answer in time.
     Unresponsive,
+    /// The answer to the HTTP request is an error.
+    Failing,
 }
 
 /// The part of the core state that concerns the network.

@@ -48,7 +48,7 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
     remaining.extend(state.balancers_held_by(host).map(|balancer| {
         let (state, message) = match state.can_hand_over(balancer) {
             true => (DrainItemState::Waiting, "moves to its standby"),
-            false => (DrainItemState::Blocked, "no other host can receive the traffic of its public IP"),
+            false => (DrainItemState::Blocked, "no other host can receive its traffic"),
         };
         DrainItem { resource: balancer.urn.to_string(), state, message: message.to_owned() }
     }));

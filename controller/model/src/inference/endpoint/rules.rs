@@ -8,11 +8,11 @@ use rempart_api::inference::{ApiKey, ModelEndpointSpec};
 use crate::core::object::{Detail, Object};
 use crate::core::ownership::Part;
 use crate::core::refusal::FieldError;
-use crate::core::spec::secret::check_stored;
 use crate::core::spec::{
     Link, LinkStrength, SpecRules, check_count, check_digest, check_range, check_same, check_text, check_zone,
 };
 use crate::core::state::State;
+use crate::network::certificates::rules::check_upload;
 
 const MAX_KEYS: usize = 100;
 
@@ -83,19 +83,9 @@ fn check_keys(faults: &mut Vec<FieldError>, keys: &[ApiKey]) {
 }
 
 fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
-    if let Some(key) = &spec.private_key {
-        check_stored(faults, "/spec/privateKey", &key.0);
+    if spec.certificate.is_none() && spec.public_ip == Some(true) {
+        let why = "is required with a public address, on which the endpoint serves only HTTPS";
+        return faults.push(FieldError::new("/spec/certificate", why));
     }
-    let why = match &spec.certificate {
-        Some(chain) if chain.contains("PRIVATE KEY") => {
-            "must not contain the private key, because every reader of the workspace sees it; give the key separately"
-        }
-        Some(chain) => return check_text(faults, "/spec/certificate", chain, 32_768),
-        None if spec.public_ip == Some(true) => {
-            "is required with a public address, on which the endpoint serves only HTTPS"
-        }
-        None if spec.private_key.is_some() => "is required with a private key",
-        None => return,
-    };
-    faults.push(FieldError::new("/spec/certificate", why));
+    check_upload(faults, spec.certificate.as_deref(), spec.private_key.as_ref());
 }

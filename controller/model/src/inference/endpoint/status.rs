@@ -7,11 +7,11 @@ use rempart_api::inference::ModelEndpointSpec;
 use serde_json::{Map, Value, json};
 
 use super::PartNames;
-use super::certificate::CertificateFacts;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::network::certificates::facts::CertificateFacts;
 
 pub(crate) fn endpoint_status(
     state: &State,

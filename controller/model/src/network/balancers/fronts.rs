@@ -1,4 +1,4 @@
-//! Chooses the hosts of public load balancers: a holder, which answers for the public addresses, and a standby.
+//! Chooses the hosts of load balancers that are public or have a proxy: a holder, which answers for the public addresses, and a standby.
 //!
 //! The standby takes over by itself within seconds. The choice here follows later, and only restores the redundancy. A front stays where
 //! it is until a better host exists.
@@ -11,7 +11,7 @@ use rempart_api::{Kind, Timestamp, Urn};
 
 use super::members::Balancer;
 use crate::core::command::network::NetworkCommand;
-use crate::core::object::{BalancerDetail, Detail, HostDetail, Object};
+use crate::core::object::{BalancerDetail, Detail, HostDetail, Object, ProxyState};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
 use crate::core::tx::Tx;
@@ -27,18 +27,24 @@ enum Fitness {
     Draining,
     /// The host is to be the standby, but has not reported its front yet.
     Starting,
+    ProxyFailed,
     Unreachable,
 }
 
 impl Object {
-    /// Returns the hosts of a public balancer, the holder first; empty for any other object.
+    /// Returns the hosts of a balancer's front, the holder first; empty for any other object.
     pub(crate) fn front_hosts(&self) -> &[String] {
         if let Detail::LoadBalancer(detail) = &self.detail { &detail.hosts } else { &[] }
+    }
+
+    /// Returns the state of a balancer's proxy on `host`, once that has reported it.
+    pub(crate) fn proxy_on(&self, host: &str) -> Option<ProxyState> {
+        if let Detail::LoadBalancer(detail) = &self.detail { detail.proxies.get(host).copied() } else { None }
     }
 }
 
 impl State {
-    /// Returns the commands that give every public balancer its best hosts, and take them from the others. A change can lead to
+    /// Returns the commands that give every front its best hosts, and take them from the others. A change can lead to
     /// another, because a host becomes the holder by way of being the standby.
     pub fn front_changes(&self, now: Timestamp) -> Vec<NetworkCommand> {
         let balancers = || self.of_kind(Kind::LoadBalancer).filter_map(|object| self.balancer(object));
@@ -78,9 +84,10 @@ impl State {
             // Agents of 0.3.0 know no fronts, and report no migration address with their network.
             self.host_detail(host)
                 .is_some_and(|host| !host.is_revoked() && host.uplink.migration_address.is_some())
+                && self.has_networking(host)
                 && balancer.public_addresses.iter().all(|(public, _)| serves(host, *public))
         };
-        if balancer.public_addresses.is_empty() {
+        if !balancer.needs_front() {
             return Vec::new();
         }
         let able = balancer.object.front_hosts().iter().map(String::as_str).filter(|host| is_able(host));
@@ -95,9 +102,12 @@ impl State {
             matches!(&object.detail, Detail::Host(host)
                 if host_state(object, host) == HostState::Ready && host.drain.is_none() && (!follows_outage || is_settled(host)))
         };
+        let has_failed = |host: &str| balancer.object.proxy_on(host) == Some(ProxyState::Failed);
         while !matches!(hosts.get(1), Some((Fitness::Good | Fitness::Starting, _))) {
             let ready = self.of_kind(Kind::Host).filter(|host| is_ready(host)).map(|host| host.urn.name());
-            let candidates = ready.filter(|name| hosts.iter().all(|(_, own)| own != name) && is_able(name));
+            let candidates = ready.filter(|name| {
+                hosts.iter().all(|(_, own)| own != name) && is_able(name) && !has_failed(name)
+            });
             let Some(best) = candidates.min_by_key(|name| load.get(*name)) else { break };
             hosts.truncate(1);
             hosts.push((Fitness::Starting, best));
@@ -110,27 +120,48 @@ impl State {
             return Fitness::Unreachable;
         };
         let is_holder = balancer.object.front_hosts().first().is_some_and(|holder| holder == name);
-        let has_reported =
-            balancer.public_addresses.iter().all(|(public, _)| host.addresses.public.contains_key(public));
+        let is_ready = match balancer.object.proxy_on(name) {
+            Some(ProxyState::Failed) => return Fitness::ProxyFailed,
+            None if balancer.spec.has_proxy() => is_holder,
+            _ => is_holder || self.has_reported_addresses(balancer, name),
+        };
         if host.drain.is_some() {
             Fitness::Draining
-        } else if is_holder || has_reported || !self.has_provider_interface(name) {
-            // A host with a routed block cannot stand by, so it has nothing to report.
+        } else if is_ready {
             Fitness::Good
         } else {
             Fitness::Starting
         }
     }
 
+    /// Returns whether a host answers or stands by for all public addresses of a balancer.
+    pub(crate) fn has_reported_addresses(&self, balancer: &Balancer<'_>, name: &str) -> bool {
+        let has_all = |host: &HostDetail| {
+            balancer.public_addresses.iter().all(|(public, _)| host.addresses.public.contains_key(public))
+        };
+        // A host with a routed block cannot stand by, so it has nothing to report.
+        !self.has_provider_interface(name) || self.host_detail(name).is_some_and(has_all)
+    }
+
+    /// Returns whether a host's report of its proxy is news about a balancer whose front it has.
+    pub fn changes_proxy(&self, host: &str, balancer: uuid::Uuid, proxy: ProxyState) -> bool {
+        self.by_uid(balancer).is_some_and(|object| {
+            object.proxy_on(host) != Some(proxy)
+                && object.front_hosts().iter().any(|own| own == host)
+                && self.balancer(object).is_some_and(|balancer| balancer.spec.has_proxy())
+        })
+    }
+
     fn has_provider_interface(&self, host: &str) -> bool {
         self.network_settings(host).is_some_and(|host| host.outside)
     }
 
-    /// Returns whether a second host is ready to take over the public addresses of a balancer by itself.
+    /// Returns whether a second host is ready to take over a balancer by itself.
     pub(crate) fn has_standby(&self, balancer: &Balancer<'_>) -> bool {
         let standby = balancer.object.front_hosts().get(1);
         standby.is_some_and(|host| {
-            self.has_provider_interface(host) && self.fitness(balancer, host) == Fitness::Good
+            (balancer.public_addresses.is_empty() || self.has_provider_interface(host))
+                && self.fitness(balancer, host) == Fitness::Good
         })
     }
 
@@ -163,6 +194,19 @@ impl State {
 }
 
 impl Tx {
+    /// Stores the state of a balancer's proxy, unless the host no longer has it.
+    pub(crate) fn record_proxy(&mut self, host: &str, uid: uuid::Uuid, proxy: ProxyState) {
+        let Some(balancer) = self.state.by_uid(uid).filter(|_| self.state.changes_proxy(host, uid, proxy))
+        else {
+            return;
+        };
+        let mut balancer = (**balancer).clone();
+        if let Detail::LoadBalancer(detail) = &mut balancer.detail {
+            detail.proxies.insert(host.to_owned(), proxy);
+            self.write(balancer);
+        }
+    }
+
     /// Replaces the hosts of a balancer, unless it has been deleted meanwhile.
     pub(crate) fn set_fronts(&mut self, uid: uuid::Uuid, hosts: &[String]) {
         let Some(Balancer { object, network, .. }) =
@@ -170,10 +214,23 @@ impl Tx {
         else {
             return;
         };
-        let detail = match hosts {
-            [] => Detail::None,
-            hosts => Detail::LoadBalancer(Box::new(BalancerDetail { network, hosts: hosts.to_vec() })),
+        let detail = match (&object.detail, hosts) {
+            (_, []) => Detail::None,
+            (Detail::LoadBalancer(old), _) => with_hosts((**old).clone(), hosts),
+            _ => with_hosts(
+                BalancerDetail { network, hosts: Vec::new(), proxies: BTreeMap::new(), upper_ports: None },
+                hosts,
+            ),
         };
         self.write(Object { detail, ..object.clone() });
     }
+}
+
+/// Replaces the hosts in a balancer's detail. A new host gets the source ports that the other does not have.
+fn with_hosts(mut detail: BalancerDetail, hosts: &[String]) -> Detail {
+    detail.proxies.retain(|host, proxy| hosts.contains(host) || *proxy == ProxyState::Failed);
+    let newcomer = hosts.iter().find(|host| !detail.hosts.contains(host));
+    detail.upper_ports = detail.upper_ports.filter(|host| hosts.contains(host)).or(newcomer.cloned());
+    detail.hosts = hosts.to_vec();
+    Detail::LoadBalancer(Box::new(detail))
 }

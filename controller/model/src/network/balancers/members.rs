@@ -31,6 +31,16 @@ pub(crate) struct Balancer<'a> {
 }
 
 impl Balancer<'_> {
+    /// Returns whether the balancer needs hosts of its own.
+    pub(crate) fn needs_front(&self) -> bool {
+        !self.public_addresses.is_empty() || self.spec.has_proxy()
+    }
+
+    /// Returns the first virtual address in the IP version of `peer`.
+    pub(crate) fn address_like(&self, peer: IpAddr) -> Option<IpAddr> {
+        self.addresses.iter().copied().find(|own| own.is_ipv4() == peer.is_ipv4())
+    }
+
     /// Returns whether the labels of a frontend select `instance`. The parts of a managed service are never members.
     pub(crate) fn selects(&self, frontend: &Frontend, instance: &Object) -> bool {
         let Some(labels) = frontend.target.member_labels.as_ref().filter(|labels| !labels.is_empty()) else {
@@ -47,7 +57,7 @@ pub(crate) struct Member<'a> {
     pub(crate) nic: Urn,
     /// `None` unless the NIC is in the balancer's network and has a placed instance.
     pub(in crate::network) placed: Option<&'a PlacedNic<'a>>,
-    /// The guest's first address in each IP version that the balancer has.
+    /// The guest's first address in each IP version that the balancer has. A proxy uses only one, and prefers IPv4.
     pub(crate) addresses: Vec<IpAddr>,
     pub(crate) by_label: bool,
 }
@@ -112,6 +122,10 @@ impl State {
         frontend: &Frontend,
         nics: &'a [PlacedNic<'a>],
     ) -> Vec<Member<'a>> {
+        if frontend.redirects() {
+            return Vec::new();
+        }
+        let versions = if frontend.is_proxied() { 1 } else { 2 };
         let (urn, target) = (&balancer.object.urn, &frontend.target);
         let by_urn: BTreeMap<&Urn, &PlacedNic<'_>> =
             nics.iter().map(|placed| (&placed.nic.urn, placed)).collect();
@@ -121,7 +135,12 @@ impl State {
                 balancer.addresses.iter().find(|own| own.is_ipv4() == is_ipv4)?;
                 placed?.detail.addresses.iter().find(|address| address.is_ipv4() == is_ipv4).copied()
             };
-            Member { nic, placed, addresses: [true, false].into_iter().filter_map(first).collect(), by_label }
+            Member {
+                nic,
+                placed,
+                addresses: [true, false].into_iter().filter_map(first).take(versions).collect(),
+                by_label,
+            }
         };
         let mut seen = BTreeSet::new();
         let listed = target.members.iter().flatten().filter_map(|nic| self.resolve(nic, Kind::Nic, urn).ok());
@@ -149,5 +168,5 @@ pub(crate) fn port(number: u32) -> u16 {
 
 /// Returns the port that a frontend's health check connects to, if it has a check.
 pub(crate) fn checked_port(frontend: &Frontend) -> Option<u16> {
-    Some(port(frontend.target.health_check?.port.unwrap_or(frontend.target_port())))
+    Some(port(frontend.target.health_check.as_ref()?.port.unwrap_or(frontend.target_port())))
 }

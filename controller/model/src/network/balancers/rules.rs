@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use rempart_api::load_balancer::{Frontend, LoadBalancerSpec, ProxyProtocol};
+use rempart_api::load_balancer::{Frontend, FrontendProtocol, LoadBalancerSpec};
 use rempart_api::{Kind, Urn};
 
 use super::members::{MAX_MEMBERS, MAX_TOTAL_MEMBERS};
-use crate::core::object::Object;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{Link, LinkStrength, SpecRules, check_count, check_range};
+use crate::core::spec::{Link, LinkStrength, Spec, SpecRules, check_count, check_range};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 use crate::network::desired::network_of;
@@ -16,6 +16,11 @@ use crate::network::desired::network_of;
 const MAX_FRONTENDS: usize = 50;
 /// The limit for all balancers of a network. It bounds the rules and the health checks on each of its hosts.
 const MAX_FRONTENDS_PER_NETWORK: usize = 200;
+const MAX_CERTIFICATES: usize = 20;
+/// The limits for a tenant, whatever its quota. They bound the processes that it can start on a host, and that host's desired state.
+const MAX_PROXIES_PER_TENANT: usize = 100;
+const MAX_CERTIFICATES_PER_TENANT: usize = 200;
+const MAX_PATH_LENGTH: usize = 256;
 const MAX_LABELS: usize = 16;
 /// The longest key or value of a label.
 const MAX_LABEL_LENGTH: usize = 63;
@@ -38,6 +43,7 @@ impl SpecRules for LoadBalancerSpec {
                 faults.push(FieldError::new(format!("{pointer}/port"), why));
             }
             check_frontend(faults, &pointer, frontend);
+            check_proxy(faults, &pointer, frontend, self);
         }
     }
 
@@ -48,7 +54,11 @@ impl SpecRules for LoadBalancerSpec {
         let group =
             |group| Link::new("/spec/securityGroupRef", group, Kind::SecurityGroup, LinkStrength::Strong);
         links.extend(self.security_group_ref.as_ref().map(group));
-        for (frontend, Frontend { target, .. }) in self.frontends.iter().enumerate() {
+        for (frontend, own @ Frontend { target, .. }) in self.frontends.iter().enumerate() {
+            links.extend(own.certificate_refs().iter().enumerate().map(|(position, certificate)| {
+                let pointer = format!("/spec/frontends/{frontend}/http/certificateRefs/{position}");
+                Link::new(pointer, certificate, Kind::Certificate, LinkStrength::Strong)
+            }));
             // A member may be deleted while it is listed, so that an instance can be replaced.
             links.extend(target.members.iter().flatten().enumerate().map(|(position, member)| {
                 let pointer = format!("/spec/frontends/{frontend}/target/members/{position}");
@@ -60,7 +70,7 @@ impl SpecRules for LoadBalancerSpec {
 }
 
 fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Frontend) {
-    let (target, check) = (&frontend.target, frontend.target.health_check);
+    let (target, check) = (&frontend.target, frontend.target.health_check.as_ref());
     for (field, value, low, high) in [
         ("port", Some(frontend.port), 1, 65_535),
         ("target/port", target.port, 1, 65_535),
@@ -68,6 +78,7 @@ fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Fronte
         ("target/healthCheck/interval", check.map(|check| check.interval), 1, 86_400),
         ("target/healthCheck/timeout", check.map(|check| check.timeout), 1, 600),
         ("target/healthCheck/retry", check.map(|check| check.retry), 0, 10),
+        ("http/idleTimeout", frontend.http.as_ref().and_then(|http| http.idle_timeout), 1, 3600),
     ] {
         value
             .into_iter()
@@ -86,16 +97,94 @@ fn check_frontend(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Fronte
             faults.push(FieldError::new(pointer, why));
         }
     }
-    if target.proxy_protocol == Some(ProxyProtocol::V2) {
-        let why = "v2 is not supported; use none, with which members see the client's address as the source";
-        faults.push(FieldError::new(format!("{pointer}/target/proxyProtocol"), why));
+    let is_path = |path: &str| {
+        path.starts_with('/')
+            && path.len() <= MAX_PATH_LENGTH
+            && path.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    if check.and_then(|check| check.path.as_deref()).is_some_and(|path| !is_path(path)) {
+        let why = format!(
+            "must begin with / and have at most {MAX_PATH_LENGTH} characters; percent-encode spaces and characters outside ASCII"
+        );
+        faults.push(FieldError::new(format!("{pointer}/target/healthCheck/path"), why));
+    }
+}
+
+fn check_proxy(faults: &mut Vec<FieldError>, pointer: &str, frontend: &Frontend, spec: &LoadBalancerSpec) {
+    if frontend.is_proxied() && frontend.protocol != FrontendProtocol::Tcp {
+        let why = "must be tcp for HTTP and for the PROXY protocol; give UDP a frontend of its own";
+        faults.push(FieldError::new(format!("{pointer}/protocol"), why));
+    }
+    let certificates = frontend.http.as_ref().and_then(|http| http.certificate_refs.as_ref());
+    if let Some(certificates) = certificates {
+        check_count(
+            faults,
+            &format!("{pointer}/http/certificateRefs"),
+            certificates.len(),
+            1,
+            MAX_CERTIFICATES,
+        );
+    }
+    if frontend.redirects() && (certificates.is_some() || spec.https_port().is_none()) {
+        let why = format!(
+            "port {} can redirect only from HTTP to an HTTPS port; add one, or turn the redirect off",
+            frontend.port
+        );
+        faults.push(FieldError::new(format!("{pointer}/http/redirectToHttps"), why));
     }
 }
 
 impl Tx {
+    /// Checks a balancer against the resources that it names, and forgets the reports of proxies that it no longer has.
+    pub(crate) fn admit_balancer(&self, balancer: &mut Object) -> Result<(), Refusal> {
+        if let (Spec::LoadBalancer(spec), Detail::LoadBalancer(detail)) =
+            (&balancer.spec, &mut balancer.detail)
+        {
+            detail.proxies.retain(|host, _| spec.has_proxy() && detail.hosts.contains(host));
+        }
+        // Whoever may only read a certificate of another workspace must not serve its domains.
+        let is_foreign = |link: &Link<'_>| {
+            link.kind == Kind::Certificate
+                && self.state.target(balancer, link).is_ok_and(|urn| urn.parent() != balancer.urn.parent())
+        };
+        if let Some(link) = balancer.spec.links().into_iter().find(is_foreign) {
+            return Err(Refusal::invalid(vec![FieldError::new(
+                link.pointer,
+                "must be a certificate of the load balancer's workspace",
+            )]));
+        }
+        self.check_proxy_count(balancer)?;
+        self.check_members(balancer)
+    }
+
+    fn check_proxy_count(&self, balancer: &Object) -> Result<(), Refusal> {
+        let others = self
+            .state
+            .of_tenant(Kind::LoadBalancer, balancer.urn.tenant())
+            .filter(|other| other.uid != balancer.uid);
+        let (mut proxies, mut certificates) = (0, 0);
+        for spec in others.map(|other| &other.spec).chain([&balancer.spec]) {
+            let Spec::LoadBalancer(spec) = spec else { continue };
+            proxies += usize::from(spec.has_proxy());
+            certificates +=
+                spec.frontends.iter().map(|frontend| frontend.certificate_refs().len()).sum::<usize>();
+        }
+        if proxies > MAX_PROXIES_PER_TENANT {
+            return Err(Refusal::conflict(format!(
+                "a tenant may have {MAX_PROXIES_PER_TENANT} load balancers with HTTP or the PROXY protocol; delete one, or add the port to one of them"
+            )));
+        }
+        if certificates > MAX_CERTIFICATES_PER_TENANT {
+            return Err(Refusal::conflict(format!(
+                "the HTTPS ports of a tenant may have {MAX_CERTIFICATES_PER_TENANT} certificates in all, but would have {certificates}; remove some, or combine their domains"
+            )));
+        }
+        Ok(())
+    }
+
     /// Checks that a balancer's new members are other NICs of the same network. A member that
     /// was already listed may have been recreated elsewhere, which must not block other changes.
-    pub(crate) fn check_balancer(&self, balancer: &Object) -> Result<(), Refusal> {
+    fn check_members(&self, balancer: &Object) -> Result<(), Refusal> {
         let state = &self.state;
         let Some(own) = state.balancer_nic(balancer) else { return Ok(()) };
         let network = network_of(own);

@@ -10,9 +10,10 @@ use serde_json::{Map, Value, json};
 use super::members::{Balancer, MAX_MEMBERS, Member, checked_port, is_started};
 use crate::core::command::network::HealthResult;
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Object, ProxyState};
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
+use crate::network::certificates;
 
 impl State {
     /// Returns the state of one address of a member.
@@ -35,6 +36,7 @@ impl State {
             Some(HealthResult::Healthy) => MemberState::Healthy,
             Some(HealthResult::Refused) => MemberState::Refused,
             Some(HealthResult::Unresponsive) => MemberState::Unresponsive,
+            Some(HealthResult::Failing) => MemberState::Failing,
         }
     }
 
@@ -78,7 +80,7 @@ impl State {
         };
         let is_relevant = match change.urn.kind() {
             Kind::Host => facts(before) != facts(after) && self.of_kind(Kind::LoadBalancer).next().is_some(),
-            Kind::Nic | Kind::Instance => self.has_balancers(change.urn.tenant()),
+            Kind::Nic | Kind::Instance | Kind::Certificate => self.has_balancers(change.urn.tenant()),
             _ => false,
         };
         let versions = before.into_iter().chain(after).filter(|_| is_relevant);
@@ -117,10 +119,14 @@ pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
         ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
         ("members".to_owned(), json!(members)),
     ]);
-    if let Some(balancer) = balancer.filter(|balancer| !balancer.public_addresses.is_empty()) {
+    if let Some(balancer) = balancer.filter(Balancer::needs_front) {
         let public = &balancer.public_addresses;
-        fields
-            .insert("publicAddresses".to_owned(), public.iter().map(|(address, _)| json!(address)).collect());
+        if !public.is_empty() {
+            fields.insert(
+                "publicAddresses".to_owned(),
+                public.iter().map(|(address, _)| json!(address)).collect(),
+            );
+        }
         fields.insert("hasStandby".to_owned(), json!(state.has_standby(&balancer)));
     }
     fields
@@ -150,15 +156,44 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
     Some(Explanation::new("PublicIpUnreachable", message, format!("{message}{advice}")))
 }
 
-/// Explains an unreachable public IP, or else the first frontend without a member in service; `None` if all is well, and for any other object.
-pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
-    let balancer @ Balancer { spec, .. } = state.balancer(object)?;
-    if let Some(why) = explain_front(state, &balancer) {
-        return Some(why);
+/// Explains a proxy that serves on no reachable host, or that has failed on one.
+fn explain_proxy(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
+    let object = balancer.spec.has_proxy().then_some(balancer.object)?;
+    let mut hosts =
+        object.front_hosts().iter().filter(|host| state.host_detail(host).is_some_and(|host| host.reachable));
+    if let Some(host) = hosts.clone().find(|host| object.proxy_on(host) == Some(ProxyState::Failed)) {
+        let message = "The proxy has failed on one of its hosts, or has not accepted the latest change. Contact your operator if this persists.";
+        return Some(Explanation::new(
+            "ProxyFailed",
+            message,
+            format!("{message} The agent's log on {host} has the cause."),
+        ));
     }
+    let message = "The proxy for HTTP and the PROXY protocol is not running yet. Contact your operator if this persists.";
+    let advice = || format!("{message} It needs a ready host with a current agent and a tunnel-address.");
+    hosts
+        .all(|host| object.proxy_on(host).is_none())
+        .then(|| Explanation::new("ProxyStarting", message, advice()))
+}
+
+/// Explains the first problem of a balancer's public IPs, proxy, members or certificates; `None` if all is well, and for any other object.
+pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
+    let balancer = state.balancer(object)?;
+    explain_front(state, &balancer)
+        .or_else(|| explain_proxy(state, &balancer))
+        .or_else(|| explain_members(state, &balancer))
+        .or_else(|| {
+            state
+                .linked(object, Kind::Certificate)
+                .find_map(|certificate| certificates::status::explain(state, certificate))
+        })
+}
+
+/// Explains the first frontend without a member in service.
+fn explain_members(state: &State, Balancer { object, spec, .. }: &Balancer<'_>) -> Option<Explanation> {
     let members = state.member_statuses(object);
     let of_frontend = |position: usize| members.iter().filter(move |member| member.frontend == position);
-    let mut frontends = spec.frontends.iter().enumerate();
+    let mut frontends = spec.frontends.iter().enumerate().filter(|(_, frontend)| !frontend.redirects());
     let (position, Frontend { port, .. }) =
         frontends.find(|(position, _)| !of_frontend(*position).any(|member| member.state.is_in_service()))?;
     let (reason, message) = match of_frontend(position).next() {

@@ -1,3 +1,4 @@
+mod proxies;
 mod public;
 
 use std::collections::BTreeMap;
@@ -81,7 +82,10 @@ fn states(world: &World) -> Vec<String> {
 fn hosts_get_the_started_members_that_are_listed_or_have_the_labels() {
     let mut world = world();
     assert_eq!(frontends(&world)[0].members, addresses(&world, &["a", "b"]));
-    assert_eq!(frontends(&world)[0].check.map(|(port, check)| (port, check.interval)), Some((8080, 2)));
+    assert_eq!(
+        frontends(&world)[0].check.as_ref().map(|(port, check)| (*port, check.interval)),
+        Some((8080, 2))
+    );
     configure(&mut world, json!({"removeMembers": ["b"], "memberLabels": {"app": "web"}})).unwrap();
     assert_eq!(frontends(&world)[0].members, addresses(&world, &["a"]));
 
@@ -138,8 +142,9 @@ fn a_member_can_be_deleted_and_rejoins_when_it_is_launched_again() {
 #[test]
 fn new_ports_copy_the_members_and_only_tcp_is_checked_by_default() {
     let mut world = world();
-    let checked =
-        |world: &World| Vec::from_iter(frontends(world).iter().map(|one| one.check.map(|(port, _)| port)));
+    let checked = |world: &World| {
+        Vec::from_iter(frontends(world).iter().map(|one| one.check.as_ref().map(|(port, _)| *port)))
+    };
     configure(
         &mut world,
         json!({"addPorts": [{"port": 80, "protocol": "udp"}, {"port": 53, "protocol": "both"}]}),
@@ -178,11 +183,7 @@ fn invalid_balancers_are_refused_with_the_cause() {
         Invalid,
         "not in the balancer's network",
     );
-    refused(
-        world.put(&balancer(), spec("web-lb", json!({"proxyProtocol": "v2"}))),
-        Invalid,
-        "v2 is not supported",
-    );
+
     refused(world.put(&balancer().with_name("second"), spec("a", json!({}))), Conflict, "instances/a");
     refused(world.delete(&in_workspace(Kind::Nic, "web-lb")), Conflict, "network-load-balancers/web");
 }
@@ -250,8 +251,9 @@ fn new_timings_neither_add_a_check_nor_are_ignored() {
     spec["frontends"].as_array_mut().unwrap().push(json!({"port": 22, "protocol": "tcp", "target": {}}));
     world.updated(&balancer(), spec);
     configure(&mut world, json!({"healthCheck": {"interval": 7}})).unwrap();
-    let intervals =
-        Vec::from_iter(frontends(&world).iter().map(|one| one.check.map(|(_, check)| check.interval)));
+    let intervals = Vec::from_iter(
+        frontends(&world).iter().map(|one| one.check.as_ref().map(|(_, check)| check.interval)),
+    );
     assert_eq!(intervals, [Some(7), None]);
     let only_udp = json!({"removePorts": [22, 80], "addPorts": [{"port": 53, "protocol": "udp"}], "healthCheck": {"interval": 7}});
     refused(configure(&mut world, only_udp), Invalid, "needs a TCP port to check");

@@ -54,7 +54,7 @@ impl State {
                 self.balancer_nic(object).and_then(|nic| network_of(nic)).into_iter().collect()
             }
             Kind::Instance => self.networks_of_instance(object),
-            Kind::SecurityGroup => {
+            Kind::SecurityGroup | Kind::Certificate => {
                 let users = self.referrers(&object.urn);
                 users.flat_map(|user| self.networks_with(user)).collect()
             }
@@ -97,6 +97,9 @@ fn concerns_networks(state: &State, change: &ObjectChange) -> bool {
         }
         // Hosts act on their own health checks, not on the recorded results.
         (Detail::Nic(old), Detail::Nic(new)) => before.spec != after.spec || old.addresses != new.addresses,
+        (Detail::LoadBalancer(old), Detail::LoadBalancer(new)) => {
+            before.spec != after.spec || old.hosts != new.hosts
+        }
         _ if after.urn.kind() == Kind::Tenant => is_smtp_allowed(before) != is_smtp_allowed(after),
         (old, new) => before.spec != after.spec || old != new,
     }

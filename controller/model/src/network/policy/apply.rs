@@ -23,6 +23,9 @@ impl Tx {
             NetworkCommand::Controllers(addresses) => self.network_state().controllers.clone_from(addresses),
             NetworkCommand::Health(host, changes) => self.record_health(host, changes),
             NetworkCommand::Fronts(balancer, hosts) => self.set_fronts(*balancer, hosts),
+            NetworkCommand::Proxy(host, balancer, state) => self.record_proxy(host, *balancer, *state),
+            NetworkCommand::Issued(certificate, issued) => self.record_order(*certificate, Ok(issued)),
+            NetworkCommand::OrderFailed(certificate, why) => self.record_order(*certificate, Err(why)),
             NetworkCommand::Check => self.network_state().check = Some(self.state.new_check(self.now)),
             NetworkCommand::Checked(host, result) => {
                 if self.state.awaits_check_result(host, result) {

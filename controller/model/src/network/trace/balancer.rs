@@ -1,16 +1,43 @@
 //! Follows a traced connection through a load balancer to each of its members in service.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use rempart_api::load_balancer::{Frontend, MemberState};
 use rempart_api::network::Direction;
 
+use super::filter::Traffic;
 use super::{TraceResult, Tracer, blocked};
 use crate::core::cidr_block::number_of;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, Object, ProxyState};
+use crate::core::state::State;
 use crate::network::balancers::desired::protocol_numbers;
 use crate::network::balancers::members::{Balancer, port};
 use crate::network::desired::{GuestRoutes, PlacedNic};
+
+impl State {
+    /// Returns the first member whose security groups drop the connections of a balancer's proxy, with their source and port.
+    pub(crate) fn member_closed_to_proxy(&self, balancer: &Balancer<'_>) -> Option<(String, IpAddr, u16)> {
+        let nics = self.members(&balancer.network);
+        // Members with the same groups get the same verdict.
+        let mut judged = BTreeSet::new();
+        balancer.spec.frontends.iter().filter(|frontend| frontend.is_proxied()).find_map(|frontend| {
+            let port = port(frontend.target_port());
+            self.frontend_members(balancer, frontend, &nics).into_iter().find_map(|member| {
+                let (placed, source) = (member.placed?, balancer.address_like(*member.addresses.first()?)?);
+                let mut tracer = Tracer {
+                    state: self,
+                    traffic: Traffic::tcp(port),
+                    steps: Vec::new(),
+                    obstacles: Vec::new(),
+                };
+                let is_closed = judged.insert((&placed.groups, source, port))
+                    && tracer.filter(placed, &nics, Direction::Ingress, source).is_err();
+                is_closed.then(|| (placed.instance.urn.name().to_owned(), source, port))
+            })
+        })
+    }
+}
 
 impl Tracer<'_> {
     /// Sends to the first address of `balancer` in an IP version that `instance` has.
@@ -53,6 +80,22 @@ impl Tracer<'_> {
         self.balance(balancer, None, nics, [source, *private])
     }
 
+    /// Checks that a proxy runs, and that it has a certificate if the port needs one.
+    fn enter_proxy(&self, balancer: &Balancer<'_>, frontend: &Frontend, name: &str) -> TraceResult {
+        let object = balancer.object;
+        let serves = |host: &String| object.proxy_on(host).is_some_and(|proxy| proxy != ProxyState::Failed);
+        if !object.front_hosts().iter().any(serves) {
+            return Err(blocked(Some(&object.urn), format!("the proxy of {name} is not running")));
+        }
+        if !frontend.certificate_refs().is_empty()
+            && self.state.served_certificates(balancer, frontend).is_empty()
+        {
+            let why = format!("{name} has no issued or uploaded certificate for port {}", frontend.port);
+            return Err(blocked(Some(&object.urn), why));
+        }
+        Ok(())
+    }
+
     /// Follows a packet that a guest, or else an external client, has sent from `source` to an address of `balancer`. The trace passes only if every member in
     /// service accepts it, because any of them may get the connection.
     pub(super) fn balance(
@@ -80,15 +123,26 @@ impl Tracer<'_> {
         };
         let Some(frontend) = frontends().find(is_traced) else {
             let ports: Vec<String> =
-                frontends().map(|own| format!("{}/{}", own.port, own.protocol.name())).collect();
+                frontends().map(|own| format!("{}/{}", own.port, own.mode().name())).collect();
             return Err(blocked(
                 Some(urn),
                 format!("{name} has no frontend for this traffic; its ports are {}", ports.join(", ")),
             ));
         };
+        if frontend.is_proxied() {
+            self.enter_proxy(balancer, frontend, &name)?;
+        }
+        if frontend.redirects() {
+            self.pass(Some(urn), format!("{name} redirects port {} to HTTPS", frontend.port));
+            return Ok(());
+        }
         let (mut serving, mut others) = (Vec::new(), Vec::new());
         for member in self.state.frontend_members(balancer, frontend, nics) {
-            let target = member.addresses.iter().copied().find(|own| own.is_ipv4() == address.is_ipv4());
+            let target = member
+                .addresses
+                .iter()
+                .copied()
+                .find(|own| frontend.is_proxied() || own.is_ipv4() == address.is_ipv4());
             let Some((placed, target)) = member.placed.zip(target) else { continue };
             match self.state.member_state(frontend, &member, target) {
                 state if state.is_in_service() => serving.push((placed, target)),
@@ -126,7 +180,10 @@ impl Tracer<'_> {
             // The steps of one member stand for all, unless another blocks the connection.
             self.steps.truncate(steps);
             self.traffic.redirect(port(to));
-            if client.is_some_and(|client| client.instance.uid == member.instance.uid) {
+            if let Some(proxy) = balancer.address_like(target).filter(|_| frontend.is_proxied()) {
+                self.pass(Some(urn), format!("{name} opens its own connection, from {proxy}"));
+                self.arrive(member, nics, proxy, target)?;
+            } else if client.is_some_and(|client| client.instance.uid == member.instance.uid) {
                 // The guest sees its own connection come from the balancer.
                 self.filter(member, nics, Direction::Ingress, source)?;
             } else {

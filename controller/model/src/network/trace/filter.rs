@@ -40,6 +40,10 @@ impl Traffic {
         Traffic { protocol, ports: vec![connection.port.map_or(ALL_PORTS, |port| (port, port))] }
     }
 
+    pub(super) fn tcp(port: u16) -> Traffic {
+        Traffic { protocol: TCP, ports: vec![(port, port)] }
+    }
+
     pub(super) fn is_vxlan(&self) -> bool {
         self.protocol == UDP && self.ports == [(4789, 4789)]
     }

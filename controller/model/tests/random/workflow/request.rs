@@ -176,7 +176,10 @@ fn configure(state: &State, pick: u8, choice: Choice) -> WorkflowRequest {
         0..3 => json!({"addMembers": members}),
         3 => json!({"removeMembers": members}),
         4 => json!({"publicIp": choice.bits(6, 2) > 0}),
-        5..7 => json!({"addPorts": [{"port": pick, "protocol": "both"}]}),
+        6 => {
+            json!({"addPorts": [{"port": 80, "protocol": "http"}, {"port": 443, "protocol": "https"}], "domains": [format!("d{pick}.example")]})
+        }
+        5 => json!({"addPorts": [{"port": pick, "protocol": "both"}]}),
         _ => return WorkflowRequest::new(urn, "delete", json!({})).counted_as("delete with parts"),
     };
     WorkflowRequest::new(urn, "configure", body)

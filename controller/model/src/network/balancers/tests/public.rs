@@ -9,7 +9,7 @@ use crate::core::command::{HostAction, HostAddressesCommand};
 use crate::network::trace::trace_to_public_address;
 
 /// Joins host `hN` with a provider interface and an agent of this release.
-fn join(world: &mut World, number: u8) {
+pub(super) fn join(world: &mut World, number: u8) {
     let (host, network) =
         (format!("h{number}"), HostNetwork { tunnel_address: [192, 168, 70, number].into(), outside: true });
     world.join(&host, "a", HostReport { network: Some(network), ..migrating_host() });
@@ -19,7 +19,7 @@ fn join(world: &mut World, number: u8) {
 }
 
 /// Runs the leader's rounds at a time that is `later_ms` ahead, and returns the balancer's hosts. No host reports its front.
-fn choose(world: &mut World, later_ms: i64) -> String {
+pub(super) fn choose(world: &mut World, later_ms: i64) -> String {
     for _ in 0..4 {
         let changes = world.state.front_changes(Timestamp::from_unix_ms(world.clock + later_ms));
         if changes.is_empty() {
@@ -31,7 +31,7 @@ fn choose(world: &mut World, later_ms: i64) -> String {
 }
 
 /// Like [`choose`], but the hosts report their fronts.
-fn settle(world: &mut World) -> String {
+pub(super) fn settle(world: &mut World) -> String {
     for host in choose(world, 0).split_whitespace() {
         let public = Some([[203, 0, 113, 8].into(), [203, 0, 113, 9].into()].into());
         let report =

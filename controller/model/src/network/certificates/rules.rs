@@ -1,0 +1,110 @@
+//! Validates certificates. The service checks an upload's content, because that needs the clear key and the clock.
+
+use std::sync::Arc;
+
+use rempart_api::certificate::CertificateSpec;
+use rempart_api::inference::PrivateKey;
+
+use crate::core::object::Detail;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::secret::check_stored;
+use crate::core::spec::{Spec, SpecRules, check_count, check_text};
+use crate::core::state::State;
+
+const MAX_DOMAINS: usize = 100;
+
+pub(super) const CONTAINS_KEY: &str = "must not contain the private key, because every reader of the workspace sees it; give the key separately";
+
+impl SpecRules for CertificateSpec {
+    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+        check_upload(faults, self.certificate.as_deref(), self.private_key.as_ref());
+        let Some(domains) = &self.domains else { return };
+        if self.certificate.is_some() {
+            let why = "cannot be combined with an upload; use separate certificates";
+            faults.push(FieldError::new("/spec/domains", why));
+        }
+        check_count(faults, "/spec/domains", domains.len(), 1, MAX_DOMAINS);
+        for (position, domain) in domains.iter().enumerate().take(MAX_DOMAINS) {
+            faults.extend(
+                check_domain(domain)
+                    .err()
+                    .map(|why| FieldError::new(format!("/spec/domains/{position}"), why)),
+            );
+        }
+    }
+
+    fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
+        // Either removal would discard a key that load balancers still serve.
+        if old.domains.is_some() && self.domains.is_none() {
+            let why = "is required, because this certificate is automatic; upload yours under another name";
+            faults.push(FieldError::new("/spec/domains", why));
+        }
+        if old.certificate.is_some() && self.certificate.is_none() {
+            let why = "is required, because this certificate was uploaded; request an automatic one under another name";
+            faults.push(FieldError::new("/spec/certificate", why));
+        }
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
+    }
+}
+
+/// Checks the bounds of the fields `certificate` and `privateKey` of a spec.
+pub(crate) fn check_upload(faults: &mut Vec<FieldError>, chain: Option<&str>, key: Option<&PrivateKey>) {
+    if let Some(key) = key {
+        check_stored(faults, "/spec/privateKey", &key.0);
+    }
+    let why = match chain {
+        Some(chain) if chain.contains("PRIVATE KEY") => CONTAINS_KEY,
+        Some(chain) => return check_text(faults, "/spec/certificate", chain, 32_768),
+        None if key.is_some() => "is required with a private key",
+        None => return,
+    };
+    faults.push(FieldError::new("/spec/certificate", why));
+}
+
+/// Accepts a fully qualified host name in any case, with or without a final dot.
+fn check_domain(domain: &str) -> Result<(), &'static str> {
+    let name = domain.strip_suffix('.').unwrap_or(domain);
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+            && label.trim_matches('-') == label
+    };
+    if name.starts_with("*.") {
+        Err("must not be a wildcard, which HTTP cannot validate; list each name, or upload a certificate")
+    } else if !name.is_ascii() {
+        Err("must be in ASCII; write an international name in Punycode, which begins with xn--")
+    } else if name.len() > 253
+        || !name.contains('.')
+        || !name.split('.').all(is_label)
+        || name.parse::<std::net::IpAddr>().is_ok()
+    {
+        Err("must be a DNS name such as www.example.eu, without a scheme, port or path")
+    } else {
+        Ok(())
+    }
+}
+
+/// Completes the PUT of a certificate: keeps the key that an update omits, and ends the back-off of a failed order.
+pub(crate) fn admit(
+    new: &mut Arc<CertificateSpec>,
+    detail: &mut Detail,
+    old: Option<&Spec>,
+) -> Result<(), Refusal> {
+    if new.certificate.is_some() && new.private_key.is_none() {
+        let kept = if let Some(Spec::Certificate(old)) = old { old.private_key.clone() } else { None };
+        let missing = || {
+            Refusal::invalid(vec![FieldError::new(
+                "/spec/privateKey",
+                "is required with the first certificate",
+            )])
+        };
+        Arc::make_mut(new).private_key = Some(kept.ok_or_else(missing)?);
+    }
+    if let Detail::Certificate(detail) = detail {
+        detail.failure.iter_mut().for_each(|failure| failure.count = 0);
+    }
+    Ok(())
+}
