@@ -19,6 +19,7 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/w/w/groups",
     "/t/acme/w/w/addresses",
     "/t/acme/w/w/load-balancers",
+    "/t/acme/w/w/certificates",
     "/t/acme/w/w/endpoints",
     "/t/acme/w/w/resources",
     "/t/acme/images",

@@ -194,6 +194,18 @@ impl Browser {
         self.run(script, json!([field, text])).await.expect("it can be filled in");
     }
 
+    /// Selects a PEM file in the dialog's file field at `position`.
+    pub(crate) async fn select_pem(&self, position: usize, label: &str, der: &[u8]) {
+        let pem = format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der));
+        let script = "const [position, text] = arguments;
+            const field = document.querySelectorAll('dialog[open] [type=file]')[position];
+            const transfer = new DataTransfer();
+            transfer.items.add(new File([text], `${position}.pem`));
+            field.files = transfer.files;
+            field.dispatchEvent(new Event('change', { bubbles: true }))";
+        self.run(script, json!([position, pem])).await.expect("the file is selected");
+    }
+
     /// Adds latency to every response and limits the bandwidth. The throttling is never lifted.
     pub(crate) async fn throttle(&self, wait: Duration, bytes_per_second: u32) {
         let (wait, rate) = (wait.as_millis(), bytes_per_second);

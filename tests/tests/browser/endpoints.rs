@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use rempart_api::Kind;
 use serde_json::{Value, json};
 
@@ -60,18 +58,6 @@ impl Fixture {
     async fn shown_key(&self) -> String {
         let key = self.browser.run("return document.querySelector('.new-key code').textContent", json!([]));
         key.await.expect("a key").as_str().expect("a text").to_owned()
-    }
-
-    /// Selects a PEM file in the dialog's file field at `position`.
-    async fn select_pem(&self, position: usize, label: &str, der: &[u8]) {
-        let pem = format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der));
-        let script = "const [position, text] = arguments;
-            const field = document.querySelectorAll('dialog[open] [type=file]')[position];
-            const transfer = new DataTransfer();
-            transfer.items.add(new File([text], `${position}.pem`));
-            field.files = transfer.files;
-            field.dispatchEvent(new Event('change', { bubbles: true }))";
-        self.browser.run(script, json!([position, pem])).await.expect("the file is selected");
     }
 }
 
@@ -205,8 +191,8 @@ async fn certificate_makes_the_endpoint_public(fixture: &Fixture) {
     browser.click("Edit").await;
     browser.fill("Public address", "").await;
     browser.sees("Certificate: is required with a public address").await;
-    fixture.select_pem(0, "CERTIFICATE", certified.cert.der()).await;
-    fixture.select_pem(1, "PRIVATE KEY", &certified.signing_key.serialize_der()).await;
+    browser.select_pem(0, "CERTIFICATE", certified.cert.der()).await;
+    browser.select_pem(1, "PRIVATE KEY", &certified.signing_key.serialize_der()).await;
     browser.sees("Will be changed").await;
     browser.click("CLI, API and Terraform").await;
     browser.click("curl").await;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 mod accessibility;
 mod backups;
 mod balancers;
+mod certificates;
 pub(crate) mod chromium;
 mod connection;
 mod documents;

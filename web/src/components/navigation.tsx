@@ -2,6 +2,7 @@
 
 import { useEffect } from "preact/hooks";
 import { t } from "../locales";
+import { kindTitle } from "../locales/kinds";
 import { Icon, type IconName } from "./icon";
 
 type Entry = readonly [address: string, label: string, icon: IconName];
@@ -37,6 +38,7 @@ export function tenantMenu(tenant: string, workspace: string): Menu {
         [`${inside}/groups`, t.nav.securityGroups, "shield"],
         [`${inside}/addresses`, t.nav.publicIps, "globe"],
         [`${inside}/load-balancers`, t.nav.loadBalancers, "balancer"],
+        [`${inside}/certificates`, kindTitle("certificate"), "lock"],
       ],
     },
     {

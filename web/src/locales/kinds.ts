@@ -23,6 +23,7 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
     en: ["load balancer", "Load balancers"],
     fr: ["répartiteur de charge", "Répartiteurs de charge"],
   },
+  certificate: { en: ["certificate", "Certificates"], fr: ["certificat", "Certificats"] },
   "internet-gateway": { en: ["internet gateway", "Internet gateways"], fr: ["passerelle Internet", "Passerelles Internet"] },
   "security-group": { en: ["security group", "Security groups"], fr: ["groupe de sécurité", "Groupes de sécurité"] },
   "security-group-rule": {

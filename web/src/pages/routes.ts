@@ -38,6 +38,8 @@ const onDemand: readonly Route[] = [
   ["/t/:tenant/w/:workspace/addresses", () => tenant().then((file) => file.Addresses)],
   ["/t/:tenant/w/:workspace/load-balancers", () => balancers().then((file) => file.Balancers)],
   ["/t/:tenant/w/:workspace/load-balancers/:name", () => balancers().then((file) => file.BalancerDetail)],
+  ["/t/:tenant/w/:workspace/certificates", () => balancers().then((file) => file.Certificates)],
+  ["/t/:tenant/w/:workspace/certificates/:name", () => balancers().then((file) => file.CertificateDetail)],
   ["/t/:tenant/w/:workspace/endpoints", () => endpoints().then((file) => file.Endpoints)],
   ["/t/:tenant/w/:workspace/endpoints/:name", () => endpoints().then((file) => file.EndpointDetail)],
   ["/t/:tenant/w/:workspace/resources", () => tenant().then((file) => file.Resources)],

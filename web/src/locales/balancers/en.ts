@@ -1,8 +1,9 @@
-// English UI text for the pages for load balancers.
+// English UI text for the pages for load balancers and their certificates.
 
 export const balancers = {
   // List and creation
-  balancersIntro: "A load balancer spreads TCP and UDP connections over instances. It serves its own network and, with a public IP, external clients.",
+  balancersIntro:
+    "A load balancer spreads TCP, UDP, HTTP and HTTPS traffic over instances. It serves its own network and, with a public IP, external clients.",
   noBalancers: "No load balancers yet. Create one to give several instances one address and one DNS name.",
   createBalancer: "Create load balancer",
   balancerNameHint: (name: string) => `Instances of the network reach it as ${name}.internal.`,
@@ -37,11 +38,11 @@ export const balancers = {
   targetPort: "Target port",
   samePort: "Same",
   protocol: "Protocol",
-  protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP" },
+  protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP", http: "HTTP", https: "HTTPS" },
   portsHint: "Clients connect to the port, and members listen on the target port.",
   enterPort: "Enter a port.",
   addPort: "Add port",
-  addPortHint: "A new port gets the members of the first one. An existing port only gets the new target port.",
+  addPortHint: "A new port gets the members of the first one. An existing port only gets the new target port and protocol.",
   remove: "Remove",
   removePort: (port: number) => `Remove port ${port}?`,
   removePortHint: "The port is removed for all protocols, and its connections end.",
@@ -69,6 +70,7 @@ export const balancers = {
     checking: "checking",
     refused: "refused",
     unresponsive: "unresponsive",
+    failing: "failing",
     stopped: "stopped",
     unusable: "unusable",
     unknown: "unknown",
@@ -79,6 +81,7 @@ export const balancers = {
     checking: "The first health check has no result yet.",
     refused: "Nothing listens on the checked port.",
     unresponsive: "The guest does not answer in time.",
+    failing: "The member answers the HTTP check with an error.",
     stopped: "",
     unusable: "Not the network interface of an instance that the load balancer can reach.",
     unknown: "The instance’s host does not report.",
@@ -97,6 +100,69 @@ export const balancers = {
   checkHint: "The check opens a TCP connection and needs no security group rule. A member that fails gets no new connections.",
   checkFields: { interval: "Interval (seconds)", timeout: "Timeout (seconds)", retry: "Retries", port: "Checked port" },
   checkPortHint: "UDP ports are checked only if you enter a TCP port here.",
-  checkSummary: (port: number, interval: number, timeout: number, retries: number) =>
-    `TCP ${port} every ${interval} s, timeout ${timeout} s, ${retries} ${retries === 1 ? "retry" : "retries"}`,
+  checkSummary: (port: number, interval: number, timeout: number, retries: number, path?: string) =>
+    `${path ? `HTTP ${port} ${path}` : `TCP ${port}`} every ${interval} s, timeout ${timeout} s, ${retries} ${retries === 1 ? "retry" : "retries"}`,
+
+  // HTTP, HTTPS and the PROXY protocol
+  proxyAddressNote: "Members see the load balancer’s address, so their own security groups must admit that address on the target port.",
+  mixedAddressNote:
+    "The members’ security groups must admit the load balancer’s address for HTTP, HTTPS and the PROXY protocol, and the clients for the other ports.",
+  makeProxyPublicHint: "Allocates a public IPv4 address. Only the load balancer’s own security groups limit its external clients.",
+  makeMixedPublicHint:
+    "Allocates a public IPv4 address. For HTTP, HTTPS and the PROXY protocol, only the load balancer’s own security groups limit external clients. For the other ports, the members’ groups must admit them too.",
+  noProxyStandbyWarning:
+    "No second host can take over the proxy. If its host fails, the ports for HTTP, HTTPS and the PROXY protocol are down.",
+  standby: "Standby host",
+  standbyReady: "ready",
+  portOptions: "Options",
+  editPortOptions: "Edit options",
+  noPortOptions: "Only TCP, HTTP and HTTPS ports have options.",
+  automaticDomains: "Domains for an automatic certificate",
+  existingCertificates: "Existing certificates",
+  keepCertificate: "Keep at least one certificate selected.",
+  redirect: "Redirect port 80 to HTTPS",
+  redirectHint: "Port 80 is added if the redirect or an automatic certificate needs it.",
+  redirects: "Redirects to HTTPS",
+  stickySessions: "Sticky sessions",
+  stickySessionsHint: "A cookie keeps each client with its member.",
+  idleTimeout: "Idle timeout (seconds)",
+  idleTimeoutSummary: (seconds: number) => `Idle timeout ${seconds} s`,
+  proxyProtocol: "PROXY protocol v2",
+  proxyProtocolHint: "TCP ports pass the client’s address in a header, which the members must expect.",
+  checkPath: "HTTP path",
+  checkPathHint:
+    "Optional. Members must answer with a status from 200 to 399. It applies to the HTTP and HTTPS ports, or to all ports if there are none.",
+
+  // Certificates
+  certificates: "Certificates",
+  certificate: "Certificate",
+  certificatesIntro: "Load balancers serve HTTPS with these TLS certificates.",
+  noCertificates: "No certificates yet. Request one that is renewed automatically, or upload your own.",
+  certificateNotFound: (name: string) => `The certificate ${name} does not exist or has been deleted.`,
+  certificateStates: { missing: "not issued", valid: "valid", expired: "expired" },
+  uploaded: "Uploaded",
+  domains: "Domains",
+  domainsHint: "One per line, without wildcards. Each must resolve to the load balancer’s public IP.",
+  validFor: "Valid for",
+  issuer: "Issuer",
+  expiry: "Expiry",
+  nextOrder: "Next order",
+  usedBy: "Used by",
+  requestCertificate: "Request certificate",
+  requestCertificateHint: "The certificate is ordered and renewed while a public load balancer with HTTP on port 80 uses it.",
+  editDomains: "Edit domains",
+  editDomainsHint: "The current certificate stays in service until the new one is issued.",
+  retryOrder: "Retry order",
+  retryOrderHint: "Correct the cause first, because certificate authorities limit the number of failed orders.",
+  uploadCertificate: "Upload certificate",
+  replaceCertificate: "Replace certificate",
+  replaceCertificateHint: "Load balancers switch to the new certificate without dropping a connection.",
+  chainHint: "PEM file with the certificate, followed by its intermediate certificates.",
+  selectCertificate: "Select a certificate file.",
+  privateKey: "Private key",
+  privateKeyHint: "PEM file without a passphrase. It is stored encrypted and never shown.",
+  keepPrivateKeyHint: "PEM file without a passphrase. Leave empty to keep the current key.",
+  notPem: (file: string) => `${file} cannot be read, or is too large for a PEM file.`,
+  deleteCertificateHint: "The certificate and its private key will be deleted permanently. The certificate is not revoked.",
+  certificateInUse: (balancers: string) => `Remove the certificate from ${balancers} first.`,
 };

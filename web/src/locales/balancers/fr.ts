@@ -1,11 +1,11 @@
-// French UI text for the pages for load balancers.
+// French UI text for the pages for load balancers and their certificates.
 
 import type { balancers as en } from "./en";
 
 export const balancers: typeof en = {
   // List and creation
   balancersIntro:
-    "Un répartiteur de charge distribue les connexions TCP et UDP entre plusieurs instances. Il dessert son réseau et, avec une IP publique, les clients externes.",
+    "Un répartiteur de charge distribue le trafic TCP, UDP, HTTP et HTTPS entre plusieurs instances. Il dessert son réseau et, avec une IP publique, les clients externes.",
   noBalancers: "Aucun répartiteur de charge pour le moment. Créez-en un pour réunir plusieurs instances derrière une adresse et un nom DNS.",
   createBalancer: "Créer un répartiteur",
   balancerNameHint: (name) => `Les instances du réseau le joignent sous le nom ${name}.internal.`,
@@ -43,11 +43,11 @@ export const balancers: typeof en = {
   targetPort: "Port cible",
   samePort: "Identique",
   protocol: "Protocole",
-  protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP" },
+  protocols: { tcp: "TCP", udp: "UDP", both: "TCP+UDP", http: "HTTP", https: "HTTPS" },
   portsHint: "Les clients se connectent au port, et les membres écoutent sur le port cible.",
   enterPort: "Saisissez un port.",
   addPort: "Ajouter un port",
-  addPortHint: "Un nouveau port reprend les membres du premier. Pour un port existant, seul le port cible change.",
+  addPortHint: "Un nouveau port reprend les membres du premier. Pour un port existant, seuls le port cible et le protocole changent.",
   remove: "Retirer",
   removePort: (port) => `Retirer le port ${port} ?`,
   removePortHint: "Le port est retiré pour tous les protocoles, et ses connexions sont interrompues.",
@@ -76,6 +76,7 @@ export const balancers: typeof en = {
     checking: "contrôle en cours",
     refused: "connexion refusée",
     unresponsive: "sans réponse",
+    failing: "en erreur",
     stopped: "arrêté",
     unusable: "inutilisable",
     unknown: "indéterminé",
@@ -86,6 +87,7 @@ export const balancers: typeof en = {
     checking: "Le premier contrôle n’a pas encore abouti.",
     refused: "Aucun service n’écoute sur le port contrôlé.",
     unresponsive: "Le système invité ne répond pas à temps.",
+    failing: "Le membre répond au contrôle HTTP par une erreur.",
     stopped: "",
     unusable: "Ce n’est pas l’interface d’une instance que le répartiteur peut joindre.",
     unknown: "L’hôte de l’instance est injoignable.",
@@ -110,6 +112,72 @@ export const balancers: typeof en = {
     port: "Port contrôlé",
   },
   checkPortHint: "Les ports UDP ne sont contrôlés que si vous indiquez ici un port TCP.",
-  checkSummary: (port, interval, timeout, retries) =>
-    `TCP ${port} toutes les ${interval} s, délai de ${timeout} s, ${retries} ${retries < 2 ? "nouvelle tentative" : "nouvelles tentatives"}`,
+  checkSummary: (port, interval, timeout, retries, path) =>
+    `${path ? `HTTP ${port} ${path}` : `TCP ${port}`} toutes les ${interval} s, délai de ${timeout} s, ${retries} ${retries < 2 ? "nouvelle tentative" : "nouvelles tentatives"}`,
+
+  // HTTP, HTTPS and the PROXY protocol
+  proxyAddressNote:
+    "Les membres voient l’adresse du répartiteur : leurs propres groupes de sécurité doivent donc l’autoriser sur le port cible.",
+  mixedAddressNote:
+    "Les groupes de sécurité des membres doivent autoriser l’adresse du répartiteur pour HTTP, HTTPS et le protocole PROXY, et les clients pour les autres ports.",
+  makeProxyPublicHint:
+    "Attribue une adresse IPv4 publique. Seuls les groupes de sécurité du répartiteur restreignent ses clients externes.",
+  makeMixedPublicHint:
+    "Attribue une adresse IPv4 publique. Pour HTTP, HTTPS et le protocole PROXY, seuls les groupes de sécurité du répartiteur restreignent les clients externes. Pour les autres ports, ceux des membres doivent aussi les autoriser.",
+  noProxyStandbyWarning:
+    "Aucun hôte de secours ne peut reprendre le proxy. Si son hôte tombe en panne, les ports en HTTP, en HTTPS ou avec le protocole PROXY seront indisponibles.",
+  standby: "Hôte de secours",
+  standbyReady: "prêt",
+  portOptions: "Options",
+  editPortOptions: "Modifier les options",
+  noPortOptions: "Seuls les ports TCP, HTTP et HTTPS ont des options.",
+  automaticDomains: "Domaines du certificat automatique",
+  existingCertificates: "Certificats existants",
+  keepCertificate: "Conservez au moins un certificat sélectionné.",
+  redirect: "Rediriger le port 80 vers HTTPS",
+  redirectHint: "Le port 80 est ajouté si la redirection ou un certificat automatique le nécessite.",
+  redirects: "Redirection vers HTTPS",
+  stickySessions: "Sessions persistantes",
+  stickySessionsHint: "Un cookie dirige chaque client toujours vers le même membre.",
+  idleTimeout: "Délai d’inactivité (secondes)",
+  idleTimeoutSummary: (seconds) => `Délai d’inactivité de ${seconds} s`,
+  proxyProtocol: "Protocole PROXY v2",
+  proxyProtocolHint: "Les ports TCP transmettent l’adresse du client dans un en-tête, que les membres doivent prendre en charge.",
+  checkPath: "Chemin HTTP",
+  checkPathHint:
+    "Facultatif. Les membres doivent répondre par un code de 200 à 399. S’applique aux ports HTTP et HTTPS ou, à défaut, à tous les ports.",
+
+  // Certificates
+  certificates: "Certificats",
+  certificate: "Certificat",
+  certificatesIntro: "Ces certificats TLS permettent aux répartiteurs de charge de répondre en HTTPS.",
+  noCertificates: "Aucun certificat pour le moment. Demandez un certificat renouvelé automatiquement, ou importez le vôtre.",
+  certificateNotFound: (name) => `Le certificat ${name} n’existe pas ou a été supprimé.`,
+  certificateStates: { missing: "non émis", valid: "valide", expired: "expiré" },
+  uploaded: "Importé",
+  domains: "Domaines",
+  domainsHint: "Un par ligne, sans wildcard. Chacun doit pointer vers l’IP publique du répartiteur.",
+  validFor: "Valable pour",
+  issuer: "Émetteur",
+  expiry: "Expiration",
+  nextOrder: "Prochaine commande",
+  usedBy: "Utilisé par",
+  requestCertificate: "Demander un certificat",
+  requestCertificateHint:
+    "Le certificat est commandé, puis renouvelé, tant qu’il est utilisé par un répartiteur public qui répond en HTTP sur le port 80.",
+  editDomains: "Modifier les domaines",
+  editDomainsHint: "Le certificat actuel reste en service jusqu’à l’émission du nouveau.",
+  retryOrder: "Relancer la commande",
+  retryOrderHint: "Corrigez d’abord la cause de l’échec, car les autorités de certification limitent le nombre de tentatives.",
+  uploadCertificate: "Importer un certificat",
+  replaceCertificate: "Remplacer le certificat",
+  replaceCertificateHint: "Les répartiteurs de charge passent au nouveau certificat sans interrompre les connexions.",
+  chainHint: "Fichier PEM contenant le certificat, suivi de ses certificats intermédiaires.",
+  selectCertificate: "Sélectionnez un fichier de certificat.",
+  privateKey: "Clé privée",
+  privateKeyHint: "Fichier PEM sans phrase secrète. La clé est stockée chiffrée et n’est jamais affichée.",
+  keepPrivateKeyHint: "Fichier PEM sans phrase secrète. Laissez vide pour conserver la clé actuelle.",
+  notPem: (file) => `${file} est illisible ou trop volumineux pour un fichier PEM.`,
+  deleteCertificateHint: "Le certificat et sa clé privée seront supprimés définitivement. Le certificat ne sera pas révoqué.",
+  certificateInUse: (balancers) => `Retirez d’abord le certificat de ${balancers}.`,
 };

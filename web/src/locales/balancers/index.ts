@@ -1,4 +1,4 @@
-// The UI text of the pages for load balancers, on top of the common text.
+// The UI text of the pages for load balancers and their certificates, on top of the common text.
 
 import { withCommonText } from "..";
 import { balancers as en } from "./en";

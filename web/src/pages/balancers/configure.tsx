@@ -14,6 +14,7 @@ const portArgument = ({ port, targetPort, protocol = "tcp" }: PortMapping) =>
   `${port}${targetPort ? `:${targetPort}` : ""}${protocol === "tcp" ? "" : `/${protocol}`}`;
 
 const option = (name: string, value: string | number | undefined) => value !== undefined && `${name}=${value}`;
+const toggle = (name: string, isOn: boolean | undefined) => isOn !== undefined && `--${isOn ? "" : "no-"}${name}`;
 
 /** Returns the CLI command for a request. In an existing balancer, a request that changes members must change nothing else. */
 export function configureCommand(ref: string, body: ConfigureBalancer): string {
@@ -33,11 +34,18 @@ export function configureCommand(ref: string, body: ConfigureBalancer): string {
     memberLabels && !Object.keys(memberLabels).length && "--no-member-labels",
     body.publicIp !== undefined && (body.publicIp ? "--public" : "--internal"),
     securityGroup === "" ? "--no-security-group" : option("--security-group", securityGroup),
+    ...(body.domains ?? []).map((domain) => option("--domain", domain)),
+    ...(body.certificates ?? []).map((name) => option("--certificate", name)),
+    toggle("redirect-http", body.redirectToHttps),
+    toggle("sticky-sessions", body.stickySessions),
+    option("--idle-timeout", body.idleTimeout),
+    toggle("proxy-protocol", body.proxyProtocol),
     check?.off && "--no-check",
     option("--check-interval", check?.interval),
     option("--check-timeout", check?.timeout),
     option("--check-retries", check?.retry),
     option("--check-port", check?.port),
+    option("--check-path", check?.path),
   );
 }
 

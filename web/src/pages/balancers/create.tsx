@@ -14,6 +14,8 @@ import { t } from "../../locales/balancers";
 import { RemainingQuota } from "../quota";
 import { configureCommand } from "./configure";
 import { CheckFields, DEFAULT_CHECK, checkChange } from "./health-check";
+import { proxiedModes, publicHint, sourceNote } from "./modes";
+import { NO_OPTIONS, OptionFields, optionsChange } from "./options";
 import { EMPTY_PORT, PortFields, mappingOf, type PortForm } from "./ports";
 import { GroupField, LabelsField } from "./settings";
 
@@ -28,6 +30,9 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
   const [publicIp, setPublicIp] = useState(false);
   const [securityGroup, setSecurityGroup] = useState("");
   const [check, setCheck] = useState(DEFAULT_CHECK);
+  const [options, setOptions] = useState({ ...NO_OPTIONS, redirectToHttps: true });
+  const modes = ports.map(({ protocol }) => protocol);
+  const proxied = proxiedModes(modes, options.proxyProtocol);
   const balancers = collection("network-load-balancers", scope);
   const ref = `${balancers}/${encodeURIComponent(name)}`;
   const healthCheck = checkChange(DEFAULT_CHECK, check);
@@ -35,6 +40,7 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
     create: true,
     ...(network && { network }),
     addPorts: ports.map(mappingOf),
+    ...optionsChange(modes, NO_OPTIONS, options),
     ...(members.length > 0 && { addMembers: members }),
     ...(labels.trim() && { memberLabels: parseLabels(labels) }),
     ...(publicIp && { publicIp }),
@@ -70,12 +76,13 @@ export function CreateBalancer({ scope, onCreated }: { scope: Scope; onCreated: 
         hint={t.balancerNetworkHint}
       />
       <PortList ports={ports} onPorts={setPorts} />
+      <OptionFields scope={scope} modes={modes} value={options} onValue={setOptions} />
       <div class="member-choices">
         <NameChoices label={t.members} collection={collection("instances", scope)} value={members} onValue={setMembers} />
       </div>
       <LabelsField value={labels} onValue={setLabels} />
-      <p class="note">{t.clientAddressNote}</p>
-      <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={t.makePublicHint} />
+      <p class="note">{sourceNote(proxied)}</p>
+      <Checkbox label={t.publicIp} checked={publicIp} onValue={setPublicIp} hint={publicHint(proxied)} />
       <GroupField scope={scope} value={securityGroup} onValue={setSecurityGroup} />
       <details class="check-settings">
         <summary>{t.healthCheck}</summary>

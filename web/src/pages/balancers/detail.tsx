@@ -15,9 +15,11 @@ import { Explanation, State } from "../../components/state";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { HealthyCount, Members } from "./members";
+import { proxiedPorts, sourceNote } from "./modes";
 import { Ports } from "./ports";
 import { PublicAddresses, ReleaseNotice } from "./public";
 import { MemberLabels, SecurityGroup } from "./settings";
+import { CurrentWarnings } from "./warnings";
 
 export function BalancerDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
   const scope = { tenant, workspace };
@@ -39,6 +41,7 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
       </>
     );
   }
+  const hasProxy = proxiedPorts(view).includes(true);
   return (
     <>
       <div class="row title">
@@ -64,14 +67,17 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
         </span>
       </div>
       <Explanation view={view} />
+      {hasProxy && <CurrentWarnings view={view} />}
       {view.status.hasStandby === false && (
         <div class="notice busy" role="status">
-          <p>{t.noStandbyWarning}</p>
+          {view.status.publicAddresses && <p>{t.noStandbyWarning}</p>}
+          {hasProxy && <p>{t.noProxyStandbyWarning}</p>}
         </div>
       )}
       <Facts view={view} scope={scope} />
-      <Ports view={view} />
+      <Ports view={view} scope={scope} />
       <Members view={view} scope={scope} />
+      <p class="note">{sourceNote(proxiedPorts(view))}</p>
       <p>
         <ResourceLink view={view}>{t.editYaml}</ResourceLink>
       </p>
@@ -109,6 +115,7 @@ function Facts({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
       <Fact term={t.securityGroup}>
         <SecurityGroup view={view} scope={scope} />
       </Fact>
+      <Fact term={t.standby}>{status.hasStandby !== undefined && (status.hasStandby ? t.standbyReady : t.none)}</Fact>
       <Fact term={t.created}>{ago(metadata.createdAt)}</Fact>
     </dl>
   );

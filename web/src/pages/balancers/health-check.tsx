@@ -14,12 +14,12 @@ const SETTINGS = [
   { field: "port", min: 1, max: 65_535, initial: undefined },
 ] as const;
 
-export type CheckForm = { isOn: boolean } & Record<(typeof SETTINGS)[number]["field"], string>;
+export type CheckForm = { isOn: boolean; path: string } & Record<(typeof SETTINGS)[number]["field"], string>;
 
-export const DEFAULT_CHECK: CheckForm = { isOn: true, interval: "", timeout: "", retry: "", port: "" };
+export const DEFAULT_CHECK: CheckForm = { isOn: true, interval: "", timeout: "", retry: "", port: "", path: "" };
 
 function formOf(check: HealthCheck | undefined): CheckForm {
-  const form = { ...DEFAULT_CHECK, isOn: Boolean(check) };
+  const form = { ...DEFAULT_CHECK, isOn: Boolean(check), path: check?.path ?? "" };
   for (const { field } of SETTINGS) form[field] = String(check?.[field] ?? "");
   return form;
 }
@@ -32,11 +32,12 @@ export function checkChange(before: CheckForm, after: CheckForm): HealthCheckCha
   for (const { field } of SETTINGS) {
     if (after[field] !== before[field] && (after[field] || field === "port")) change[field] = Number(after[field]);
   }
+  if (after.path !== before.path) change.path = after.path;
   return Object.keys(change).length ? change : undefined;
 }
 
 export const describeCheck = ({ port, target: { port: targetPort, healthCheck: check } }: Frontend) =>
-  check ? t.checkSummary(check.port ?? targetPort ?? port, check.interval, check.timeout, check.retry) : t.none;
+  check ? t.checkSummary(check.port ?? targetPort ?? port, check.interval, check.timeout, check.retry, check.path) : t.none;
 
 interface CheckFieldsProps {
   /** The form as it was opened. */
@@ -67,12 +68,25 @@ export function CheckFields({ before, value, onValue }: CheckFieldsProps) {
           ))}
         </div>
       )}
+      {value.isOn && (
+        <TextField
+          label={t.checkPath}
+          hint={t.checkPathHint}
+          spellcheck={false}
+          value={value.path}
+          onValue={(path) => onValue({ ...value, path })}
+        />
+      )}
     </>
   );
 }
 
 export function EditHealthCheck({ view }: { view: NetworkLoadBalancer }) {
   const checks = view.spec.frontends.flatMap(({ target }) => target.healthCheck ?? []);
+  // It is normal that only some ports have the path.
+  const path = checks.find((check) => check.path)?.path ?? "";
+  const forms = checks.map((check) => formOf({ path, ...check }));
+  const stored = forms[0] ?? formOf(undefined);
   const [before, setBefore] = useState(DEFAULT_CHECK);
   const [form, setForm] = useState(DEFAULT_CHECK);
   const healthCheck = checkChange(before, form);
@@ -83,9 +97,9 @@ export function EditHealthCheck({ view }: { view: NetworkLoadBalancer }) {
       title={t.editHealthCheck}
       confirm={t.save}
       body={healthCheck && { healthCheck }}
-      onOpen={() => (setBefore(formOf(checks[0])), setForm(formOf(checks[0])))}
+      onOpen={() => (setBefore(stored), setForm(stored))}
     >
-      {new Set(checks.map((check) => JSON.stringify(formOf(check)))).size > 1 && <p class="notice busy">{t.differsByPort}</p>}
+      {new Set(forms.map((one) => JSON.stringify(one))).size > 1 && <p class="notice busy">{t.differsByPort}</p>}
       <CheckFields before={before} value={form} onValue={setForm} />
     </ConfigureButton>
   );

@@ -15,17 +15,16 @@ export function Balancers({ params: { tenant = "", workspace } }: { params: Para
   const urlOf = (name: string) => `/t/${tenant}/w/${workspace}/load-balancers/${name}`;
   const columns: Column<NetworkLoadBalancer>[] = [
     { title: t.name, cell: ({ metadata }) => <a href={urlOf(metadata.name)}>{metadata.name}</a> },
-    { title: t.state, cell: (view) => <State view={view} /> },
-    { title: t.ipAddresses, cell: ({ status }) => <code>{status.addresses?.join(" · ")}</code>, wide: true },
     {
-      title: t.publicIp,
-      cell: ({ status }) => (
+      title: t.state,
+      cell: (view) => (
         <>
-          {status.publicAddresses ? <code>{status.publicAddresses.join(" · ")}</code> : "–"}{" "}
-          {status.hasStandby === false && <Badge tone="busy">{t.noStandby}</Badge>}
+          <State view={view} /> {view.status.hasStandby === false && <Badge tone="busy">{t.noStandby}</Badge>}
         </>
       ),
     },
+    { title: t.ipAddresses, cell: ({ status }) => <code>{status.addresses?.join(" · ")}</code>, wide: true },
+    { title: t.publicIp, cell: ({ status }) => (status.publicAddresses ? <code>{status.publicAddresses.join(" · ")}</code> : "–") },
     { title: t.ports, cell: ({ spec }) => spec.frontends.map(describePort).join(", ") },
     { title: t.healthyMembers, cell: (view) => <HealthyCount view={view} /> },
   ];

@@ -9,6 +9,7 @@ import { ResourcePicker } from "../../components/resource-picker";
 import { Badge, type Tone } from "../../components/state";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
+import { proxiedPorts, sourceNote } from "./modes";
 import { describePort } from "./ports";
 
 /** The number of members shown until the user asks for all. */
@@ -20,6 +21,7 @@ const TONES: Record<MemberState, Tone> = {
   checking: "busy",
   refused: "bad",
   unresponsive: "bad",
+  failing: "bad",
   stopped: "off",
   unusable: "bad",
   unknown: "busy",
@@ -137,7 +139,7 @@ function AddMember({ view, scope }: { view: NetworkLoadBalancer; scope: Scope })
         value={name}
         onValue={setName}
       />
-      <p class="note">{t.clientAddressNote}</p>
+      <p class="note">{sourceNote(proxiedPorts(view))}</p>
     </ConfigureButton>
   );
 }

@@ -1,4 +1,6 @@
-// The pages for load balancers, as one chunk that is loaded on first use.
+// The pages for load balancers and their certificates, as one chunk that is loaded on first use.
 
+export { CertificateDetail } from "../certificates/detail";
+export { Certificates } from "../certificates/list";
 export { BalancerDetail } from "./detail";
 export { Balancers } from "./list";

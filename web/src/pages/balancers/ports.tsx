@@ -2,17 +2,20 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { Frontend, FrontendProtocol, NetworkLoadBalancer, PortMapping } from "../../api/resource";
+import type { Scope } from "../../api/path";
+import type { Frontend, NetworkLoadBalancer, PortMapping, PortMode } from "../../api/resource";
 import { Select, TextField } from "../../components/field";
 import { Table } from "../../components/listing";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
 import { EditHealthCheck, describeCheck } from "./health-check";
+import { modeOf, proxiedModes, sendsProxyHeader, sourceNote } from "./modes";
+import { EditOptions, HttpsFields, NO_OPTIONS, PortOptions, optionsChange } from "./options";
 
 export interface PortForm {
   port: string;
   targetPort: string;
-  protocol: FrontendProtocol;
+  protocol: PortMode;
 }
 
 export const EMPTY_PORT: PortForm = { port: "", targetPort: "", protocol: "tcp" };
@@ -24,7 +27,15 @@ export const mappingOf = ({ port, targetPort, protocol }: PortForm): PortMapping
 });
 
 /** Returns a frontend's protocol and port: `TCP 80`. */
-export const describePort = ({ port, protocol }: Frontend) => `${t.protocols[protocol]} ${port}`;
+export const describePort = (frontend: Frontend) => `${t.protocols[modeOf(frontend)]} ${frontend.port}`;
+
+const USUAL_PORTS: Partial<Record<PortMode, string>> = { http: "80", https: "443" };
+
+/** Changes the protocol, and suggests its usual port unless the user has entered an unusual one. */
+function withProtocol(form: PortForm, protocol: PortMode): PortForm {
+  const isUsual = !form.port || Object.values(USUAL_PORTS).includes(form.port);
+  return { ...form, protocol, port: (isUsual && USUAL_PORTS[protocol]) || form.port };
+}
 
 interface PortFieldsProps {
   /** The name of the group of fields, for screen readers. */
@@ -40,24 +51,31 @@ export function PortFields({ label, value, onValue, children }: PortFieldsProps)
     value: value[field],
     onValue: (text: string) => onValue({ ...value, [field]: text }),
   });
+  const defaultTarget = value.protocol === "https" ? "80" : t.samePort;
   return (
     <div class="port-fields" role="group" aria-label={label}>
       <TextField label={t.port} type="number" min={1} max={65535} required {...bind("port")} />
-      <TextField label={t.targetPort} type="number" min={1} max={65535} placeholder={t.samePort} {...bind("targetPort")} />
-      <Select label={t.protocol} options={Object.entries(t.protocols)} {...bind("protocol")} />
+      <TextField label={t.targetPort} type="number" min={1} max={65535} placeholder={defaultTarget} {...bind("targetPort")} />
+      <Select
+        label={t.protocol}
+        options={Object.entries(t.protocols)}
+        value={value.protocol}
+        onValue={(protocol) => onValue(withProtocol(value, protocol as PortMode))}
+      />
       {children}
     </div>
   );
 }
 
-export function Ports({ view }: { view: NetworkLoadBalancer }) {
+export function Ports({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
   return (
     <section>
       <div class="row">
         <h2>{t.ports}</h2>
         <span class="end row">
+          <EditOptions view={view} scope={scope} />
           <EditHealthCheck view={view} />
-          <AddPort view={view} />
+          <AddPort view={view} scope={scope} />
         </span>
       </div>
       <Table
@@ -66,8 +84,9 @@ export function Ports({ view }: { view: NetworkLoadBalancer }) {
         keyOf={describePort}
         columns={[
           { title: t.port, cell: describePort },
-          { title: t.targetPort, cell: ({ port, target }) => target.port ?? port },
-          { title: t.healthCheck, cell: describeCheck },
+          { title: t.targetPort, cell: ({ port, target, http }) => (http?.redirectToHttps ? "–" : (target.port ?? port)) },
+          { title: t.portOptions, cell: (frontend) => <PortOptions frontend={frontend} scope={scope} /> },
+          { title: t.healthCheck, cell: (frontend) => (frontend.http?.redirectToHttps ? "–" : describeCheck(frontend)) },
           { title: "", cell: ({ port }) => <RemovePort view={view} port={port} /> },
         ]}
       />
@@ -75,23 +94,34 @@ export function Ports({ view }: { view: NetworkLoadBalancer }) {
   );
 }
 
-function AddPort({ view }: { view: NetworkLoadBalancer }) {
+function AddPort({ view, scope }: { view: NetworkLoadBalancer; scope: Scope }) {
   const [form, setForm] = useState(EMPTY_PORT);
+  const [options, setOptions] = useState(NO_OPTIONS);
+  const { frontends } = view.spec;
+  // A further HTTPS port gets the certificates of the first.
+  const isFirstHttps = form.protocol === "https" && !frontends.map(modeOf).includes("https");
+  const body = { addPorts: [mappingOf(form)], ...(isFirstHttps && optionsChange(["https"], NO_OPTIONS, options)) };
+  const model = frontends.find(({ port }) => port === Number(form.port)) ?? frontends[0]!;
+  const reset = () => {
+    setForm(EMPTY_PORT);
+    setOptions({ ...NO_OPTIONS, redirectToHttps: frontends.every(({ port }) => port !== 80) });
+  };
   return (
     <ConfigureButton
       view={view}
       label={t.addPort}
       title={t.addPort}
       confirm={t.addPort}
-      body={form.port ? { addPorts: [mappingOf(form)] } : undefined}
+      body={form.port ? body : undefined}
       missing={t.enterPort}
-      onOpen={() => setForm(EMPTY_PORT)}
+      onOpen={reset}
     >
-      <PortFields label={t.portNumber(view.spec.frontends.length + 1)} value={form} onValue={setForm} />
+      <PortFields label={t.portNumber(frontends.length + 1)} value={form} onValue={setForm} />
       <p>
         {t.portsHint} {t.addPortHint}
       </p>
-      <p class="note">{t.clientAddressNote}</p>
+      {isFirstHttps && <HttpsFields scope={scope} value={options} onValue={setOptions} />}
+      <p class="note">{sourceNote(proxiedModes([form.protocol], sendsProxyHeader(model)))}</p>
     </ConfigureButton>
   );
 }

@@ -6,6 +6,7 @@ import { ChangeList } from "../../components/workflow";
 import { t } from "../../locales/balancers";
 import { RemainingQuota } from "../quota";
 import { ConfigureButton } from "./configure";
+import { proxiedPorts, publicHint } from "./modes";
 
 export function PublicAddresses({ view, nic }: { view: NetworkLoadBalancer; nic: Nic | undefined }) {
   const addresses = view.status.publicAddresses ?? [];
@@ -33,7 +34,7 @@ export function PublicAddresses({ view, nic }: { view: NetworkLoadBalancer; nic:
         body={{ publicIp: !isPublic }}
         renderPlan={ChangeList}
       >
-        <p>{isPublic ? t.makeInternalHint : t.makePublicHint}</p>
+        <p>{isPublic ? t.makeInternalHint : publicHint(proxiedPorts(view))}</p>
         {isPublic ? <ReleaseNotice view={view} /> : <RemainingQuota tenant={view.metadata.tenant ?? ""} wanted={{ publicIps: 1 }} />}
       </ConfigureButton>
     </>

@@ -8,6 +8,7 @@ import { TextArea } from "../../components/field";
 import { asLines, parseLabels } from "../../components/label-lines";
 import { t } from "../../locales/balancers";
 import { ConfigureButton } from "./configure";
+import { proxiedPorts, sourceNote } from "./modes";
 
 interface Field {
   value: string;
@@ -73,7 +74,7 @@ export function SecurityGroup({ view, scope }: { view: NetworkLoadBalancer; scop
         onOpen={() => setGroup(stored)}
       >
         <GroupField scope={scope} value={group} onValue={setGroup} />
-        <p class="note">{t.clientAddressNote}</p>
+        <p class="note">{sourceNote(proxiedPorts(view))}</p>
       </ConfigureButton>
     </>
   );

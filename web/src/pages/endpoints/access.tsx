@@ -1,37 +1,16 @@
 // Changes the public address and the TLS certificate of an endpoint.
 
-import { useId, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { writePermission } from "../../api/dry-run";
 import type { ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { ErrorNotice } from "../../components/button";
 import { command, scopeFlags } from "../../components/commands";
 import { Checkbox } from "../../components/field";
+import { PemField, type PemFile } from "../../components/pem-field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
 import { flag } from "../instances/launch";
-
-/** The API's limit on a certificate chain. */
-const MAX_PEM_BYTES = 32 * 1024;
-
-/** A selected file. It has no text if it is empty, unreadable or too large. */
-interface PemFile {
-  name: string;
-  text: string;
-}
-
-function PemField({ label, hint, onValue }: { label: string; hint: string; onValue: (file: PemFile | undefined) => void }) {
-  const id = useId();
-  const read = async (file: File | undefined) =>
-    onValue(file && { name: file.name, text: file.size > MAX_PEM_BYTES ? "" : await file.text().catch(() => "") });
-  return (
-    <label class="field">
-      <span>{label}</span>
-      <input type="file" aria-describedby={id} onChange={(event) => void read(event.currentTarget.files?.[0])} />
-      <small id={id}>{hint}</small>
-    </label>
-  );
-}
 
 export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
   const [chosenPublic, setPublic] = useState<boolean>();

@@ -1,0 +1,46 @@
+// The certificates of a workspace.
+
+import { collection } from "../../api/path";
+import type { Certificate } from "../../api/resource";
+import { ago } from "../../components/format";
+import { Listing, type Column } from "../../components/listing";
+import type { Params } from "../../components/router";
+import { t } from "../../locales/balancers";
+import { CertificateState, UsedBy, certificateUrl, describeType } from "./parts";
+import { RequestCertificate } from "./request";
+import { UploadCertificate } from "./upload";
+
+const MAX_SHOWN_DOMAINS = 3;
+
+function summariseDomains({ spec, status }: Certificate): string {
+  const domains = spec.domains ?? status.validFor ?? [];
+  const hidden = domains.length - MAX_SHOWN_DOMAINS;
+  return domains.slice(0, MAX_SHOWN_DOMAINS).join(", ") + (hidden > 0 ? ` (+${hidden})` : "");
+}
+
+export function Certificates({ params: { tenant = "", workspace } }: { params: Params }) {
+  const scope = { tenant, workspace };
+  const columns: Column<Certificate>[] = [
+    { title: t.name, cell: ({ metadata }) => <a href={certificateUrl(scope, metadata.name)}>{metadata.name}</a> },
+    { title: t.state, cell: (view) => <CertificateState view={view} /> },
+    { title: t.kind, cell: describeType, wide: true },
+    { title: t.domains, cell: summariseDomains },
+    { title: t.expiry, cell: ({ status }) => ago(status.expiresAt) || "–" },
+    { title: t.usedBy, cell: (view) => <UsedBy view={view} />, wide: true },
+  ];
+  return (
+    <>
+      <h1>{t.certificates}</h1>
+      <p>{t.certificatesIntro}</p>
+      <Listing<Certificate>
+        collection={collection("certificates", scope)}
+        caption={t.certificates}
+        columns={columns}
+        empty={<p>{t.noCertificates}</p>}
+      >
+        <UploadCertificate scope={scope} />
+        <RequestCertificate scope={scope} />
+      </Listing>
+    </>
+  );
+}

@@ -1,0 +1,36 @@
+// The values and form fields that the pages for certificates and for load balancers share.
+
+import type { Scope } from "../../api/path";
+import type { Certificate } from "../../api/resource";
+import { TextArea } from "../../components/field";
+import { Badge, State, isSettled } from "../../components/state";
+import { t } from "../../locales/balancers";
+
+export const certificateUrl = ({ tenant, workspace }: Scope, name: string) => `/t/${tenant}/w/${workspace}/certificates/${name}`;
+
+export const describeType = ({ spec }: Certificate) => (spec.domains ? t.automatic : t.uploaded);
+
+export const parseDomains = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+export const DomainsField = (field: { label: string; required: boolean; value: string; onValue: (value: string) => void }) => (
+  <TextArea {...field} rows={2} placeholder="www.example.eu" hint={t.domainsHint} />
+);
+
+/** Shows whether a certificate can be served. The resource itself is active even before it is issued, and after it has expired. */
+export function CertificateState({ view }: { view: Certificate }) {
+  const { state, expiresAt } = view.status;
+  if (state !== "active" || view.metadata.deletedAt) return <State view={view} />;
+  if (!expiresAt) return <Badge tone="busy">{t.certificateStates.missing}</Badge>;
+  if (Date.parse(expiresAt) < Date.now()) return <Badge tone="bad">{t.certificateStates.expired}</Badge>;
+  return <Badge tone={isSettled(view) ? "good" : "busy"}>{t.certificateStates.valid}</Badge>;
+}
+
+/** Links to the load balancers that use a certificate. */
+export function UsedBy({ view: { metadata, status } }: { view: Certificate }) {
+  const links = status.usedBy?.map((name) => (
+    <div key={name}>
+      <a href={`/t/${metadata.tenant}/w/${metadata.workspace}/load-balancers/${name}`}>{name}</a>
+    </div>
+  ));
+  return <div>{links?.length ? links : "–"}</div>;
+}

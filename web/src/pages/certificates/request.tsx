@@ -1,0 +1,85 @@
+// The dialogs for automatic certificates: a request, a change of domains, and another attempt after a failed order.
+
+import { useState } from "preact/hooks";
+import { bodyOf, change } from "../../api/change";
+import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
+import type { Certificate } from "../../api/resource";
+import { command, scopeFlags, writeSnippets } from "../../components/commands";
+import { CreateButton } from "../../components/create-button";
+import { DialogButton } from "../../components/dialog";
+import { asList, asText } from "../../components/draft";
+import { NameField } from "../../components/field";
+import { navigate } from "../../components/router";
+import { t } from "../../locales/balancers";
+import { DomainsField, certificateUrl, parseDomains } from "./parts";
+
+function requestCommand(ref: string, domains: readonly string[]): string {
+  const flags = domains.map((domain) => `--domain=${domain}`);
+  return command("rempart", "certificate", "request", nameOf(ref), ...flags, ...scopeFlags(metadataOf(ref)));
+}
+
+const withDomains = (view: Certificate, domains: string[]) => bodyOf({ ...view, spec: { domains } });
+
+const updateSnippets = (view: Certificate, domains: string[]) => ({
+  ...writeSnippets("certificate", view.metadata.ref, withDomains(view, domains)),
+  rempart: requestCommand(view.metadata.ref, domains),
+});
+
+export function RequestCertificate({ scope }: { scope: Scope }) {
+  const [name, setName] = useState("");
+  const [text, setText] = useState("");
+  const ref = `${collection("certificates", scope)}/${name || "shop"}`;
+  const domains = parseDomains(text);
+  return (
+    <CreateButton
+      label={t.requestCertificate}
+      kind="main"
+      title={t.requestCertificate}
+      resource={{ ref, body: { spec: { domains } } }}
+      read={(name, spec) => (setName(name), setText(asList(spec.domains).map(asText).join("\n")))}
+      rempart={requestCommand(ref, domains)}
+      onCreated={(created) => navigate(certificateUrl(scope, nameOf(created)))}
+    >
+      <NameField label={t.name} value={name} onValue={setName} placeholder="shop" />
+      <DomainsField label={t.domains} required value={text} onValue={setText} />
+      <p class="note">{t.requestCertificateHint}</p>
+    </CreateButton>
+  );
+}
+
+export function EditDomains({ view }: { view: Certificate }) {
+  const stored = view.spec.domains?.join("\n") ?? "";
+  const [text, setText] = useState("");
+  const domains = parseDomains(text);
+  return (
+    <DialogButton
+      label={t.editDomains}
+      title={t.editDomains}
+      confirm={t.save}
+      disabledReason={domains.join("\n") === stored ? t.nothingChanged : undefined}
+      snippets={updateSnippets(view, domains)}
+      task={() => change<Certificate>(view.metadata.ref, (latest) => withDomains(latest, domains))}
+      onOpen={() => setText(stored)}
+    >
+      <DomainsField label={t.domains} required value={text} onValue={setText} />
+      {view.status.expiresAt && <p class="note">{t.editDomainsHint}</p>}
+    </DialogButton>
+  );
+}
+
+/** Writes the same spec again, which ends the pause after a failed order. Terraform has no equivalent, because it sees no change. */
+export function RetryOrder({ view }: { view: Certificate }) {
+  const { rempart, requests } = updateSnippets(view, view.spec.domains ?? []);
+  const hasFailed = view.status.conditions?.[0]?.reason === "CertificateOrderFailed";
+  return hasFailed ? (
+    <DialogButton
+      label={t.retryOrder}
+      title={t.retryOrder}
+      confirm={t.retryOrder}
+      snippets={{ rempart, requests }}
+      task={() => change<Certificate>(view.metadata.ref, bodyOf)}
+    >
+      <p>{t.retryOrderHint}</p>
+    </DialogButton>
+  ) : null;
+}
