@@ -187,7 +187,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::BackupSchedule),
         (2, Kind::BackupBucket),
         (2, Kind::ModelEndpoint),
-        (3, Kind::LoadBalancer),
+        (5, Kind::LoadBalancer),
         (2, Kind::Certificate),
         (2, Kind::Image),
         (2, Kind::Network),

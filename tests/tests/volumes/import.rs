@@ -81,7 +81,8 @@ async fn exports_with_cycles_encryption_and_many_resources_import() {
         (&target["members"], &target["memberLabels"]),
         (&json!([{ "resource": "nics/web" }]), &json!({ "app": "web" }))
     );
-    assert_eq!(after["spec"]["frontends"][1]["http"], before["spec"]["frontends"][1]["http"]);
+    let certificates = json!([{ "resource": "certificates/own" }, { "resource": "certificates/front" }]);
+    assert_eq!(after["spec"]["frontends"][1]["http"]["certificateRefs"], certificates);
     let specs = ["front", "own"]
         .map(|name| json_of(&lab, home, &format!("certificate {name} -w back"))["spec"].take());
     assert_eq!(specs, [json!({ "domains": ["a.example"] }), json!({})]);

@@ -26,8 +26,7 @@ const MAX_BATCH = 1000;
 const BATCH_MS = 40;
 let batch: { requests: RequiredPermission[]; answers: Promise<Verdict[]> } | undefined;
 
-/** Returns the reason if the user lacks a permission. */
-export async function checkPermission({ method, path }: RequiredPermission): Promise<string | undefined> {
+async function checkPermission({ method, path }: RequiredPermission): Promise<string | undefined> {
   if (!batch || batch.requests.length === MAX_BATCH) {
     const requests: RequiredPermission[] = [];
     const send = () => {

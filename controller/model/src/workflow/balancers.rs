@@ -201,7 +201,7 @@ impl Planner<'_> {
         }
     }
 
-    /// Warns if a member drops the connections of the proxy. It would still count as healthy, because checks bypass security groups.
+    /// Warns if a member drops the connections of the proxy.
     fn warn_of_closed_members(&mut self, urn: &Urn) {
         let state = self.state();
         let closed = state.get(urn).and_then(|object| state.member_closed_to_proxy(&state.balancer(object)?));

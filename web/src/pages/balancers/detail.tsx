@@ -19,7 +19,6 @@ import { proxiedPorts, sourceNote } from "./modes";
 import { Ports } from "./ports";
 import { PublicAddresses, ReleaseNotice } from "./public";
 import { MemberLabels, SecurityGroup } from "./settings";
-import { CurrentWarnings } from "./warnings";
 
 export function BalancerDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
   const scope = { tenant, workspace };
@@ -67,7 +66,6 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
         </span>
       </div>
       <Explanation view={view} />
-      {hasProxy && <CurrentWarnings view={view} />}
       {view.status.hasStandby === false && (
         <div class="notice busy" role="status">
           {view.status.publicAddresses && <p>{t.noStandbyWarning}</p>}

@@ -80,7 +80,11 @@ impl State {
         };
         let is_relevant = match change.urn.kind() {
             Kind::Host => facts(before) != facts(after) && self.of_kind(Kind::LoadBalancer).next().is_some(),
-            Kind::Nic | Kind::Instance | Kind::Certificate => self.has_balancers(change.urn.tenant()),
+            Kind::Nic
+            | Kind::Instance
+            | Kind::Certificate
+            | Kind::SecurityGroup
+            | Kind::SecurityGroupRule => self.has_balancers(change.urn.tenant()),
             _ => false,
         };
         let versions = before.into_iter().chain(after).filter(|_| is_relevant);
@@ -156,6 +160,16 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
     Some(Explanation::new("PublicIpUnreachable", message, format!("{message}{advice}")))
 }
 
+/// Explains a member that drops the connections of the proxy. It still counts as healthy, because checks bypass security groups.
+fn explain_closed_member(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
+    let (member, source, port) =
+        state.member_closed_to_proxy(balancer.spec.has_proxy().then_some(balancer)?)?;
+    let message = format!(
+        "The security groups of {member} do not admit the load balancer. Allow TCP port {port} from {source}."
+    );
+    Some(Explanation::new("MemberClosed", message.clone(), message))
+}
+
 /// Explains a proxy that serves on no reachable host, or that has failed on one.
 fn explain_proxy(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
     let object = balancer.spec.has_proxy().then_some(balancer.object)?;
@@ -180,6 +194,7 @@ fn explain_proxy(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
 pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     let balancer = state.balancer(object)?;
     explain_front(state, &balancer)
+        .or_else(|| explain_closed_member(state, &balancer))
         .or_else(|| explain_proxy(state, &balancer))
         .or_else(|| explain_members(state, &balancer))
         .or_else(|| {

@@ -105,7 +105,7 @@ fn explain_order(state: &State, certificate: &Object, domains: &[String]) -> Opt
             "Certificate {name} is ordered and renewed only while it is in use. Add it to a public load balancer."
         )),
         (Some(OrderObstacle::NotPublic), _) => blocked(format!(
-            "Certificate {name} cannot be ordered or renewed, because its load balancer has no public IP. Make that public."
+            "Certificate {name} cannot be ordered or renewed, because its load balancer has no public IP. Make the load balancer public."
         )),
         (Some(OrderObstacle::NoHttpPort), _) => blocked(format!(
             "Certificate {name} cannot be ordered or renewed, because its load balancer does not serve HTTP on port 80. Add that port."

@@ -15,6 +15,9 @@ use crate::network::balancers::desired::protocol_numbers;
 use crate::network::balancers::members::{Balancer, port};
 use crate::network::desired::{GuestRoutes, PlacedNic};
 
+/// The most combinations of groups and ports that are judged for a status. Each takes time in proportion to the network's size.
+const MAX_VERDICTS: usize = 20;
+
 impl State {
     /// Returns the first member whose security groups drop the connections of a balancer's proxy, with their source and port.
     pub(crate) fn member_closed_to_proxy(&self, balancer: &Balancer<'_>) -> Option<(String, IpAddr, u16)> {
@@ -31,7 +34,8 @@ impl State {
                     steps: Vec::new(),
                     obstacles: Vec::new(),
                 };
-                let is_closed = judged.insert((&placed.groups, source, port))
+                let is_closed = judged.len() < MAX_VERDICTS
+                    && judged.insert((&placed.groups, source, port))
                     && tracer.filter(placed, &nics, Direction::Ingress, source).is_err();
                 is_closed.then(|| (placed.instance.urn.name().to_owned(), source, port))
             })

@@ -50,6 +50,9 @@ pub(super) fn edit_ports(spec: &mut LoadBalancerSpec, request: &ConfigureBalance
         let mut frontend = model.clone();
         frontend.target.health_check = check.clone().filter(|check| can_check(protocol, check));
         set_mapping(&mut frontend, mapping, &http);
+        if let Some(like) = spec.frontends.iter().find(|own| own.mode() == mapping.protocol) {
+            frontend.target.proxy_protocol = like.target.proxy_protocol;
+        }
         spec.frontends.push(frontend);
     }
     if spec.frontends.is_empty() {
@@ -92,6 +95,7 @@ fn set_mapping(frontend: &mut Frontend, mapping: &PortMapping, defaults: &HttpSe
             check.path = None;
         }
     }
+    // A port that the request maps to the members no longer redirects.
     frontend.http.iter_mut().for_each(|http| http.redirect_to_https = None);
     (frontend.port, frontend.protocol) = (mapping.port, mode.transport());
     frontend.target.port = mapping.target_port.or(is_https.then_some(HTTP_PORT));

@@ -14,7 +14,8 @@ fn certificate(name: &str) -> Urn {
 fn https() -> World {
     let mut world = world();
     [2, 3].into_iter().for_each(|number| join(&mut world, number));
-    let port = json!({"port": 443, "targetPort": 8080, "protocol": "https"});
+    // The default security group admits only this target port.
+    let port = json!({"port": 443, "targetPort": 22, "protocol": "https"});
     configure(&mut world, json!({"removePorts": [80], "addPorts": [port], "domains": ["a.example"]}))
         .unwrap();
     assert_eq!(choose(&mut world, 0), "h2 h3");
@@ -193,6 +194,7 @@ fn a_member_that_does_not_admit_the_proxy_causes_a_warning() {
             "the security groups of a do not admit the load balancer; allow TCP port 8080 from {source}"
         )]
     );
+    assert_eq!(reason(&world, &balancer()), "MemberClosed");
     assert_eq!(frontends(&world)[0].members.len(), 2, "one address of each member");
     assert_eq!(warnings(&mut world, false), [""; 0]);
 }
