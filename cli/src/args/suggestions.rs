@@ -223,10 +223,11 @@ fn suggest(unknown: &str, next: Option<&str>, name: Option<&str>) -> Option<Stri
         Some("create" | "new" | "add" | "download") if kind == Kind::Model => {
             format!("rempart model pull {name} REPOSITORY --hub URL")
         }
-        Some("create" | "new" | "add" | "serve")
-            if matches!(kind, Kind::ModelEndpoint | Kind::Certificate) =>
-        {
+        Some("create" | "new" | "add" | "serve") if kind == Kind::ModelEndpoint => {
             format!("rempart model serve {name} --model MODEL")
+        }
+        Some("create" | "new" | "add") if kind == Kind::Certificate => {
+            format!("rempart certificate request {name} --domain DOMAIN")
         }
         Some("migrate") if kind == Kind::Instance => format!("rempart migrate {name}"),
         Some("migrate") if kind == Kind::BlockStorage => format!("rempart migrate {name} --volume"),

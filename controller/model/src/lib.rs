@@ -105,7 +105,7 @@ pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
 pub use network::balancers::desired::{DesiredBalancer, DesiredFront, DesiredFrontend, DesiredHttp};
 pub use network::certificates::ServedCertificate;
-pub use network::certificates::facts::{check_certificate, renewal_time, without_byte_order_mark};
+pub use network::certificates::facts::{check_certificate, normalise_pem, renewal_time};
 pub use network::desired::{
     DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
 };

@@ -1,7 +1,7 @@
 //! Checks the TLS certificate that a tenant uploads for a model endpoint or a load balancer. This needs its clear key and the clock, so `apply` cannot.
 
 use rempart_api::inference::PrivateKey;
-use rempart_model::{FieldError, Object, Refusal, Spec, check_certificate, without_byte_order_mark};
+use rempart_model::{FieldError, Object, Refusal, Spec, check_certificate, normalise_pem};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -40,8 +40,7 @@ fn check_pair(prefix: &str, chain: &str, key: &PrivateKey) -> Result<(), Refusal
     let refuse =
         |field: &str, why: &str| Refusal::invalid(vec![FieldError::new(format!("{prefix}/{field}"), why)]);
     check_certificate(chain, now()).map_err(|why| refuse("certificate", why))?;
-    let chain =
-        CertificateDer::pem_slice_iter(without_byte_order_mark(chain).as_bytes()).collect::<Result<_, _>>();
+    let chain = CertificateDer::pem_slice_iter(normalise_pem(chain).as_bytes()).collect::<Result<_, _>>();
     let chain =
         chain.map_err(|_| refuse("certificate", "has a damaged certificate; export the chain again"))?;
     if key.0.contains("ENCRYPTED") {
@@ -50,7 +49,7 @@ fn check_pair(prefix: &str, chain: &str, key: &PrivateKey) -> Result<(), Refusal
             "is protected by a passphrase; remove that first: openssl pkey -in FILE",
         ));
     }
-    let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&key.0).as_bytes())
+    let key = PrivateKeyDer::from_pem_slice(normalise_pem(&key.0).as_bytes())
         .map_err(|_| refuse("privateKey", "is not a private key in PEM format"))?;
     match CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider()) {
         Ok(_) => Ok(()),

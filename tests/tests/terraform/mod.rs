@@ -1,6 +1,7 @@
 //! Tests the Terraform provider through its protocol, and with `terraform` itself where that is installed.
 
 mod attachments;
+mod balancers;
 pub(crate) mod client;
 mod crashes;
 pub(crate) mod driver;

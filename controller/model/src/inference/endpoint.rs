@@ -23,7 +23,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
-use crate::network::certificates::facts::without_byte_order_mark;
+use crate::network::certificates::facts::normalise_pem;
 pub(crate) use parts::{PartNames, revision};
 
 /// The context length of an endpoint that sets none, unless its model has a shorter one.
@@ -73,9 +73,11 @@ impl State {
             requests_per_minute: spec.requests_per_minute.and_then(NonZeroU32::new),
             tokens_per_minute: spec.tokens_per_minute.and_then(NonZeroU32::new),
         };
-        let tls = spec.certificate.as_deref().zip(spec.private_key.as_ref()).map(|(chain, key)| {
-            (without_byte_order_mark(chain).to_owned(), PrivateKey(without_byte_order_mark(&key.0).into()))
-        });
+        let tls = spec
+            .certificate
+            .as_deref()
+            .zip(spec.private_key.as_ref())
+            .map(|(chain, key)| (normalise_pem(chain), PrivateKey(normalise_pem(&key.0).into())));
         Some(GatewayConfiguration { serving, api_keys: spec.api_keys.clone().unwrap_or_default(), tls })
     }
 

@@ -7,7 +7,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPai
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use rempart_api::Urn;
-use rempart_model::{ServedCertificate, without_byte_order_mark};
+use rempart_model::{ServedCertificate, normalise_pem};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use uuid::Uuid;
@@ -54,13 +54,13 @@ impl Sealer {
         let opened = self.open_secret(&name_of(&certificate.urn, KEY_FIELD), &certificate.sealed_key);
         let key =
             opened.inspect_err(|error| tracing::error!(%error, "a certificate cannot be served")).ok()?;
-        let key = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&key).as_bytes()).ok()?;
+        let key = PrivateKeyDer::from_pem_slice(normalise_pem(&key).as_bytes()).ok()?;
         let label = match key {
             PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
             PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
             _ => "PRIVATE KEY",
         };
-        let chain = without_byte_order_mark(&certificate.chain);
+        let chain = normalise_pem(&certificate.chain);
         let chain = CertificateDer::pem_slice_iter(chain.as_bytes())
             .map(|der| Some(pem_block("CERTIFICATE", &der.ok()?)));
         chain.chain([Some(pem_block(label, key.secret_der()))]).collect()

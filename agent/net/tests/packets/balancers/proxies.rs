@@ -168,7 +168,8 @@ fn certificates_are_chosen_by_name_and_renewed_without_a_failed_request() {
             });
         }
         for (name, bundle) in [("renewed", &renewed), ("a", &a)] {
-            serve(&[bundle]);
+            // Of two certificates for a name, the first is served.
+            serve(&[bundle, &a, &renewed]);
             wait("the next certificate is served", || is_served(name, "a.example"));
         }
         is_done.store(true, Ordering::Relaxed);

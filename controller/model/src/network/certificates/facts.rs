@@ -20,14 +20,16 @@ pub(crate) struct CertificateFacts {
     pub(crate) expires_at: Timestamp,
 }
 
-/// Removes the mark that editors on Windows put before a file, also where files were joined. PEM parsers would skip the next block.
-pub fn without_byte_order_mark(pem: &str) -> String {
-    pem.replace('\u{feff}', "")
+/// Repairs PEM text in which parsers would silently skip a block: it has byte order marks or indented lines, or was joined from files
+/// without a final line break.
+pub fn normalise_pem(pem: &str) -> String {
+    let separated = pem.replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
+    separated.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
 }
 
 impl CertificateFacts {
     pub(crate) fn read(chain: &str) -> Option<CertificateFacts> {
-        let (_, pem) = parse_x509_pem(without_byte_order_mark(chain).as_bytes()).ok()?;
+        let (_, pem) = parse_x509_pem(normalise_pem(chain).as_bytes()).ok()?;
         let certificate = pem.parse_x509().ok()?;
         let alternatives = certificate.subject_alternative_name().ok()?;
         let names = alternatives.iter().flat_map(|extension| &extension.value.general_names);
@@ -79,7 +81,7 @@ pub fn check_certificate(chain: &str, now: Timestamp) -> Result<(), &'static str
         return Err("is not valid yet; upload it once its validity has begun");
     }
     let damaged = "has a damaged certificate; export the chain again";
-    for (position, pem) in Pem::iter_from_buffer(without_byte_order_mark(chain).as_bytes()).enumerate() {
+    for (position, pem) in Pem::iter_from_buffer(normalise_pem(chain).as_bytes()).enumerate() {
         let pem = pem.map_err(|_| damaged)?;
         let certificate = pem.parse_x509().map_err(|_| damaged)?;
         if position == 0 && !matches!(certificate.subject_alternative_name(), Ok(Some(_))) {
@@ -112,4 +114,14 @@ fn check_strength(certificate: &X509Certificate<'_>) -> Result<(), &'static str>
         );
     }
     Ok(())
+}
+
+#[test]
+fn joined_and_indented_files_keep_all_their_blocks() {
+    let block = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+    for saved in
+        [block.to_owned(), format!("\u{feff}{block}"), format!("\n{block}\n").replace('\n', " \r\n\t")]
+    {
+        assert_eq!(normalise_pem(&saved.repeat(2)), format!("{block}\n{block}"));
+    }
 }
