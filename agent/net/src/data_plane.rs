@@ -152,14 +152,15 @@ impl DataPlane {
             namespace.create()?;
         }
         let (path, (is_external, _)) = (namespace.path(), self.external_access());
+        let health = self.health(network);
         in_namespace(&path, || {
             SYSCTLS.iter().try_for_each(|(name, value)| sysctl(name, value))?;
-            self.apply_rules(network)
+            self.apply_rules(network, &health)
         })?;
         // Include this host, so that the filter exists as long as any tunnel does.
         self.tunnels.admit(network.vni, &network.hosts(self.host.tunnel_address))?;
         self.ensure_tunnel(network, &path)?;
-        self.apply_fronts(network, &path)?;
+        self.apply_fronts(network, &health, &path)?;
         if let Some(edge) = &self.edge {
             edge.join(network, &path)?;
         } else if is_external {
@@ -168,7 +169,7 @@ impl DataPlane {
         in_namespace(&path, || {
             self.apply_devices(network).with_action(|| format!("set the routes of network {}", network.uid))
         })?;
-        self.apply_proxies(network, &self.health(network))?;
+        self.apply_proxies(network, &health)?;
         self.health.watch(network, &path)?;
         self.addressing.serve(network, &path, self.external_access().1)
     }
@@ -192,7 +193,7 @@ impl DataPlane {
         let health = self.health(network);
         self.apply_proxies(network, &health)?;
         self.apply_front_rules(network, &health)?;
-        in_namespace(&self.path(network.uid), || self.apply_rules(&self.served(network)))
+        in_namespace(&self.path(network.uid), || self.apply_rules(&self.served(network), &health))
     }
 
     /// Returns the network without the public addresses that cannot reach this host. Their guests still get out, from the host's
@@ -202,17 +203,16 @@ impl DataPlane {
     }
 
     /// Installs the rules, and re-evaluates the tracked connections if they changed. Runs in the network's namespace.
-    fn apply_rules(&self, network: &Network) -> Result<(), Error> {
-        let health = self.health.results(network);
-        self.health.save(network.uid, &health)?;
-        let rules = firewall::rules(network, &health, self.host.tunnel_address, self.external_access().0);
+    fn apply_rules(&self, network: &Network, health: &HealthResults) -> Result<(), Error> {
+        self.health.save(network.uid, health)?;
+        let rules = firewall::rules(network, health, self.host.tunnel_address, self.external_access().0);
         self.rulesets.apply(&network.uid.to_string(), &rules, || {
             // A packet outside the TCP window would skip a balancer's translation, and make the client reset its connection.
             sysctl(
                 "netfilter/nf_conntrack_tcp_be_liberal",
                 if network.balancers.is_empty() { "0" } else { "1" },
             )?;
-            let members = MembersInService::of(network, &health);
+            let members = MembersInService::of(network, health);
             connections::reevaluate(&mut Netlink::default(), |connection| network.judge(&members, connection))
                 .with_action(|| format!("re-evaluate the connections of network {}", network.uid))
         })

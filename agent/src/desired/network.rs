@@ -135,7 +135,9 @@ fn frontend(frontend: wire::Frontend) -> Result<Frontend, String> {
     };
     let http = |http: wire::HttpSettings| {
         Ok::<_, String>(HttpSettings {
-            certificates: http.has_tls.then(|| http.certificates.into_iter().map(PemBundle).collect()),
+            certificates: http
+                .has_tls
+                .then(|| http.certificates.into_iter().map(|text| PemBundle(text.into())).collect()),
             redirect_port: http.redirect_port.map(narrow).transpose()?,
             is_sticky: http.is_sticky,
             idle_seconds: narrow(http.idle_seconds)?,

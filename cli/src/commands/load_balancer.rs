@@ -124,7 +124,7 @@ struct HttpOptions {
     /// Keep each client with its member, by a cookie
     #[arg(long, overrides_with = "no_sticky_sessions")]
     sticky_sessions: bool,
-    /// Balance every request anew (default)
+    /// Turn off sticky sessions (default)
     #[arg(long)]
     no_sticky_sessions: bool,
     /// Seconds for which a client or a member may be silent (default: 60)

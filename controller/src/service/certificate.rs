@@ -21,11 +21,7 @@ impl Service {
         key: Option<&PrivateKey>,
     ) -> Result<(), Refusal> {
         let opened = existing.and_then(|object| self.inner.sealer.open(object).ok());
-        let stored = match opened.as_ref().map(|object| &object.spec) {
-            Some(Spec::ModelEndpoint(spec)) => (spec.certificate.as_deref(), spec.private_key.as_ref()),
-            Some(Spec::Certificate(spec)) => (spec.certificate.as_deref(), spec.private_key.as_ref()),
-            _ => (None, None),
-        };
+        let stored = opened.as_ref().and_then(|object| uploaded_pair(&object.spec)).unwrap_or_default();
         match (chain.or(stored.0), key.or(stored.1)) {
             // An expired certificate must not prevent other changes, such as the revocation of an API key.
             wanted if wanted == stored => Ok(()),
@@ -33,6 +29,15 @@ impl Service {
             // The model's rules decide whether the missing part is allowed.
             _ => Ok(()),
         }
+    }
+}
+
+/// Returns the chain and the key in a spec; `None` for a kind that takes no upload.
+pub(super) fn uploaded_pair(spec: &Spec) -> Option<(Option<&str>, Option<&PrivateKey>)> {
+    match spec {
+        Spec::ModelEndpoint(spec) => Some((spec.certificate.as_deref(), spec.private_key.as_ref())),
+        Spec::Certificate(spec) => Some((spec.certificate.as_deref(), spec.private_key.as_ref())),
+        _ => None,
     }
 }
 

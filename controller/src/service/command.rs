@@ -7,6 +7,7 @@ use rempart_model::{
 };
 
 use super::call::{Body, Call};
+use super::certificate::uploaded_pair;
 use super::{Fault, Service, ServiceError, orphans};
 use crate::replica::mint;
 
@@ -117,18 +118,8 @@ impl Service {
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
         rempart_model::check_time_zone(state, &put)?;
-        let upload = match &put.spec {
-            Spec::ModelEndpoint(spec) => Some((&spec.certificate, &spec.private_key)),
-            Spec::Certificate(spec) => Some((&spec.certificate, &spec.private_key)),
-            _ => None,
-        };
-        if let Some((chain, key)) = upload {
-            self.check_certificate(
-                state.get(urn).map(|stored| &**stored),
-                "/spec",
-                chain.as_deref(),
-                key.as_ref(),
-            )?;
+        if let Some((chain, key)) = uploaded_pair(&put.spec) {
+            self.check_certificate(state.get(urn).map(|stored| &**stored), "/spec", chain, key)?;
         }
         if let (Spec::Migration(spec), None) = (&put.spec, state.get(urn)) {
             state.check_version(put.spec.since())?;

@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use ipnet::IpNet;
 
@@ -61,7 +62,12 @@ impl Balancer {
 
 impl DataPlane {
     /// Creates the fronts that this host has in `network`, whose namespace is at `path`, and removes all others.
-    pub(crate) fn apply_fronts(&self, network: &Network, path: &Path) -> Result<(), Error> {
+    pub(crate) fn apply_fronts(
+        &self,
+        network: &Network,
+        health: &HealthResults,
+        path: &Path,
+    ) -> Result<(), Error> {
         let wanted: Vec<String> =
             network.local_fronts().map(|(balancer, _)| balancer.front_device()).collect();
         self.remove_fronts(path, &wanted)?;
@@ -85,7 +91,7 @@ impl DataPlane {
                 add_devices(&device, &parent).with_action(action)
             })?;
         }
-        self.apply_front_rules(network, &self.health(network))?;
+        self.apply_front_rules(network, health)?;
         let proxies = proxy_addresses::of(network);
         network.local_fronts().try_for_each(|(balancer, _)| {
             let action = || format!("connect the front of load balancer {}", balancer.uid);
@@ -98,12 +104,13 @@ impl DataPlane {
 
     /// Installs the rules of this host's fronts, and moves the flows that should leave their member.
     pub(crate) fn apply_front_rules(&self, network: &Network, health: &HealthResults) -> Result<(), Error> {
+        // The value covers the whole network, and is needed only if the rules of a front change.
+        let members = LazyLock::new(|| MembersInService::of(network, health));
         network.local_fronts().try_for_each(|(balancer, _)| {
             let device = balancer.front_device();
             let reevaluate = || {
                 // A standby meets its connections in mid-stream, and cannot know their TCP windows.
                 sysctl("netfilter/nf_conntrack_tcp_be_liberal", "1")?;
-                let members = MembersInService::of(network, health);
                 let judge = |connection: &Connection| match connection.original_destination {
                     Some(_) if !members.keep(balancer, connection) => Verdict::Forget,
                     _ => Verdict::Allow,

@@ -1,6 +1,7 @@
 //! The desired state of a load balancer. The hosts of its network get the same value, except for their role in its front, and for its certificates.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -122,9 +123,9 @@ pub struct HttpSettings {
     pub idle_seconds: u16,
 }
 
-/// A certificate chain and its private key, in PEM format. `Debug` omits them.
+/// A certificate chain and its private key, in PEM format. `Debug` omits them. The copies of a network share the text.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct PemBundle(pub String);
+pub struct PemBundle(pub Arc<str>);
 
 impl std::fmt::Debug for PemBundle {
     fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

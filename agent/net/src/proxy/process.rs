@@ -50,8 +50,8 @@ impl ProxyProcess {
         // The parent keeps all users out. The unit mounts only its own directory, whose files its dynamic user must be able to read.
         DirBuilder::new().recursive(true).mode(0o700).create(self.directory.with_file_name(""))?;
         fs::create_dir_all(&self.directory)?;
-        let certificates = config.certificates.iter().map(|(name, bundle)| (name.as_str(), &bundle.0));
-        for (name, text) in certificates.chain([(CONFIG_FILE, &config.text)]) {
+        let certificates = config.certificates.iter().map(|(name, bundle)| (name.as_str(), &*bundle.0));
+        for (name, text) in certificates.chain([(CONFIG_FILE, config.text.as_str())]) {
             let unfinished = self.directory.join("unfinished");
             fs::write(&unfinished, text)?;
             fs::rename(&unfinished, self.directory.join(name))?;

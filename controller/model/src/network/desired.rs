@@ -117,8 +117,7 @@ impl State {
             .iter()
             .partition(|member: &&PlacedNic<'_>| member.host == host || member.incoming == Some(host));
         let balancers = self.balancers_in(network);
-        let has_front =
-            balancers.iter().any(|balancer| balancer.object.front_hosts().iter().any(|own| own == host));
+        let has_front = balancers.iter().any(|balancer| balancer.object.has_front_on(host));
         if local_members.is_empty() && !has_front {
             return None;
         }

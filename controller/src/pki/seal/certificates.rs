@@ -49,7 +49,7 @@ impl Sealer {
         self.seal_secret(&name_of(certificate, KEY_FIELD), key)
     }
 
-    /// Returns a chain and its clear key as one PEM file. It is encoded anew, so no other text of an upload reaches the proxy.
+    /// Returns a chain and its clear key as one PEM file. It is re-encoded, so no other text of an upload reaches the proxy.
     pub(crate) fn pem_bundle(&self, certificate: &ServedCertificate) -> Option<String> {
         let opened = self.open_secret(&name_of(&certificate.urn, KEY_FIELD), &certificate.sealed_key);
         let key =

@@ -75,7 +75,7 @@ fn measure_proxied_request_cost() {
     service.tenant.groups[NEAR].rules.push(ingress(&[80, 443], Peers::Any));
     let (bundle, [config, pem]) =
         (web::certificate(lab, "web", "web"), ["bare.cfg", "bare.pem"].map(|name| lab.file(name)));
-    std::fs::write(&pem, &bundle.0).unwrap();
+    std::fs::write(&pem, &*bundle.0).unwrap();
     let https = HttpSettings { certificates: Some(vec![bundle]), ..web::HTTP };
     let began = Instant::now();
     service

@@ -237,8 +237,7 @@ fn tenants_stay_apart_and_a_deleted_proxy_leaves_nothing() {
     let mut second = Service::start(&link.lab, first.hosts.clone(), 302, None);
     start_member(&second.guests[NEAR], "other");
     second.tenant.balancers[0].front = Some(Front { hosts: vec![tunnel_address(2)], ..Front::default() });
-    let broken =
-        HttpSettings { certificates: Some(vec![PemBundle("\nlisten x\nbind :82".to_owned())]), ..HTTP };
+    let broken = HttpSettings { certificates: Some(vec![PemBundle("\nlisten x\nbind :82".into())]), ..HTTP };
     second.serve(vec![second.proxied(80, &[NEAR], Some(broken))]);
     let (host, uid) = (second.hosts[1].clone(), second.tenant.balancers[0].uid);
     assert_eq!(host.proxies()[&uid].0, ProxyState::Failed);

@@ -46,7 +46,7 @@ pub fn certificate(lab: &Lab, name: &str, domain: &str) -> PemBundle {
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -addext subjectAltName=DNS:{domain} \
          -out {file} -keyout {key}"
     ));
-    PemBundle([file, key].map(|path| std::fs::read_to_string(path).unwrap()).concat())
+    PemBundle([file, key].map(|path| std::fs::read_to_string(path).unwrap()).concat().into())
 }
 
 /// Starts an HTTP server on port 8080. It answers `NAME<PEER`, the addresses of a PROXY header, and the values of `X-Forwarded-*`.

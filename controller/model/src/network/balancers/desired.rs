@@ -100,7 +100,7 @@ impl State {
         nics: &[PlacedNic<'_>],
         host: &str,
     ) -> DesiredBalancer {
-        let has_front = balancer.object.front_hosts().iter().any(|own| own == host);
+        let has_front = balancer.object.has_front_on(host);
 
         let frontend = |frontend: &Frontend| {
             let started =

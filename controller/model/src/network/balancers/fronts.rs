@@ -37,6 +37,11 @@ impl Object {
         if let Detail::LoadBalancer(detail) = &self.detail { &detail.hosts } else { &[] }
     }
 
+    /// Returns whether `host` is a balancer's holder or standby.
+    pub(crate) fn has_front_on(&self, host: &str) -> bool {
+        self.front_hosts().iter().any(|own| own == host)
+    }
+
     /// Returns the state of a balancer's proxy on `host`, once that has reported it.
     pub(crate) fn proxy_on(&self, host: &str) -> Option<ProxyState> {
         if let Detail::LoadBalancer(detail) = &self.detail { detail.proxies.get(host).copied() } else { None }
@@ -147,7 +152,7 @@ impl State {
     pub fn changes_proxy(&self, host: &str, balancer: uuid::Uuid, proxy: ProxyState) -> bool {
         self.by_uid(balancer).is_some_and(|object| {
             object.proxy_on(host) != Some(proxy)
-                && object.front_hosts().iter().any(|own| own == host)
+                && object.has_front_on(host)
                 && self.balancer(object).is_some_and(|balancer| balancer.spec.has_proxy())
         })
     }
@@ -185,9 +190,7 @@ impl State {
     /// Returns the networks in which `host` has a front. Linear in the number of balancers.
     pub(crate) fn networks_of_fronts<'a>(&'a self, host: &'a str) -> impl Iterator<Item = Urn> + 'a {
         self.of_kind(Kind::LoadBalancer).filter_map(move |balancer| match &balancer.detail {
-            Detail::LoadBalancer(detail) if detail.hosts.iter().any(|own| own == host) => {
-                Some(detail.network.clone())
-            }
+            Detail::LoadBalancer(detail) if balancer.has_front_on(host) => Some(detail.network.clone()),
             _ => None,
         })
     }

@@ -162,8 +162,7 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
 
 /// Explains a member that drops the connections of the proxy. It still counts as healthy, because checks bypass security groups.
 fn explain_closed_member(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
-    let (member, source, port) =
-        state.member_closed_to_proxy(balancer.spec.has_proxy().then_some(balancer)?)?;
+    let (member, source, port) = state.member_closed_to_proxy(balancer)?;
     let message = format!(
         "The security groups of {member} do not admit the load balancer. Allow TCP port {port} from {source}."
     );

@@ -21,6 +21,9 @@ const MAX_VERDICTS: usize = 20;
 impl State {
     /// Returns the first member whose security groups drop the connections of a balancer's proxy, with their source and port.
     pub(crate) fn member_closed_to_proxy(&self, balancer: &Balancer<'_>) -> Option<(String, IpAddr, u16)> {
+        if !balancer.spec.has_proxy() {
+            return None;
+        }
         let nics = self.members(&balancer.network);
         // Members with the same groups get the same verdict.
         let mut judged = BTreeSet::new();
