@@ -295,6 +295,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
                 networks.map(Networks::connection_usage).unwrap_or_default(),
             );
             telemetry::balancers(&mut metrics, networks.map(Networks::balancer_traffic).unwrap_or_default());
+            telemetry::nat_gateways(&mut metrics, networks.map(Networks::nat_traffic).unwrap_or_default());
             telemetry::proxies(&mut metrics, networks.map(Networks::proxies).unwrap_or_default());
             metrics
         };

@@ -23,7 +23,7 @@ pub use migration::GuestConnections;
 use crate::admission::AdmissionState;
 use crate::execute::SharedLedger;
 use crate::stop::StopSignal;
-use rempart_net::{ConnectionUsage, DataPlane, Error, Network, Traffic};
+use rempart_net::{ConnectionUsage, DataPlane, Error, NatTraffic, Network, Traffic};
 use rempart_proto::agent::v1::{CheckResult, HostSurvey, MemberHealth, NetworkCheck};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -205,6 +205,17 @@ impl Networks {
         let networks = self.ledger.lock().snapshot().networks;
         let traffic = networks.values().flatten().filter_map(|network| self.plane.traffic(network).ok());
         traffic.flatten().collect()
+    }
+
+    /// Returns the counters of this host's NAT gateways. Blocks.
+    pub fn nat_traffic(&self) -> BTreeMap<Uuid, NatTraffic> {
+        let networks = self.ledger.lock().snapshot().networks;
+        networks
+            .values()
+            .flatten()
+            .filter_map(|network| self.plane.nat_traffic(network).ok())
+            .flatten()
+            .collect()
     }
 
     /// Returns the usage of this host's conntrack tables. Blocks.

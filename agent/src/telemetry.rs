@@ -5,7 +5,7 @@ use crate::reconcile::Observations;
 use crate::report::failure;
 use metrics::gauge;
 use rempart_daemon::metrics::ScrapeMetrics;
-use rempart_net::{BalancerTraffic, ConnectionUsage, ProxyState, ProxyTraffic, Traffic};
+use rempart_net::{BalancerTraffic, ConnectionUsage, NatTraffic, ProxyState, ProxyTraffic, Traffic};
 use rempart_proto::agent::v1::Presence;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -62,6 +62,24 @@ pub fn balancers(metrics: &mut ScrapeMetrics, traffic: BTreeMap<Uuid, BalancerTr
     metrics.counter("rempart_agent_balancer_connections_total", connections);
     let refused = labelled().map(|(labels, traffic)| (labels, traffic.refused));
     metrics.counter("rempart_agent_balancer_refused_connections_total", refused);
+}
+
+/// Adds the traffic of this host's NAT gateways, by their uids.
+pub fn nat_gateways(metrics: &mut ScrapeMetrics, traffic: BTreeMap<Uuid, NatTraffic>) {
+    let traffic: Vec<_> =
+        traffic.into_iter().map(|(gateway, traffic)| (gateway.to_string(), traffic)).collect();
+    let labelled = || traffic.iter().map(|(gateway, traffic)| (("gateway", gateway.as_str()), traffic));
+    metrics.counter(
+        "rempart_agent_nat_gateway_connections_total",
+        labelled().map(|(label, traffic)| ([label], traffic.connections)),
+    );
+    let bytes = labelled().flat_map(|(label, traffic)| {
+        [
+            ([label, ("direction", "sent")], traffic.sent_bytes),
+            ([label, ("direction", "received")], traffic.received_bytes),
+        ]
+    });
+    metrics.counter("rempart_agent_nat_gateway_bytes_total", bytes);
 }
 
 /// Adds the state and the traffic of this host's proxies, by the uid of their load balancer.

@@ -22,8 +22,8 @@ use schemars::SchemaGenerator;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Status, backup, certificate, compute, effective_rules, inference, load_balancer, migration, network,
-    snapshot, ssh_key, storage, user, workspace,
+    Status, backup, certificate, compute, effective_rules, inference, load_balancer, migration, nat_gateway,
+    network, snapshot, ssh_key, storage, user, workspace,
 };
 use declare::kinds;
 use info::Declaration;
@@ -269,6 +269,13 @@ kinds! {
         words: ["certificate", "certificates", "cert", "certs"],
         provider: NetworkServices, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: Imported(172),
         spec: certificate::CertificateSpec, status: Some(certificate::CertificateStatus),
+    }
+    NatGateway {
+        name: "internet-nat-gateway-instance", collection: "internet-nat-gateway-instances", noun: "NAT gateway",
+        words: ["nat-gateway", "nat-gateways", "nat", "internet-nat-gateway-instance", "internet-nat-gateway-instances"],
+        provider: NatGateway, scope: Workspace, metadata: RegionalWorkspace, since: 5, export: Imported(171),
+        spec: nat_gateway::NatGatewaySpec, status: Some(nat_gateway::NatGatewayStatus),
+        with: [short_name],
     }
 }
 

@@ -39,6 +39,7 @@ mod metadata;
 pub mod metrics;
 pub mod migration;
 mod name;
+pub mod nat_gateway;
 pub mod network;
 pub mod portability;
 mod problem;

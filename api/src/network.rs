@@ -120,8 +120,8 @@ pub struct Route {
     /// IPv4 or IPv6 CIDR, 1..43 characters.
     #[schemars(length(min = 1, max = 43))]
     pub destination_cidr_block: String,
-    /// Next hop: an internet gateway, an instance, or an address within the network.
-    #[schemars(extend("x-reference" = ["internet-gateway", "instance"]))]
+    /// Next hop: an internet gateway, a NAT gateway, an instance, or an address within the network.
+    #[schemars(extend("x-reference" = ["internet-gateway", "instance", "internet-nat-gateway-instance"]))]
     pub target_ref: Reference,
 }
 

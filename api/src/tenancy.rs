@@ -87,6 +87,8 @@ pub enum Countable {
     Gpus,
     /// Load balancers. Like GPUs, usage lists them only if some are used or limited.
     LoadBalancers,
+    /// NAT gateways. Like GPUs, usage lists them only if some are used or limited.
+    NatGateways,
 }
 
 /// Preferred name of [`Countable`].
@@ -94,7 +96,7 @@ pub type QuotaItem = Countable;
 
 impl Countable {
     /// All items, in order.
-    pub const ALL: [Countable; 10] = [
+    pub const ALL: [Countable; 11] = [
         Countable::Instances,
         Countable::Vcpu,
         Countable::RamGb,
@@ -105,6 +107,7 @@ impl Countable {
         Countable::Resources,
         Countable::Gpus,
         Countable::LoadBalancers,
+        Countable::NatGateways,
     ];
 
     /// Returns the key used in quotas and usage.
@@ -125,6 +128,7 @@ impl Countable {
             Countable::Resources => "resources",
             Countable::Gpus => "GPUs",
             Countable::LoadBalancers => "load balancers",
+            Countable::NatGateways => "NAT gateways",
         }
     }
 }

@@ -18,12 +18,14 @@ use crate::{Kind, StringMap, Urn};
 mod endpoint;
 mod instance;
 mod load_balancer;
+mod routes;
 
 pub use endpoint::{RevokeKey, Serve};
 pub use instance::{
     DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
 };
 pub use load_balancer::{ConfigureBalancer, HealthCheckChange, PortMapping};
+pub use routes::{CreateNatGateway, EditRoutes, NewRoute};
 
 /// Name of the provider.
 pub const PROVIDER: &str = "rempart.workflow";
@@ -38,7 +40,7 @@ pub const MAX_WRITES: usize = 1000;
 pub const DEFAULT_NETWORK: &str = "default";
 
 /// Annotation that names the owner of a part, and so carries ownership through export and import. An empty value disowns the part.
-/// From cluster version 5 on, `networks/NAME` names a network, and `network-load-balancers/NAME` a load balancer.
+/// From cluster version 5 on, `networks/NAME` names a network. Load balancers and NAT gateways are named with their collection, too.
 pub const OWNER_ANNOTATION: &str = "rempart.part-of";
 
 /// Like [`OWNER_ANNOTATION`], which takes precedence, for network resources. Released CLIs delete every resource that has this key
@@ -70,7 +72,7 @@ pub enum Workflow {
     Resize(Resize),
     /// Replaces an instance's boot volume with a new one. A running guest is shut down and started again.
     Rebuild(Rebuild),
-    /// Deletes an instance, load balancer, network or workspace with its parts.
+    /// Deletes an instance, load balancer, NAT gateway, network or workspace with its parts.
     Delete(Delete),
     /// Creates a network with a subnet, a route table and an internet gateway, all of its name.
     CreateNetwork(CreateNetwork),
@@ -88,16 +90,20 @@ pub enum Workflow {
     RevokeKey(RevokeKey),
     /// Creates a load balancer with its NIC, or changes its ports, members or health checks.
     Configure(Box<ConfigureBalancer>),
+    /// Creates a NAT gateway with its NIC and public IP, and routes subnets through it.
+    CreateNatGateway(CreateNatGateway),
+    /// Adds routes to a route table of a network, or removes some.
+    EditRoutes(EditRoutes),
 }
 
 impl Workflow {
     /// Every workflow's name, with the kinds that have it.
-    pub const ROUTES: [(&str, &[Kind]); 13] = [
+    pub const ROUTES: [(&str, &[Kind]); 15] = [
         ("launch", &[Kind::Instance]),
         ("restore", &[Kind::Instance]),
         ("resize", &[Kind::Instance]),
         ("rebuild", &[Kind::Instance]),
-        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace, Kind::LoadBalancer]),
+        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace, Kind::LoadBalancer, Kind::NatGateway]),
         ("create-network", &[Kind::Network]),
         ("attach-nic", &[Kind::Instance]),
         ("detach-nic", &[Kind::Instance]),
@@ -106,6 +112,8 @@ impl Workflow {
         ("add-key", &[Kind::ModelEndpoint]),
         ("revoke-key", &[Kind::ModelEndpoint]),
         ("configure", &[Kind::LoadBalancer]),
+        ("create-nat-gateway", &[Kind::NatGateway]),
+        ("edit-routes", &[Kind::Network]),
     ];
 
     /// Returns the last segment of the workflow's path.
@@ -124,6 +132,8 @@ impl Workflow {
             Workflow::AddKey(_) => "add-key",
             Workflow::RevokeKey(_) => "revoke-key",
             Workflow::Configure(_) => "configure",
+            Workflow::CreateNatGateway(_) => "create-nat-gateway",
+            Workflow::EditRoutes(_) => "edit-routes",
         }
     }
 

@@ -89,7 +89,7 @@ pub(crate) struct Global {
     /// Workspace to use instead of the context's
     #[arg(short, long, global = true, value_name = "NAME", value_parser = argument::name)]
     workspace: Option<String>,
-    /// Network of a subnet or route table, or of a new instance, NIC or load balancer
+    /// Network of a subnet or route table, or of a new instance, NIC, load balancer or NAT gateway
     #[arg(long, global = true, value_name = "NAME", value_parser = argument::name)]
     network: Option<String>,
     /// Output format
@@ -205,6 +205,10 @@ restarted automatically, whatever its priority.")]
     Endpoint(endpoint::Command),
     #[command(skip)]
     LoadBalancer(crate::commands::load_balancer::Command),
+    #[command(skip)]
+    NatGateway(crate::commands::nat_gateway::Command),
+    #[command(skip)]
+    Routes(crate::commands::routes::Command),
     #[command(skip)]
     Certificate(crate::commands::certificate::Command),
     #[command(skip)]

@@ -174,6 +174,8 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         }
         Command::Model(model::Command::Serve(serve)) => endpoint::serve(&open()?, format, serve).await,
         Command::LoadBalancer(command) => commands::load_balancer::run(&open()?, format, command).await,
+        Command::NatGateway(command) => commands::nat_gateway::run(&open()?, format, command).await,
+        Command::Routes(command) => commands::routes::run(&open()?, format, command).await,
         Command::Certificate(command) => commands::certificate::run(&open()?, format, command).await,
         Command::Endpoint(command) => endpoint::run(&open()?, format, command).await,
         Command::Model(model::Command::Suggest) => model::suggestions::print(screen, format),

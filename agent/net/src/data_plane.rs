@@ -28,6 +28,7 @@ use crate::kernel::{connections, marked_routes, rates};
 use crate::network::{Network, tap};
 use crate::policy::{HostPolicy, SharedPolicy};
 use crate::proxy::Proxies;
+use crate::routers::RouteTables;
 use crate::routing::{self, LOOPBACK, TUNNEL};
 use crate::survey::HostSurvey;
 use crate::tunnels::TunnelFilter;
@@ -167,6 +168,7 @@ impl DataPlane {
             self.uplink.join(network, &path)?;
         }
         in_namespace(&path, || {
+            self.apply_tunnel_gate(network)?;
             self.apply_devices(network).with_action(|| format!("set the routes of network {}", network.uid))
         })?;
         self.apply_proxies(network, &health)?;
@@ -207,15 +209,29 @@ impl DataPlane {
         self.health.save(network.uid, health)?;
         let rules = firewall::rules(network, health, self.host.tunnel_address, self.external_access().0);
         self.rulesets.apply(&network.uid.to_string(), &rules, || {
-            // A packet outside the TCP window would skip a balancer's translation, and make the client reset its connection.
+            // A packet outside the TCP window would skip the translation of a balancer or a NAT gateway, and make the client reset its connection.
             sysctl(
                 "netfilter/nf_conntrack_tcp_be_liberal",
-                if network.balancers.is_empty() { "0" } else { "1" },
+                if network.balancers.is_empty() && network.routers.is_empty() { "0" } else { "1" },
             )?;
-            let members = MembersInService::of(network, health);
-            connections::reevaluate(&mut Netlink::default(), |connection| network.judge(&members, connection))
-                .with_action(|| format!("re-evaluate the connections of network {}", network.uid))
+            let (members, routes) = (MembersInService::of(network, health), RouteTables::of(network));
+            connections::reevaluate(&mut Netlink::default(), |connection| {
+                network.judge(&members, &routes, connection)
+            })
+            .with_action(|| format!("re-evaluate the connections of network {}", network.uid))
         })
+    }
+
+    /// Admits the tunnel's frames for routers while the network has any. Runs in the network's namespace.
+    fn apply_tunnel_gate(&self, network: &Network) -> Result<(), Error> {
+        let note = gate_note(network.uid);
+        if !network.routers.is_empty() {
+            self.rulesets.apply(&note, &firewall::routers::tunnel_gate(), || Ok(()))
+        } else if self.rulesets.path(&note).exists() {
+            self.rulesets.clear(&note, firewall::routers::GATE_TABLE)
+        } else {
+            Ok(())
+        }
     }
 
     /// Moves a NIC's tap from the host's namespace into its network, unless it is already there.
@@ -265,10 +281,11 @@ impl DataPlane {
     ///
     /// # Errors
     /// When the kernel rejects an entry.
-    pub fn track(&self, network: Uuid, connections: &[TrackedConnection]) -> Result<(), Error> {
-        let import = || transfer::import(&mut Netlink::default(), connections);
-        in_namespace(&self.path(network), || {
-            import().with_action(|| format!("add connections to network {network}"))
+    pub fn track(&self, network: &Network, connections: &[TrackedConnection]) -> Result<(), Error> {
+        let import =
+            || transfer::import(&mut Netlink::default(), network, self.host.tunnel_address, connections);
+        in_namespace(&self.path(network.uid), || {
+            import().with_action(|| format!("add connections to network {}", network.uid))
         })
     }
 
@@ -299,6 +316,7 @@ impl DataPlane {
             namespace.delete()?;
         }
         self.health.forget(network)?;
+        self.rulesets.forget(&gate_note(network))?;
         self.rulesets.forget(&network.to_string())
     }
 
@@ -326,6 +344,8 @@ impl DataPlane {
         if exists {
             return Ok(());
         }
+        // The gate's chain has disappeared with the old device.
+        self.rulesets.forget(&gate_note(network.uid))?;
         let namespace = File::open(path).with_action(action)?;
         let add = || links::add_tunnel(&mut Netlink::default(), TUNNEL, wanted, &namespace);
         in_namespace(&self.host.namespace, || add().with_action(action))
@@ -356,9 +376,13 @@ impl DataPlane {
             rates::remove_stale_shapers(netlink, links)?;
             let old = ForwardingTables::read(netlink)?;
             routing::tables(network, links).write(&old, netlink)?;
-            marked_routes::write(netlink, &routing::return_routes(network, self.host.tunnel_address, links))
+            marked_routes::write(netlink, &routing::by_mark(network, self.host.tunnel_address, links))
         })
     }
+}
+
+fn gate_note(network: Uuid) -> String {
+    format!("{network}-gate")
 }
 
 /// Returns the VNI of a network, if it has a tunnel. Fails if the network still has a tap.

@@ -7,6 +7,7 @@ pub(crate) mod balancers;
 pub(crate) mod connection_limits;
 pub(crate) mod external;
 pub(crate) mod fronts;
+pub(crate) mod routers;
 
 use std::net::IpAddr;
 
@@ -21,10 +22,12 @@ use crate::ruleset::Ruleset;
 /// Connections with this bit in their mark are no longer allowed (`connections.rs`).
 pub(crate) const REVOKED_MARK: u32 = 1;
 
-/// Anti-spoofing rules: a guest may send from its own addresses, with a few exceptions. Other packets are counted and dropped.
-const GUEST: [&str; 11] = [
-    "iifname . ether saddr . ip saddr @own4 return",
-    "iifname . ether saddr . ip6 saddr @own6 return",
+/// Anti-spoofing rules: a guest may send from its own addresses.
+const OWN_SOURCES: [&str; 2] =
+    ["iifname . ether saddr . ip saddr @own4 return", "iifname . ether saddr . ip6 saddr @own6 return"];
+
+/// The exceptions for all guests. Other packets are counted and dropped.
+const GUEST: [&str; 9] = [
     "ip saddr 0.0.0.0 udp sport 68 udp dport 67 return",
     // A guest that renews an address which its NIC has lost must get its NAK.
     "ip daddr { 169.254.0.1, 255.255.255.255 } udp sport 68 udp dport 67 return",
@@ -65,7 +68,11 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     rules.set("spoofed", "type ifname; size 4096; flags dynamic;", []);
 
     let strings = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
-    rules.chain("guest", "", strings(&GUEST));
+    rules.chain(
+        "guest",
+        "",
+        strings(&OWN_SOURCES).into_iter().chain(routers::source_exceptions(network)).chain(strings(&GUEST)),
+    );
     let from_guests = fronts::exemption(network)
         .into_iter()
         .chain(strings(&["iifname != { \"vx\", \"wan\", \"lo\" } jump guest"]));
@@ -121,6 +128,7 @@ pub(crate) fn rules(network: &Network, health: &HealthResults, host: IpAddr, has
     rules.chain("to", "type filter hook forward priority 10; policy accept;", to);
     balancers::add(&mut rules, network, health, host);
     fronts::add_return_paths(&mut rules, network, host);
+    routers::add(&mut rules, network, host);
     add_pace(&mut rules, network);
     connection_limits::limit_nics(&mut rules);
     if has_edge {

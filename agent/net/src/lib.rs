@@ -19,9 +19,11 @@ mod firewall;
 mod kernel;
 mod mac;
 mod network;
+mod numbering;
 mod policy;
 mod proxy;
 mod responders;
+mod routers;
 mod routing;
 mod ruleset;
 mod survey;
@@ -38,12 +40,12 @@ pub use error::Error;
 pub use kernel::connections::transfer::TrackedConnection;
 pub use mac::Mac;
 pub use network::{
-    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck, HttpSettings, IcmpType,
-    InvalidNetwork, IpVersion, LocalNic, Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress,
-    RemoteNic, Route, Rule, SecurityGroup, Subnet, tap,
+    Balancer, CustomRoute, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck,
+    HttpSettings, IcmpType, InvalidNetwork, IpVersion, LocalNic, NatGateway, Network, NetworkSpec, Peers,
+    PemBundle, PortRange, PublicAddress, RemoteNic, Route, Router, Rule, SecurityGroup, Subnet, tap,
 };
 pub use policy::HostPolicy;
 pub use proxy::{ProxyState, ProxyTraffic};
 pub use survey::{HostSurvey, firewall_problems};
-pub use traffic::{BalancerTraffic, ConnectionUsage, Traffic};
+pub use traffic::{BalancerTraffic, ConnectionUsage, NatTraffic, Traffic};
 pub use uplink::UplinkConfig;

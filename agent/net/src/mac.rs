@@ -35,6 +35,12 @@ impl Mac {
         }
     }
 
+    /// Returns the MAC address to which other hosts send the packets for a router.
+    pub(crate) fn of_router(uid: uuid::Uuid) -> Mac {
+        let [.., a, b, c, d, e] = uid.into_bytes();
+        Mac([0x0a, a, b, c, d, e])
+    }
+
     /// Returns the MAC address of one end of the veth pair between a network and the edge.
     pub(crate) fn of_pair(vni: u32, end: VethEnd) -> Mac {
         let [_, a, b, c] = vni.to_be_bytes();

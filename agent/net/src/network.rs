@@ -5,6 +5,7 @@
 
 mod balancer;
 mod check;
+mod router;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
@@ -19,6 +20,7 @@ use uuid::Uuid;
 
 pub use balancer::{Balancer, Front, FrontRole, Frontend, HealthCheck, HttpCheck, HttpSettings, PemBundle};
 pub use check::InvalidNetwork;
+pub use router::{CustomRoute, NatGateway, Router};
 
 use crate::Mac;
 
@@ -60,6 +62,8 @@ impl Network {
         network.0.nics.iter_mut().for_each(|nic| nic.public_addresses.retain(|pair| is_served(pair.public)));
         let fronts = network.0.balancers.iter_mut().flat_map(|balancer| &mut balancer.front);
         fronts.for_each(|front| front.public_addresses.retain(|pair| is_served(pair.public)));
+        let gateways = network.0.routers.iter_mut().flat_map(|router| &mut router.nat);
+        gateways.for_each(|nat| nat.is_local &= is_served(nat.public_address));
         network
     }
 
@@ -77,6 +81,7 @@ impl Network {
             .map(|nic| nic.host)
             .chain(peers)
             .chain(self.front_hosts())
+            .chain(self.routers.iter().map(|router| router.host))
             .chain([own])
             .collect()
     }
@@ -102,6 +107,7 @@ impl Network {
             .flat_map(|nic| &nic.public_addresses)
             .map(|pair| pair.public)
             .chain(self.front_addresses(FrontRole::Holder))
+            .chain(self.routers.iter().filter_map(Router::local_nat).map(|nat| nat.public_address))
     }
 }
 
@@ -129,7 +135,7 @@ pub struct NetworkSpec {
     pub subnets: Vec<Subnet>,
     /// NICs on other hosts.
     pub remote_nics: Vec<RemoteNic>,
-    /// The security groups of local NICs and of balancers, and the groups that their rules refer to.
+    /// The security groups of local NICs, balancers and NAT gateways, and the groups that their rules refer to.
     pub groups: Vec<SecurityGroup>,
     /// NICs of guests on this host.
     pub nics: Vec<LocalNic>,
@@ -139,9 +145,12 @@ pub struct NetworkSpec {
     /// The network's load balancers.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub balancers: Vec<Balancer>,
+    /// The network's NAT gateways, and the NICs that its routes lead to.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub routers: Vec<Router>,
 }
 
-/// A subnet and its egress routes.
+/// A subnet and its routes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subnet {
     /// CIDR blocks, at most one per IP version.
@@ -149,6 +158,9 @@ pub struct Subnet {
     pub blocks: Vec<IpNet>,
     /// Routes for packets that leave the network. Without a matching route they are not forwarded.
     pub routes: Vec<Route>,
+    /// Routes through instances and NAT gateways. The longest prefix among both lists and the network's blocks applies.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub custom_routes: Vec<CustomRoute>,
 }
 
 /// An egress route.

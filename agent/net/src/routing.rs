@@ -15,7 +15,7 @@ use crate::edge::{EDGE, RESOLVERS, WAN};
 use crate::kernel::links::Link;
 use crate::kernel::tables::{ForwardingTables, GATEWAY_V6, NextHop};
 use crate::mac::VethEnd;
-use crate::network::{LocalNic, Network};
+use crate::network::{LocalNic, Network, Router};
 
 /// The tunnel device of a network.
 pub(crate) const TUNNEL: &str = "vx";
@@ -102,11 +102,42 @@ pub(crate) fn tables(network: &Network, links: &BTreeMap<String, Link>) -> Forwa
             .routes
             .extend(balancer.addresses.iter().chain(of_proxy).map(|address| (IpNet::from(*address), hop)));
     }
+    add_routers(&mut tables, network, links);
     tables
 }
 
-/// Computes the next hop of each return path, by its mark. `host` is this host's tunnel address.
-pub(crate) fn return_routes(
+/// Adds the neighbours that stand for routers, and the entries of the main table that their destinations need.
+fn add_routers(tables: &mut ForwardingTables, network: &Network, links: &BTreeMap<String, Link>) {
+    let Some((tunnel, own)) = links.get(TUNNEL).and_then(|link| Some((link.index, link.tunnel?.local)))
+    else {
+        return;
+    };
+
+    for target in &network.routers {
+        let (mac, nic) = (Mac::of_router(target.uid), network.nic_of(target));
+        if let Some((nic, tap)) = nic.and_then(|nic| Some((nic, links.get(&nic.tap())?))) {
+            tables.neighbours.insert((tap.index, router(mac)), nic.mac);
+        }
+        let host = nic.and_then(|nic| nic.migration_peer).unwrap_or(target.host);
+        if host != own && host.is_ipv4() == own.is_ipv4() {
+            tables.tunnels.insert((tunnel, mac), host);
+            tables.neighbours.insert((tunnel, router(mac)), mac);
+        }
+    }
+    for destination in network.custom_routes().map(|route| route.destination.trunc()) {
+        let hop = match links.get(WAN) {
+            // Proxy ARP answers only for an address that has a route.
+            _ if network.encloses(destination) => NextHop::Device(tunnel),
+            // Only the replies to clients of public addresses take this route. They must not depend on the router.
+            Some(wan) => NextHop::Router(wan.index, EDGE.into()),
+            None => continue,
+        };
+        tables.routes.entry(destination).or_insert(hop);
+    }
+}
+
+/// Computes the next hop of each return path and of each router, by its mark. `host` is this host's tunnel address.
+pub(crate) fn by_mark(
     network: &Network,
     host: IpAddr,
     links: &BTreeMap<String, Link>,
@@ -117,10 +148,19 @@ pub(crate) fn return_routes(
     let hop = |(mark, device, mac): (&u32, &str, Mac)| {
         Some((*mark, NextHop::Router(links.get(device)?.index, router(mac))))
     };
-    hosts.chain(fronts).filter_map(hop).collect()
+    let to_router = |(target, mark): (&Router, u32)| {
+        let next =
+            if target.local_nat().is_some() { EDGE.into() } else { router(Mac::of_router(target.uid)) };
+        Some((mark, NextHop::Router(links.get(&network.device_to(target))?.index, next)))
+    };
+    hosts
+        .chain(fronts)
+        .filter_map(hop)
+        .chain(network.marked_routers().into_iter().filter_map(to_router))
+        .collect()
 }
 
-/// Returns the link-local next-hop address of another host or a front, derived from its MAC address.
+/// Returns the link-local next-hop address of another host, a front or a router, derived from its MAC address.
 pub(crate) fn router(Mac([a, b, c, d, e, f]): Mac) -> IpAddr {
     IpAddr::from([0xfe, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, a, b, c, d, e, f])
 }

@@ -10,6 +10,7 @@ use crate::data_plane::DataPlane;
 use crate::error::{Error, ErrorContext as _};
 use crate::firewall::balancers::COUNTERS;
 use crate::firewall::connection_limits::DROPPED;
+use crate::firewall::routers;
 use crate::kernel::links::with_links;
 use crate::kernel::namespace::in_namespace;
 use crate::kernel::{connections, nft};
@@ -40,6 +41,17 @@ pub struct BalancerTraffic {
     pub connections: u64,
     /// Those among them that were refused, because their port had no frontend or no member in service.
     pub refused: u64,
+}
+
+/// The traffic of a NAT gateway since it came to this host.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NatTraffic {
+    /// The connections that it has translated.
+    pub connections: u64,
+    /// The bytes to the external network.
+    pub sent_bytes: u64,
+    /// The bytes from the external network.
+    pub received_bytes: u64,
 }
 
 /// Usage of a host's conntrack tables.
@@ -101,6 +113,31 @@ impl DataPlane {
         })
     }
 
+    /// Returns the counters of each NAT gateway that this host has in a network.
+    ///
+    /// # Errors
+    /// When the network does not exist.
+    pub fn nat_traffic(&self, network: &Network) -> Result<BTreeMap<Uuid, NatTraffic>, Error> {
+        let mut gateways = network.marked_routers();
+        gateways.retain(|(router, _)| router.local_nat().is_some());
+        if gateways.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        in_namespace(&self.path(network.uid), || {
+            let [opened, sent, received] = routers::COUNTERS.map(|set| {
+                nft::elements(MAIN_TABLE, set)
+                    .with_action(|| format!("read the counters of network {}", network.uid))
+            });
+            let (opened, sent, received) = (opened?, sent?, received?);
+            let traffic = |mark: Value| NatTraffic {
+                connections: counter(&opened, &mark, "packets"),
+                sent_bytes: counter(&sent, &mark, "bytes"),
+                received_bytes: counter(&received, &mark, "bytes"),
+            };
+            Ok(gateways.iter().map(|(router, mark)| (router.uid, traffic((*mark).into()))).collect())
+        })
+    }
+
     /// Returns the counters of each attached NIC of a network.
     ///
     /// # Errors
@@ -128,6 +165,10 @@ impl DataPlane {
 
 /// Returns the packet counter of a device or an address among the elements of a set.
 fn packets(elements: &[Value], key: &str) -> u64 {
-    let element = elements.iter().map(|element| &element["elem"]).find(|element| element["val"] == key);
-    element.and_then(|element| element["counter"]["packets"].as_u64()).unwrap_or_default()
+    counter(elements, &key.into(), "packets")
+}
+
+fn counter(elements: &[Value], key: &Value, unit: &str) -> u64 {
+    let element = elements.iter().map(|element| &element["elem"]).find(|element| element["val"] == *key);
+    element.and_then(|element| element["counter"][unit].as_u64()).unwrap_or_default()
 }

@@ -9,7 +9,10 @@ use uuid::Uuid;
 use crate::balancing::check_sources;
 use crate::balancing::in_service::MembersInService;
 use crate::edge::{RESOLVERS, transit};
-use crate::network::{Balancer, Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Rule};
+use crate::network::{
+    Balancer, Direction, IcmpType, IpVersion, LocalNic, Network, Peers, Route, Router, Rule,
+};
+use crate::routers::{RouteTables, RouteTarget, RouterPath};
 use crate::routing::{HOST, HOST_V6};
 
 pub(crate) const ICMP: u8 = 1;
@@ -36,6 +39,8 @@ pub(crate) struct Connection {
     pub(crate) target_port: Option<u16>,
     /// Whether the other end has replied.
     pub(crate) is_answered: bool,
+    /// Whether it may have come through the front of a load balancer.
+    pub(crate) has_return_path: bool,
     pub(crate) icmp: Option<IcmpType>,
 }
 
@@ -60,17 +65,22 @@ impl Connection {
 
 impl Network {
     /// Judges a connection that the network's namespace tracks.
-    pub(crate) fn judge(&self, members: &MembersInService, connection: &Connection) -> Verdict {
+    pub(crate) fn judge(
+        &self,
+        members: &MembersInService,
+        routes: &RouteTables<'_>,
+        connection: &Connection,
+    ) -> Verdict {
         if connection.is_from_host() {
             return Verdict::Allow;
         }
-        let is_obsolete = match self.balancer_of(connection) {
+        let is_obsolete = match self.balancer_of(routes, connection) {
             Some(balancer) => !members.keep(balancer, connection),
-            None => self.has_lost_address(connection),
+            None => self.has_stale_translation(routes, connection),
         };
         if is_obsolete {
             Verdict::Forget
-        } else if self.allows(connection) {
+        } else if self.allows(routes, connection) {
             Verdict::Allow
         } else {
             Verdict::Revoke
@@ -78,20 +88,28 @@ impl Network {
     }
 
     /// Returns whether the routes, and the security groups of the local NICs at either end, allow a connection.
-    pub(crate) fn allows(&self, connection: &Connection) -> bool {
+    fn allows(&self, routes: &RouteTables<'_>, connection: &Connection) -> bool {
         if RESOLVERS.contains(&connection.original_destination.unwrap_or(connection.to))
             && connection.port == Some(53)
         {
             return true;
         }
-        if let Some(balancer) = self.balancer_of(connection) {
-            return self.allows_balanced(balancer, connection);
+        if let Some(balancer) = self.balancer_of(routes, connection) {
+            return self.allows_balanced(routes, balancer, connection);
         }
         if self.blocks_smtp
             && connection.leaves_as.is_some()
             && (connection.protocol, connection.port) == (TCP, Some(SMTP_PORT))
         {
             return false;
+        }
+        if let Some(nat) = routes.router_for(connection.from, connection.to).and_then(Router::local_nat) {
+            let admits = |direction: Direction| {
+                nat.groups.is_empty() || self.groups_allow(&nat.groups, direction, connection)
+            };
+            return self.nic_allows(connection.from, Direction::Egress, connection)
+                && admits(Direction::Ingress)
+                && admits(Direction::Egress);
         }
         let matches_destination = |route: &Route| route.destination.contains(&connection.to);
         if connection.leaves_as.is_some() && !self.routes_of(connection.from).any(matches_destination) {
@@ -103,36 +121,79 @@ impl Network {
         if let Some(balancer) = self.balancer_at(connection.to) {
             return self.balancer_admits(balancer, connection);
         }
+        let is_external = connection.has_return_path || connection.original_destination.is_some();
+        let path =
+            if is_external { RouterPath::default() } else { routes.path(connection.from, connection.to) };
         self.nic_allows(connection.from, Direction::Egress, connection)
-            && self.nic_allows(connection.to, Direction::Ingress, connection)
+            && self.routers_allow(&path.senders, Direction::Egress, connection)
+            && self.receivers_allow(&path, connection)
+    }
+
+    /// Applies the ingress rules of the routers on a path, and those of the destination if the packet gets there.
+    fn receivers_allow(&self, path: &RouterPath<'_>, connection: &Connection) -> bool {
+        self.routers_allow(&path.receivers, Direction::Ingress, connection)
+            && (path.ends_early || self.nic_allows(connection.to, Direction::Ingress, connection))
+    }
+
+    fn routers_allow(&self, routers: &[&Router], direction: Direction, connection: &Connection) -> bool {
+        routers
+            .iter()
+            .filter_map(|router| router.addresses.first())
+            .all(|address| self.nic_allows(*address, direction, connection))
     }
 
     /// Judges a balanced connection: by its virtual address for the client and the balancer, and by its target for the member.
-    fn allows_balanced(&self, balancer: &Balancer, connection: &Connection) -> bool {
+    fn allows_balanced(
+        &self,
+        routes: &RouteTables<'_>,
+        balancer: &Balancer,
+        connection: &Connection,
+    ) -> bool {
         let to_balancer =
             Connection { to: connection.original_destination.unwrap_or(connection.to), ..*connection };
         let to_member = Connection { port: connection.target_port, ..*connection };
+        let path = routes.path(connection.from, connection.to);
+        // A client outside the network is subject to the egress rules of the router that it is behind.
+        let router = path.senders.first().filter(|_| self.nic_at(connection.from).is_none());
         self.nic_allows(connection.from, Direction::Egress, &to_balancer)
+            && self.routers_allow(router.copied().as_slice(), Direction::Egress, &to_balancer)
             && self.balancer_admits(balancer, &to_balancer)
-            && self.nic_allows(connection.to, Direction::Ingress, &to_member)
+            && self.receivers_allow(&path, &to_member)
     }
 
     fn balancer_admits(&self, balancer: &Balancer, connection: &Connection) -> bool {
         balancer.groups.is_empty() || self.groups_allow(&balancer.groups, Direction::Ingress, connection)
     }
 
-    /// Returns the balancer that has translated a connection of a guest on this host.
-    pub(crate) fn balancer_of(&self, connection: &Connection) -> Option<&Balancer> {
-        self.balancer_at(connection.original_destination?).filter(|_| self.nic_at(connection.from).is_some())
+    /// Returns the balancer that has translated a connection of a guest on this host, or of a client behind that guest.
+    fn balancer_of(&self, routes: &RouteTables<'_>, connection: &Connection) -> Option<&Balancer> {
+        let forwards =
+            |router: &Router| routes.may_send_from(router, connection.from) && self.nic_of(router).is_some();
+        self.balancer_at(connection.original_destination?)
+            .filter(|_| self.nic_at(connection.from).is_some() || self.routers.iter().any(forwards))
     }
 
     fn nic_at(&self, address: IpAddr) -> Option<&LocalNic> {
         self.nics.iter().find(|nic| nic.addresses.contains(&address))
     }
 
+    /// Returns whether a connection's NAT mapping is not the one that its route and the public addresses now call for.
+    fn has_stale_translation(&self, routes: &RouteTables<'_>, connection: &Connection) -> bool {
+        match routes
+            .target(connection.from, connection.to)
+            .filter(|_| connection.original_destination.is_none())
+        {
+            Some(RouteTarget::Router(router)) => {
+                connection.leaves_as != router.local_nat().map(|nat| nat.public_address)
+            }
+            Some(RouteTarget::InternetGateway) if connection.leaves_as.is_none() => true,
+            _ => self.has_lost_address(connection),
+        }
+    }
+
     /// Returns whether a connection's NAT mapping uses a public address that its guest no longer has, or the address of a deleted
     /// balancer.
-    pub(crate) fn has_lost_address(&self, connection: &Connection) -> bool {
+    fn has_lost_address(&self, connection: &Connection) -> bool {
         let lost = |public, private| {
             !self.public_addresses().any(|pair| (pair.public, pair.private) == (public, private))
         };

@@ -3,9 +3,9 @@
 use super::hostname::short;
 use super::wire::uid;
 use rempart_net::{
-    Balancer, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck, HttpSettings, IcmpType,
-    IpVersion, LocalNic, Network, NetworkSpec, Peers, PemBundle, PortRange, PublicAddress, RemoteNic, Route,
-    Rule, SecurityGroup, Subnet,
+    Balancer, CustomRoute, Direction, Front, FrontRole, Frontend, Gateway, HealthCheck, HttpCheck,
+    HttpSettings, IcmpType, IpVersion, LocalNic, NatGateway, Network, NetworkSpec, Peers, PemBundle,
+    PortRange, PublicAddress, RemoteNic, Route, Router, Rule, SecurityGroup, Subnet,
 };
 use rempart_proto::agent::v1 as wire;
 use std::str::FromStr;
@@ -44,6 +44,7 @@ pub(super) fn network(message: wire::Network) -> Result<DesiredNetwork, String> 
         groups: all(message.groups, group)?,
         nics: all(message.nics, local_nic)?,
         balancers: all(message.balancers, balancer)?,
+        routers: all(message.routers, router)?,
     };
     let network = Network::try_from(spec).map_err(|invalid| invalid.to_string())?;
     Ok(DesiredNetwork { uid: network_uid, network: Some(Arc::new(network)) })
@@ -54,7 +55,33 @@ fn subnet(subnet: wire::Subnet) -> Result<Subnet, String> {
         let gateway = Gateway { egress_only: route.egress_only };
         Ok(Route { destination: parse(&route.destination)?, gateway })
     };
-    Ok(Subnet { blocks: parsed(&subnet.blocks)?, routes: all(subnet.routes, route)? })
+    let custom = |route: wire::CustomRoute| {
+        Ok(CustomRoute {
+            destination: parse(&route.destination)?,
+            router: route.router.as_deref().map(uid).transpose()?,
+        })
+    };
+    Ok(Subnet {
+        blocks: parsed(&subnet.blocks)?,
+        routes: all(subnet.routes, route)?,
+        custom_routes: all(subnet.custom_routes, custom)?,
+    })
+}
+
+fn router(router: wire::Router) -> Result<Router, String> {
+    let nat = |nat: wire::NatGateway| {
+        Ok::<_, String>(NatGateway {
+            public_address: parse(&nat.public_address)?,
+            groups: all(nat.groups, |one| uid(&one))?,
+            is_local: nat.is_local,
+        })
+    };
+    Ok(Router {
+        uid: uid(&router.uid)?,
+        addresses: parsed(&router.addresses)?,
+        host: parse(&router.host)?,
+        nat: router.nat.map(nat).transpose()?,
+    })
 }
 
 fn group(group: wire::SecurityGroup) -> Result<SecurityGroup, String> {

@@ -60,7 +60,9 @@ impl Networks {
     /// Tracks the connections of a guest that has arrived. Blocks.
     pub fn track(&self, connections: &GuestConnections) {
         for (network, connections) in connections {
-            if let Err(error) = self.plane.track(*network, connections) {
+            if let Err(error) =
+                self.desired(*network).and_then(|network| Ok(self.plane.track(&network, connections)?))
+            {
                 tracing::warn!(%error, "cannot restore a guest's connections");
             }
         }

@@ -382,12 +382,13 @@ fn network(nics: &[Nic]) -> Network {
     };
     let spec = NetworkSpec {
         balancers: Vec::new(),
+        routers: Vec::new(),
         blocks_smtp: false,
         uid: TENANT_NETWORK,
         vni: 4711,
         mtu: 1450,
         blocks: blocks.clone(),
-        subnets: vec![Subnet { blocks, routes: vec![] }],
+        subnets: vec![Subnet { blocks, routes: vec![], custom_routes: vec![] }],
         remote_nics: vec![],
         groups: vec![],
         nics: nics.iter().map(local).collect(),

@@ -26,11 +26,13 @@ pub enum Provider {
     LoadBalancer,
     /// Rempart's own: network resources that SECA has no kind for.
     NetworkServices,
+    /// SECA's extension for NAT gateways.
+    NatGateway,
 }
 
 impl Provider {
     /// Every provider, those of SECA's foundation first.
-    pub const ALL: [Provider; 14] = [
+    pub const ALL: [Provider; 15] = [
         Provider::Region,
         Provider::Authorization,
         Provider::Workspace,
@@ -45,6 +47,7 @@ impl Provider {
         Provider::Inference,
         Provider::LoadBalancer,
         Provider::NetworkServices,
+        Provider::NatGateway,
     ];
 
     /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
@@ -64,6 +67,7 @@ impl Provider {
             Provider::Inference => "rempart.inference",
             Provider::LoadBalancer => "seca.loadbalancer",
             Provider::NetworkServices => "rempart.network",
+            Provider::NatGateway => "seca.natgateway",
         }
     }
 
@@ -84,13 +88,14 @@ impl Provider {
             Provider::Inference => "rempart.inference/v1",
             Provider::LoadBalancer => "seca.loadbalancer/v1beta1",
             Provider::NetworkServices => "rempart.network/v1",
+            Provider::NatGateway => "seca.natgateway/v1beta1",
         }
     }
 
     /// Returns the version, as in paths and `metadata.apiVersion`: `v1`.
     pub const fn version(self) -> &'static str {
         match self {
-            Provider::LoadBalancer => "v1beta1",
+            Provider::LoadBalancer | Provider::NatGateway => "v1beta1",
             _ => "v1",
         }
     }
@@ -100,7 +105,9 @@ impl Provider {
         match self {
             Provider::Snapshots => Some(Provider::Storage),
             Provider::Inference => Some(Provider::Compute),
-            Provider::LoadBalancer | Provider::NetworkServices => Some(Provider::Network),
+            Provider::LoadBalancer | Provider::NetworkServices | Provider::NatGateway => {
+                Some(Provider::Network)
+            }
             _ => None,
         }
     }

@@ -21,6 +21,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "nic",
             "public-ip",
             "security-group",
+            "nat-gateway",
             "load-balancer",
             "certificate",
             "ssh-key",

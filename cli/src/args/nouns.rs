@@ -13,8 +13,8 @@ use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
     backup, backup_schedule, certificate, cluster, console, create, endpoint, failover, host, image, launch,
-    load_balancer, migration, model, net, nic, power, public_ip, rebuild, resize, security_group, snapshot,
-    ssh, ssh_key, user, volume,
+    load_balancer, migration, model, nat_gateway, net, nic, power, public_ip, rebuild, resize, routes,
+    security_group, snapshot, ssh, ssh_key, user, volume,
 };
 use crate::plumbing::kinds::KindName;
 #[cfg(test)]
@@ -59,6 +59,9 @@ pub(crate) enum Invocation {
     /// Manage security groups
     #[command(subcommand, visible_alias = "sg")]
     SecurityGroup(SecurityGroupVerb),
+    /// Manage NAT gateways
+    #[command(subcommand, visible_alias = "nat")]
+    NatGateway(WithOwn<nat_gateway::Command>),
     /// Manage load balancers
     #[command(subcommand, visible_alias = "lb")]
     LoadBalancer(WithOwn<load_balancer::Command>),
@@ -199,6 +202,8 @@ pub(crate) enum NetworkVerb {
     #[command(flatten)]
     Basic(WithCreate<create::NewNetwork>),
     #[command(flatten)]
+    Routes(routes::Command),
+    #[command(flatten)]
     Net(net::Command),
 }
 
@@ -251,6 +256,8 @@ impl From<Invocation> for Command {
                 verb.resolve(Kind::Network, |new| Command::Create(Create::Network(new)))
             }
             Invocation::Network(NetworkVerb::Net(net)) => Command::Net(net),
+            Invocation::Network(NetworkVerb::Routes(routes)) => Command::Routes(routes),
+            Invocation::NatGateway(verb) => verb.resolve(Kind::NatGateway, Command::NatGateway),
             Invocation::Subnet(verb) => verb.resolve(Kind::Subnet),
             Invocation::Nic(verb) => verb.resolve(Kind::Nic, Command::Nic),
             Invocation::PublicIp(PublicIpVerb::Basic(verb)) => {

@@ -158,6 +158,7 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
         Kind::ModelEndpoint => format!("model serve {name} --model MODEL"),
         Kind::LoadBalancer => format!("load-balancer create {name} --port PORT --member INSTANCE"),
+        Kind::NatGateway => format!("nat-gateway create {name}"),
         Kind::Certificate => format!("certificate request {name} --domain DOMAIN"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
-use crate::plumbing::workflow::with_balancer_options;
+use crate::plumbing::workflow::with_network_options;
 use crate::plumbing::{argument, input};
 
 /// Subcommands of `certificate`.
@@ -66,7 +66,6 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             session.put(&urn, &body, old.metadata.resource_version).await.map(|(_, view)| view)
         }
     };
-    let view =
-        written.map_err(|failure| Failure { text: with_balancer_options(&failure.text), ..failure })?;
+    let view = written.map_err(|failure| Failure { text: with_network_options(&failure.text), ..failure })?;
     output::one(session.screen, format, Kind::Certificate, &view)
 }

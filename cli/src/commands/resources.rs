@@ -180,10 +180,12 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let (kind, delete) = (delete.kind.0, &delete.args);
     let DryRunOption { dry_run } = delete.dry_run;
     let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
-    let has_parts = matches!(kind, Kind::Network | Kind::Workspace | Kind::LoadBalancer);
+    let has_parts = matches!(kind, Kind::Network | Kind::Workspace | Kind::LoadBalancer | Kind::NatGateway);
     if dry_run && !has_parts {
-        return Err(Failure::usage("--dry-run applies only to networks, workspaces and load balancers")
-            .next("For an instance with its parts: rempart remove NAME --dry-run"));
+        return Err(Failure::usage(
+            "--dry-run applies only to networks, workspaces, load balancers and NAT gateways",
+        )
+        .next("For an instance with its parts: rempart remove NAME --dry-run"));
     }
     preflight::check_exist(session, "delete", &urns).await?;
     let deleted = if has_parts {

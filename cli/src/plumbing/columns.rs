@@ -401,6 +401,16 @@ fn columns(kind: Kind) -> &'static [Column] {
             AGE,
             REASON,
         ],
+        Kind::NatGateway => &[
+            NAME,
+            STATE,
+            ("ADDRESS", |row| format_value(row.status("/publicAddress")).into()),
+            ("NETWORK", |row| target(row.status("/networkRef"))),
+            ("SUBNETS", |row| targets(row.status("/subnetRefs"))),
+            ZONE,
+            AGE,
+            REASON,
+        ],
         Kind::Certificate => &[
             NAME,
             ("TYPE", |row| if row.spec("/domains").is_null() { "uploaded" } else { "automatic" }.into()),

@@ -50,6 +50,7 @@ fn explain_own_condition(state: &State, object: &Object, verdicts: &VerdictCache
         .map(|why| conflict::add_awaited_activity(state, object, why))
         .or_else(|| network::balancers::status::explain(state, object))
         .or_else(|| network::certificates::status::explain(state, object))
+        .or_else(|| network::nat_gateways::status::explain(state, object))
         .or_else(explain_dangling)
         .or_else(|| network::explain::explain(state, object))
         .or_else(|| explain_overlap(state, object));

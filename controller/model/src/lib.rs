@@ -63,12 +63,12 @@ pub use self::core::object::{
     GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential,
     HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, IncomingPlacement,
     InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType,
-    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NicDetail, Object, ObservedState,
-    OffCause, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume, PendingSize,
-    Placement, Preflight, ProxyState, PublicIpDetail, ReadError, RestoredFrom, SavedGroup, SavedMetadata,
-    SavedNic, SavedPublicIp, ScheduleDetail, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail,
-    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
-    UserDetail, VolumeBackups, VolumeDetail,
+    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NatGatewayDetail, NicDetail, Object,
+    ObservedState, OffCause, OrderFailure, Owner, PendingBootVolume, PendingChange, PendingDataVolume,
+    PendingSize, Placement, Preflight, ProxyState, PublicIpDetail, ReadError, RestoredFrom, SavedGroup,
+    SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail, ServiceDetail, ServiceReport, ServiceState,
+    SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey,
+    TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;
@@ -107,7 +107,8 @@ pub use network::balancers::desired::{DesiredBalancer, DesiredFront, DesiredFron
 pub use network::certificates::ServedCertificate;
 pub use network::certificates::facts::{check_certificate, normalise_pem, renewal_time};
 pub use network::desired::{
-    DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
+    DesiredGroup, DesiredNat, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, LocalNic, Peers,
+    RemoteNic,
 };
 pub use network::policy::{CheckPeer, is_public};
 pub use network::trace::{trace, trace_to_public_address};

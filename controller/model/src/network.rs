@@ -1,4 +1,4 @@
-//! Tenant networks: their blocks, addresses, routes, security groups, load balancers and certificates, and the installation's network policy.
+//! Tenant networks: their blocks, addresses, routes, security groups, NAT gateways, load balancers and certificates, and the installation's network policy.
 
 mod address_pools;
 mod addresses;
@@ -8,12 +8,14 @@ pub(crate) mod certificates;
 pub(crate) mod desired;
 pub(crate) mod explain;
 mod host_addresses;
+pub(crate) mod nat_gateways;
 pub(crate) mod nics;
 pub(crate) mod overlap;
 pub(crate) mod policy;
 pub(crate) mod routes;
 mod rules;
 pub(crate) mod security_groups;
+mod service_hosts;
 pub(crate) mod status;
 pub(crate) mod trace;
 mod vni;

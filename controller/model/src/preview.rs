@@ -61,10 +61,10 @@ pub fn preview_drain(state: &State, host: &str) -> Option<MovePreview> {
     }
     let mut preview = with_warnings(state, host, moves);
     preview.warnings.extend(
-        state.balancers_held_by(host).filter(|balancer| !state.can_hand_over(balancer)).map(|balancer| {
+        state.services_held_by(host).filter(|service| !state.can_hand_over(service)).map(|service| {
             format!(
                 "No other host can receive the traffic of {}, which is down while this host is.",
-                balancer.urn
+                service.urn
             )
         }),
     );

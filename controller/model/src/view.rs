@@ -271,6 +271,7 @@ fn related_status(state: &State, object: &Object) -> RelatedStatus {
         }
         (Spec::ModelEndpoint(spec), _) => members = endpoint_status(state, object, spec),
         (Spec::LoadBalancer(_), _) => members = network::balancers::status::fields(state, object),
+        (Spec::NatGateway(_), _) => members = network::nat_gateways::status::fields(state, object),
         (Spec::Certificate(_), _) => members = network::certificates::status::fields(state, object),
         (Spec::BackupSchedule(_), _) => {
             let outlook = Outlook::of(state, object);

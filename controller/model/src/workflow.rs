@@ -12,11 +12,13 @@ mod delete;
 mod endpoints;
 mod launch;
 mod lookup;
+mod nat_gateways;
 mod networks;
 mod nics;
 mod planner;
 mod rebuild;
 mod restore;
+mod routes;
 
 use rempart_api::workflow::Workflow;
 use rempart_api::{Kind, Timestamp, Urn};
@@ -81,6 +83,9 @@ pub fn plan(
         (Workflow::RevokeKey(key), Kind::ModelEndpoint) => planner.revoke_key(urn, key),
         (Workflow::Configure(request), Kind::LoadBalancer) => planner.configure_balancer(urn, request),
         (Workflow::Delete(_), Kind::LoadBalancer) => planner.delete_balancer(urn),
+        (Workflow::CreateNatGateway(request), Kind::NatGateway) => planner.create_nat_gateway(urn, request),
+        (Workflow::Delete(_), Kind::NatGateway) => planner.delete_nat_gateway(urn),
+        (Workflow::EditRoutes(request), Kind::Network) => planner.edit_routes(urn, request),
         _ => Err(Refusal::conflict(format!("{urn} does not support the workflow {}", workflow.name()))),
     }?;
     if matches!(workflow, Workflow::Restore(restore) if !restore.in_place) {

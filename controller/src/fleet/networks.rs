@@ -7,7 +7,8 @@ use rempart_api::Urn;
 use rempart_api::fleet_network::NetworkPolicy;
 use rempart_api::network::{Direction, IpVersion};
 use rempart_model::{
-    DesiredGroup, DesiredNetwork, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic, State,
+    DesiredGroup, DesiredNetwork, DesiredRouter, DesiredRule, DesiredSubnet, LocalNic, Peers, RemoteNic,
+    State,
 };
 use rempart_proto::agent::v1 as proto;
 use uuid::Uuid;
@@ -103,6 +104,7 @@ fn message(network: DesiredNetwork, sealer: &Sealer) -> proto::Network {
             .into_iter()
             .map(|balancer| super::balancers::message(balancer, sealer))
             .collect(),
+        routers: network.routers.into_iter().map(router).collect(),
         subnets: network.subnets.into_iter().map(subnet).collect(),
         remote_nics: network.remote_nics.into_iter().map(remote_nic).collect(),
         groups: network.groups.into_iter().map(group).collect(),
@@ -112,7 +114,28 @@ fn message(network: DesiredNetwork, sealer: &Sealer) -> proto::Network {
 
 fn subnet(subnet: DesiredSubnet) -> proto::Subnet {
     let route = |(destination, egress_only)| proto::Route { destination, egress_only };
-    proto::Subnet { blocks: subnet.blocks, routes: subnet.routes.into_iter().map(route).collect() }
+    let custom = |(destination, router): (String, Option<Uuid>)| proto::CustomRoute {
+        destination,
+        router: router.map(|uid| uid.to_string()),
+    };
+    proto::Subnet {
+        blocks: subnet.blocks,
+        routes: subnet.routes.into_iter().map(route).collect(),
+        custom_routes: subnet.custom_routes.into_iter().map(custom).collect(),
+    }
+}
+
+fn router(router: DesiredRouter) -> proto::Router {
+    proto::Router {
+        uid: router.uid.to_string(),
+        addresses: to_strings(router.addresses),
+        host: router.host.to_string(),
+        nat: router.nat.map(|nat| proto::NatGateway {
+            public_address: nat.public_address.to_string(),
+            groups: to_strings(nat.groups),
+            is_local: nat.is_local,
+        }),
+    }
 }
 
 fn remote_nic(nic: RemoteNic) -> proto::RemoteNic {

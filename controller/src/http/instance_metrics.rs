@@ -23,16 +23,16 @@ pub(super) fn current() -> MethodRouter<Arc<HttpSettings>> {
 }
 
 pub(super) fn prometheus() -> MethodRouter<Arc<HttpSettings>> {
-    latest_samples(|tenant, items, balancer_gauges| {
+    latest_samples(|tenant, items, network_gauges| {
         (
             [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
-            to_prometheus(tenant, &items) + &balancer_gauges(),
+            to_prometheus(tenant, &items) + &network_gauges(),
         )
             .into_response()
     })
 }
 
-/// Renders a tenant's samples. The last argument returns the gauges of its load balancers.
+/// Renders a tenant's samples. The last argument returns the gauges of its network resources.
 type Render = fn(&str, Vec<InstanceMetrics>, &dyn Fn() -> String) -> Response;
 
 fn latest_samples(render: Render) -> MethodRouter<Arc<HttpSettings>> {
@@ -47,7 +47,7 @@ fn latest_samples(render: Render) -> MethodRouter<Arc<HttpSettings>> {
             Ok(render(
                 &tenant,
                 instances.iter().filter_map(|instance| settings.metrics.current(instance)).collect(),
-                &|| settings.service.balancer_gauges(&caller, &tenant),
+                &|| settings.service.network_gauges(&caller, &tenant),
             ))
         })
         .await

@@ -35,6 +35,8 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
         "serve" => read_shape("", body).map(|serve| Workflow::Serve(Box::new(serve))),
         "add-key" => read_shape("", body).map(Workflow::AddKey),
         "configure" => read_shape("", body).map(Workflow::Configure),
+        "create-nat-gateway" => read_shape("", body).map(Workflow::CreateNatGateway),
+        "edit-routes" => read_shape("", body).map(Workflow::EditRoutes),
         "revoke-key" => read_shape("", body).map(Workflow::RevokeKey),
         _ => return Err(super::route::no_route()),
     };

@@ -10,7 +10,6 @@ mod deadlines;
 mod failover;
 mod fleet_network;
 mod founding;
-mod fronts;
 mod handover;
 mod hosts;
 mod liveness;
@@ -19,6 +18,7 @@ mod placement;
 mod replicas;
 mod restored;
 mod schedules;
+mod service_hosts;
 mod tenants;
 mod upgrade;
 
@@ -104,7 +104,7 @@ pub async fn run(
             () = restored::once_resumed(&replica, bmc::run(&node, &replica, &fleet, &*settings.secrets)) => {}
             () = hosts::run(&node, &replica, &fleet) => {}
             () = restored::once_resumed(&replica, tenants::run(&node, &replica)) => return,
-            () = restored::once_resumed(&replica, fronts::run(&node, &replica)) => return,
+            () = restored::once_resumed(&replica, service_hosts::run(&node, &replica)) => return,
             () = restored::once_resumed(&replica, composites::run(&node, &replica, &*settings.secrets)) => return,
             () = restored::once_resumed(&replica, schedules::run(&node, &replica)) => {}
             () = replicas::run(&node, &replica, &replicas.check_leaving, &replicas.held_up) => return,

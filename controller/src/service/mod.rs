@@ -8,7 +8,6 @@
 
 mod accounts;
 mod authorise;
-mod balancer_gauges;
 mod call;
 mod certificate;
 mod cluster;
@@ -19,6 +18,7 @@ mod fleet_network;
 mod forward;
 mod installation;
 mod list;
+mod network_gauges;
 mod orphans;
 mod outage;
 mod pressure;

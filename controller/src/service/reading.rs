@@ -69,12 +69,12 @@ impl Service {
             .collect())
     }
 
-    /// Returns the gauges of the load balancers that a caller may read. Call it after [`Service::readable_instances`], which has
+    /// Returns the gauges of the network resources that a caller may read. Call it after [`Service::readable_instances`], which has
     /// brought this replica up to date.
-    pub(crate) fn balancer_gauges(&self, caller: &Caller, tenant: &str) -> String {
+    pub(crate) fn network_gauges(&self, caller: &Caller, tenant: &str) -> String {
         let state = self.inner.replica.state();
-        super::balancer_gauges::to_prometheus(&state, tenant, |balancer| {
-            state.is_allowed(&caller.subject, &balancer.urn, VerbSet::GET)
+        super::network_gauges::to_prometheus(&state, tenant, |object| {
+            state.is_allowed(&caller.subject, &object.urn, VerbSet::GET)
         })
     }
 

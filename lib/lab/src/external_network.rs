@@ -114,6 +114,14 @@ impl ExternalNetwork {
         })?
     }
 
+    /// Listens on a TCP port of the external network's router.
+    ///
+    /// # Errors
+    /// If the port is in use.
+    pub fn listen(&self, port: u16) -> std::io::Result<std::net::TcpListener> {
+        in_namespace(&self.namespace, || std::net::TcpListener::bind((ROUTER, port)))?
+    }
+
     /// Forwards a loopback port in the external namespace to the same loopback port of this machine.
     ///
     /// # Errors

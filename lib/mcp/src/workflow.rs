@@ -18,7 +18,8 @@ pub(crate) const DELETE_WITH_PARTS: &str = "delete-with-parts";
 type WorkflowAction = (&'static str, &'static str, fn() -> Value);
 
 /// The workflows of model endpoints are left out, because they need a client that generates keys and reads certificate files.
-/// So is `configure`, whose schema would lengthen every prompt; an assistant can write a load balancer like any other resource.
+/// So are those that configure load balancers, NAT gateways and routes, whose schemas would lengthen every prompt. An assistant can
+/// write these resources like any other.
 const ACTIONS: [WorkflowAction; 9] = [
     (
         "launch",
@@ -30,7 +31,7 @@ const ACTIONS: [WorkflowAction; 9] = [
     ("rebuild", "Replace an instance's boot volume with a new one", schema::<api::Rebuild>),
     (
         DELETE_WITH_PARTS,
-        "Delete an instance, load balancer, network or workspace with its parts",
+        "Delete an instance, load balancer, NAT gateway, network or workspace with its parts",
         schema::<api::Delete>,
     ),
     ("create-network", "Create a network with a subnet and a gateway", schema::<api::CreateNetwork>),

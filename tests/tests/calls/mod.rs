@@ -81,6 +81,9 @@ async fn run_seed(seed: u64, length: usize, by_spec: bool, exercised: &mut Cover
     let mut rng = SeededRng::new(seed);
     let mut last = VecDeque::new();
     let mut calls = VecDeque::from(setup_calls(&robot.x));
+    let rare = plan::rare_calls();
+    let length = length + rare.len();
+    calls.extend(rare);
     for number in 0.. {
         if number == length {
             calls.extend(plan::teardown_calls(&model.state));

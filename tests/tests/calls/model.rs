@@ -19,7 +19,7 @@ use crate::calls::callers::{KEY, OPERATOR, SERVICE_ACCOUNT, Token};
 use crate::calls::plan::{Call, Operation};
 
 /// Providers of the region document.
-const ADVERTISED: [&str; 23] = [
+const ADVERTISED: [&str; 24] = [
     "seca.region",
     "seca.authorization",
     "seca.workspace",
@@ -34,6 +34,7 @@ const ADVERTISED: [&str; 23] = [
     "rempart.inference",
     "seca.loadbalancer",
     "rempart.network",
+    "seca.natgateway",
     "rempart.assistant",
     "rempart.cluster",
     "rempart.console",

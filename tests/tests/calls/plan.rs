@@ -80,11 +80,46 @@ pub(crate) fn next(rng: &mut SeededRng, state: &State, key: &str) -> Call {
     Call { caller, urn, operation, version }
 }
 
+/// Returns calls that random ones rarely amount to: the life of a NAT gateway with all that it needs, and an outsider's success.
+pub(crate) fn rare_calls() -> Vec<Call> {
+    let chain = [
+        (Kind::AddressPool, json!({ "blocks": ["198.51.100.8/32"] })),
+        (Kind::PublicIp, json!({ "version": "IPv4" })),
+        (Kind::Network, json!({ "cidr": { "ipv4": "10.0.0.0/16" }, "skuRef": "n1k" })),
+        (
+            Kind::RouteTable,
+            json!({ "routes": [{ "destinationCidrBlock": "0.0.0.0/0", "targetRef": "internet-nat-gateway-instances/x" }] }),
+        ),
+        (Kind::Subnet, json!({ "cidr": { "ipv4": "10.0.1.0/24" }, "routeTableRef": "x", "zone": "" })),
+        (Kind::Nic, json!({ "subnetRef": "networks/x/subnets/x" })),
+        (Kind::NatGateway, json!({ "nicRef": "x", "publicIpRef": "x", "zone": "a" })),
+    ];
+    let call = |kind: Kind, operation| Call {
+        caller: if kind == Kind::AddressPool { OPERATOR } else { OWNER },
+        urn: Urn::in_network(kind, "acme", "w", "x", "x").sibling(kind, "x"),
+        operation,
+        version: None,
+    };
+    let put = |(kind, spec): &(Kind, Value)| call(*kind, Operation::Put(json!({ "spec": spec }).to_string()));
+    let teardown = chain
+        .iter()
+        .rev()
+        .flat_map(|item| [call(item.0, Operation::Get), put(item), call(item.0, Operation::Delete)]);
+    let region = Call {
+        caller: OUTSIDER,
+        urn: Urn::global(Kind::Region, "local"),
+        operation: Operation::Get,
+        version: None,
+    };
+    chain.iter().map(put).chain(teardown).chain([region]).collect()
+}
+
 /// Returns the final calls: rewrites every resource unchanged, deletes it (dependents first), and then reads one name of each kind.
 pub(crate) fn teardown_calls(state: &State) -> Vec<Call> {
-    const ORDER: [Kind; 34] = [
+    const ORDER: [Kind; 35] = [
         Kind::ModelEndpoint,
         Kind::LoadBalancer,
+        Kind::NatGateway,
         Kind::Certificate,
         Kind::Instance,
         Kind::Snapshot,
@@ -173,7 +208,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::NetworkSku),
         (1, Kind::Image),
     ];
-    const TENANT_KINDS: [(usize, Kind); 26] = [
+    const TENANT_KINDS: [(usize, Kind); 27] = [
         (2, Kind::Role),
         (4, Kind::RoleAssignment),
         (3, Kind::Workspace),
@@ -188,6 +223,7 @@ fn kind(rng: &mut SeededRng, caller: &str) -> Kind {
         (2, Kind::BackupBucket),
         (2, Kind::ModelEndpoint),
         (5, Kind::LoadBalancer),
+        (6, Kind::NatGateway),
         (2, Kind::Certificate),
         (2, Kind::Image),
         (2, Kind::Network),
@@ -240,7 +276,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::BackupTarget | Kind::Model => &["b0"],
         // No model gets its file.
         Kind::ModelEndpoint => &["e0"],
-        Kind::LoadBalancer | Kind::Certificate => &["l0"],
+        Kind::LoadBalancer | Kind::Certificate | Kind::NatGateway => &["l0"],
         Kind::Migration => &["g0"],
     }
 }

@@ -186,6 +186,9 @@ fn network(rng: &mut SeededRng, kind: Kind) -> Value {
             spec
         }
         Kind::Certificate => json!({ "domains": [rng.pick(&["a.example", "b.example", "*.example"])] }),
+        Kind::NatGateway => {
+            json!({ "nicRef": rng.pick(&["c4", "c4", "c3"]), "publicIpRef": rng.pick(&["p2", "p2", "p1"]), "zone": "a" })
+        }
         Kind::LoadBalancer => {
             let target = json!({ "members": Vec::from_iter(rng.one_in(3).then(|| rng.pick(&["c0", "c5"]))) });
             let frontend =

@@ -126,14 +126,19 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             "instances",
             "/launch" | "/restore" | "/resize" | "/rebuild" | "/attach-nic" | "/detach-nic",
         )
-        | ("rempart.workflow", true, "networks", "/create-network")
+        | ("rempart.workflow", true, "networks", "/create-network" | "/edit-routes")
+        | ("rempart.workflow", true, "internet-nat-gateway-instances", "/create-nat-gateway")
         | ("rempart.workflow", true, "model-endpoints", "/serve" | "/add-key" | "/revoke-key")
         | ("rempart.workflow", true, "network-load-balancers", "/configure")
         | ("rempart.workflow", true, "public-ips", "/move") => AccessClass::Power,
-        ("rempart.workflow", true, "instances" | "networks" | "network-load-balancers", "/delete") => {
-            AccessClass::WorkspaceResource
-        }
+        (
+            "rempart.workflow",
+            true,
+            "instances" | "networks" | "network-load-balancers" | "internet-nat-gateway-instances",
+            "/delete",
+        ) => AccessClass::WorkspaceResource,
         ("seca.loadbalancer", true, "network-load-balancers", "")
+        | ("seca.natgateway", true, "internet-nat-gateway-instances", "")
         | ("rempart.network", true, "certificates", "") => AccessClass::WorkspaceResource,
         ("rempart.inference", true, "model-endpoints", "") => AccessClass::WorkspaceResource,
         ("rempart.workflow", false, "workspaces", "/delete") => AccessClass::Workspace,

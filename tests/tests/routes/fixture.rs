@@ -204,6 +204,8 @@ fn sample_resources() -> Vec<(Urn, Value)> {
         ),
         (in_workspace(Kind::Certificate), json!({ "domains": ["a.example"] })),
         (in_workspace(Kind::PublicIp), json!({ "version": "IPv4" })),
+        (in_workspace(Kind::Nic).with_name("nat"), json!({ "subnetRef": "networks/nw/subnets/item" })),
+        (in_workspace(Kind::NatGateway), json!({ "nicRef": "nat", "publicIpRef": ITEM, "zone": "a" })),
         (in_workspace(Kind::SecurityGroupRule), json!({ "direction": "egress", "ports": { "from": 1 } })),
         (in_workspace(Kind::SecurityGroup), json!({ "ruleRefs": [ITEM] })),
         (

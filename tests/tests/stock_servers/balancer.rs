@@ -6,7 +6,8 @@ use super::servers::{NETWORK, SERVERS, StockServers};
 /// Runs a command in the edge of a server.
 const IN_EDGE: &str = "ip netns exec $(ip netns list | grep -o '^[^ ]*-edge')";
 
-pub(super) async fn check(servers: &StockServers) {
+/// Gives each server a provider interface and a guest, `web` and `peer`, and adds one public address.
+pub(super) async fn prepare(servers: &StockServers) {
     for server in SERVERS {
         let settings = format!(
             r#"provider-interface = "prov"\nprovider-addresses = ["{NETWORK}.1{server}/24"]\nprovider-gateways = ["{NETWORK}.254"]\n"#
@@ -19,10 +20,14 @@ pub(super) async fn check(servers: &StockServers) {
             "rempart run {name} --image tiny --allow-web --ssh-key key.pub --timeout 900; rempart host uncordon {closed}"
         ));
     }
+    servers.run(&format!("echo '{{kind: address-pool, metadata: {{name: lab}}, spec: {{blocks: [{NETWORK}.128/32]}}}}' | rempart apply -f -"));
+}
+
+pub(super) async fn check(servers: &StockServers) {
+    prepare(servers).await;
     servers.run("rempart lb create front --port 8000:80 --member web --member peer --check-interval 5 --check-timeout 20");
     wait_for_members(servers, "peer web").await;
 
-    servers.run(&format!("echo '{{kind: address-pool, metadata: {{name: lab}}, spec: {{blocks: [{NETWORK}.128/32]}}}}' | rempart apply -f -"));
     servers.run("rempart lb update front --public");
     wait_for_external(servers, "peer web").await;
 

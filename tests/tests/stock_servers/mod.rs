@@ -12,6 +12,7 @@ mod guest;
 mod migration;
 mod nfs;
 mod releases;
+mod routers;
 mod servers;
 mod uplink;
 
@@ -80,6 +81,14 @@ async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
 async fn balancer_works_on_stock_kernels() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     balancer::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with two guests, for 12 minutes: make soak PART=stock-routers"]
+async fn routers_work_on_stock_kernels() {
+    let Some(servers) = StockServers::start(["host", "host"]).await else { return };
+    routers::check(&servers).await;
     assert_no_denials(&servers);
 }
 

@@ -31,7 +31,7 @@ fn samples() -> Vec<Sample> {
     let key = json!({ "kid": "k", "kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo" });
     let permission = |verb: &str| json!({ "provider": "seca.compute", "resources": ["*"], "verb": [verb] });
     let quota = json!({
-        "addresses": 90, "gpus": 90, "instances": 90, "loadBalancers": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
+        "addresses": 90, "gpus": 90, "instances": 90, "loadBalancers": 90, "natGateways": 90, "publicIps": 90, "ramGB": 90, "resources": 90, "storageGB": 90, "vCPU": 90, "volumes": 90,
     });
     let bucket = |region: &str, key: &str, secret: &str| {
         let endpoint = format!("https://{region}.example");
@@ -201,6 +201,26 @@ fn samples() -> Vec<Sample> {
             in_workspace(Kind::Nic, "front"),
             json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.11"] }),
             json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.12"] }),
+        ),
+        sample(
+            in_workspace(Kind::Nic, "nat"),
+            json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.13"] }),
+            json!({ "subnetRef": "networks/nw/subnets/item", "addresses": ["10.0.1.14"] }),
+        ),
+        sample(
+            in_workspace(Kind::PublicIp, "first"),
+            json!({ "version": "IPv4" }),
+            json!({ "version": "IPv4" }),
+        ),
+        sample(
+            in_workspace(Kind::PublicIp, "second"),
+            json!({ "version": "IPv4" }),
+            json!({ "version": "IPv4" }),
+        ),
+        sample(
+            in_workspace(Kind::NatGateway, "item"),
+            json!({ "nicRef": "nat", "publicIpRef": "first", "zone": "a" }),
+            json!({ "nicRef": "nat", "publicIpRef": "second", "zone": "a", "securityGroupRef": "item" }),
         ),
         sample(
             in_workspace(Kind::Certificate, "item"),

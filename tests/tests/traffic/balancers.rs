@@ -30,7 +30,7 @@ struct Service {
 }
 
 /// Starts a guest on the host at this index.
-async fn start(fixture: &Fixture, name: &str, position: usize) -> Guest {
+pub(super) async fn start(fixture: &Fixture, name: &str, position: usize) -> Guest {
     let others = Vec::from_iter((0..fixture.hosts.len()).filter(|other| *other != position).map(host));
     for other in &others {
         fixture.operator.act(other, "cordon").await.expect("accepted");
@@ -142,8 +142,14 @@ impl Service {
     }
 }
 
+pub(super) fn tenant_gauges(fixture: &Fixture) -> String {
+    let url = format!("{}{}", fixture.cluster.layout.url(1), PROMETHEUS.replace("{tenant}", "acme"));
+    let header = format!("authorization: Bearer {}", fixture.cluster.layout.token("alice").expect("a token"));
+    stdout_of(Command::new("curl").args(["-fsS", "-H", &header, &url]))
+}
+
 /// Migrates a guest between the first two hosts.
-async fn migrate(fixture: &Fixture, guest: &Guest) -> Guest {
+pub(super) async fn migrate(fixture: &Fixture, guest: &Guest) -> Guest {
     let urn = rempart_api::Urn::global(Kind::Migration, &format!("{}-from-{}", guest.name, guest.host));
     fixture.operator.put(&urn, &json!({ "spec": { "resource": guest.uid } })).await.expect("accepted");
     until_some("the migration to succeed", 2 * WAIT_TIMEOUT, || async {
@@ -193,9 +199,7 @@ async fn requests_follow_the_healthy_members_and_deletion_leaves_nothing() {
         .find_map(|line| line.strip_prefix("rempart_agent_balancer_connections_total{")?.rsplit(' ').next());
     assert!(counted.and_then(|count| count.parse::<u64>().ok()) > Some(50), "{agent}");
     service.await_states(["healthy", "healthy"]).await;
-    let url = format!("{}{}", fixture.cluster.layout.url(1), PROMETHEUS.replace("{tenant}", "acme"));
-    let header = format!("authorization: Bearer {}", fixture.cluster.layout.token("alice").expect("a token"));
-    let gauges = stdout_of(Command::new("curl").args(["-fsS", "-H", &header, &url]));
+    let gauges = tenant_gauges(fixture);
     assert!(
         gauges.contains(
             r#"in_service{tenant="acme",workspace="w",name="web",port="80",protocol="tcp",ip_version="4"} 2"#

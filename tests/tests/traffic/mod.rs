@@ -7,6 +7,7 @@ pub(crate) mod fixture;
 mod hot_plug;
 mod login;
 mod revocation;
+pub(crate) mod routers;
 mod uplink;
 
 use fixture::{Fixture, Guest, address};

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use uuid::Uuid;
 
-use super::numbering;
+use crate::numbering;
 use crate::{Balancer, HealthCheck, Mac, Network};
 
 const FIRST_V4: Ipv4Addr = Ipv4Addr::new(242, 0, 0, 0);

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::numbering;
 use crate::Network;
+use crate::numbering;
 
 /// The kind of the marks that lead to another host.
 const TO_HOST: u32 = 0b010;

@@ -9,6 +9,7 @@ use crate::edge::{ProviderConfig, RESOLVERS, transit};
 use crate::firewall::{connection_limits, family};
 use crate::network::{Network, Subnet};
 use crate::policy::HostPolicy;
+use crate::routers::TO_ROUTER;
 use crate::routing::{HOST, HOST_V6};
 use crate::ruleset::Ruleset;
 use crate::verdict::SMTP_PORT;
@@ -62,6 +63,8 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
     let mut may_leave =
         RESOLVERS.map(|resolver| format!("{} daddr {resolver} return", family(resolver))).to_vec();
     may_leave.extend(network.blocks_smtp.then(|| format!("tcp dport {SMTP_PORT} reject with tcp reset")));
+    // A NAT gateway needs no internet gateway.
+    may_leave.push(format!("ct mark & {TO_ROUTER} != 0 return"));
     may_leave.extend(network.subnets.iter().flat_map(egress_rules));
     may_leave.push("reject with icmpx admin-prohibited".to_owned());
     rules.chain("may_leave", "", may_leave);
@@ -74,8 +77,9 @@ pub(super) fn add(rules: &mut Ruleset, network: &Network) {
         .chain([IpAddr::V4(HOST), IpAddr::V6(HOST_V6)].map(IpNet::from));
     rules.chain("may_enter", "", network.blocks.iter().copied().chain(hosts).map(|block| own(&block)));
     let world = [
-        // The guest has just migrated. Its new host would take the translated packet for another connection, and reset both.
-        "iifname \"wan\" oifname \"vx\" drop",
+        // Unless the connection uses a NAT gateway, the guest has just migrated. Its new host would take the translated packet for
+        // another connection, and reset both.
+        &format!("iifname \"wan\" oifname \"vx\" ct mark & {TO_ROUTER} == 0 drop"),
         "ct state established,related accept",
         "iifname \"wan\" jump may_enter",
         "iifname \"wan\" ct status dnat accept",

@@ -78,15 +78,24 @@ pub(super) fn forwarding(network: &Network) -> Vec<String> {
 
 /// Adds the chains that record a connection's return path, and route its replies by it. `host` is this host's tunnel address.
 pub(super) fn add_return_paths(rules: &mut Ruleset, network: &Network, host: IpAddr) {
-    if network.front_hosts().next().is_none() {
+    let paths = ReturnPaths::of(network, host);
+    if paths.hosts.is_empty() && paths.fronts.is_empty() {
         return;
     }
-    let paths = ReturnPaths::of(network, host);
     let record = |mark: &u32| format!("ct mark set ct mark & {REVOKED_MARK} | {mark} accept");
+    // A connection may still have the mark of a front that is gone.
+    let current = any_of(&texts(&Vec::from_iter(paths.hosts.keys().chain(paths.fronts.keys()))));
     let mut steer = vec![
-        format!("ct direction reply ct mark & {KINDS} != 0 meta mark set ct mark & {} accept", !REVOKED_MARK),
+        format!(
+            "ct direction reply ct mark & {path} == {current} meta mark set ct mark & {path} accept",
+            path = !REVOKED_MARK
+        ),
         "ct direction reply accept".to_owned(),
     ];
+    if !network.routers.is_empty() {
+        // Packets that an instance forwards from the host of a front get that front's mark. It must not outlast a change of route.
+        steer.push(format!("iifname \"nic*\" ct mark & {KINDS} != 0 {}", record(&0)));
+    }
     steer.extend(paths.fronts.iter().map(|(mark, device)| format!("iifname \"{device}\" {}", record(mark))));
     // A host with a front also sends the packets of its own guests, whose replies need no mark. Its proxies send from a virtual address.
     steer.extend(network.blocks.iter().map(|block| {
@@ -96,6 +105,10 @@ pub(super) fn add_return_paths(rules: &mut Ruleset, network: &Network, host: IpA
     let from_host = |(mark, host): (&u32, &IpAddr)| {
         format!("iifname \"vx\" ether saddr {} {}", Mac::of_host(*host), record(mark))
     };
+    // The replies of a router follow its own routes.
+    steer.extend(
+        (!network.routers.is_empty()).then(|| format!("ether daddr != {} accept", Mac::of_host(host))),
+    );
     steer.extend(paths.hosts.iter().map(from_host));
     rules.chain("return_paths", "type filter hook prerouting priority -150; policy accept;", steer);
     // The tunnel would hand the mark to the host's own routing rules.

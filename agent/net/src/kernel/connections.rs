@@ -15,6 +15,7 @@ use std::net::IpAddr;
 use netlink_bindings::traits::{NetlinkRequest, Protocol};
 use netlink_bindings::utils::{find_attr, push_header};
 
+use crate::balancing::return_paths::KINDS;
 use crate::firewall::REVOKED_MARK;
 use crate::kernel::netlink::Netlink;
 use crate::network::IcmpType;
@@ -103,13 +104,15 @@ fn change(judge: impl Fn(&Connection) -> Verdict, entry: &[u8]) -> Option<Conntr
         Verdict::Revoke => REVOKED_MARK,
         Verdict::Allow => 0,
     };
-    // The other bits hold the connection's return path.
-    let mark =
-        find_attr(attributes, MARK).and_then(|mark| mark.try_into().ok()).map_or(0, u32::from_be_bytes);
-    if mark & REVOKED_MARK == revoked {
+    // The other bits hold the connection's return path or NAT gateway.
+    if mark(attributes) & REVOKED_MARK == revoked {
         return None;
     }
     message(NEW, &[tuple, (MARK, &revoked.to_be_bytes()), (MARK_MASK, &REVOKED_MARK.to_be_bytes())])
+}
+
+fn mark(attributes: &[u8]) -> u32 {
+    find_attr(attributes, MARK).and_then(|mark| mark.try_into().ok()).map_or(0, u32::from_be_bytes)
 }
 
 fn connection(attributes: &[u8]) -> Option<Connection> {
@@ -133,6 +136,7 @@ fn connection(attributes: &[u8]) -> Option<Connection> {
         port: port(original, 3),
         target_port: port(reply, 2),
         is_answered: status.is_some_and(|bits| bits & SEEN_REPLY != 0),
+        has_return_path: mark(attributes) & KINDS != 0,
         icmp: icmp.map(|(kind, code)| IcmpType { kind, code }),
     })
 }

@@ -55,6 +55,7 @@ impl NetworkSpec {
             })?;
         }
         self.check_nics()?;
+        self.check_routers()?;
         self.balancers.iter().try_for_each(|balancer| self.check_balancer(balancer))?;
         for rule in self.groups.iter().flat_map(|group| &group.rules) {
             self.check_rule(rule)?;
@@ -88,6 +89,21 @@ impl NetworkSpec {
                 })?;
             }
             check_public(nic)?;
+        }
+        Ok(())
+    }
+
+    fn check_routers(&self) -> Result<(), String> {
+        let known: HashSet<uuid::Uuid> = self.routers.iter().map(|router| router.uid).collect();
+        for router in
+            self.subnets.iter().flat_map(|subnet| &subnet.custom_routes).filter_map(|route| route.router)
+        {
+            ensure(known.contains(&router), || format!("a route leads to unknown router {router}"))?;
+        }
+        for group in self.routers.iter().flat_map(|router| &router.nat).flat_map(|nat| &nat.groups) {
+            ensure(self.group(*group).is_some(), || {
+                format!("a NAT gateway is in unknown security group {group}")
+            })?;
         }
         Ok(())
     }

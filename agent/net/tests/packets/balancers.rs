@@ -2,9 +2,9 @@
 
 mod figures;
 mod proxies;
-mod public;
-mod service;
-mod web;
+pub mod public;
+pub mod service;
+pub mod web;
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -23,7 +23,7 @@ fn start(lab: &Lab, check: Option<HealthCheck>) -> (Service, [Server; 2]) {
     (service, servers)
 }
 
-fn assert_alive(connections: &[(TcpStream, String)]) {
+pub fn assert_alive(connections: &[(TcpStream, String)]) {
     for (stream, greeting) in connections {
         assert_eq!(&ask(stream).unwrap(), greeting);
     }
@@ -173,7 +173,7 @@ fn tenants_with_equal_addresses_stay_apart_and_a_deleted_balancer_leaves_nothing
 }
 
 /// Moves a guest to the other host, in the order in which two agents do.
-fn migrate(lab: &Lab, service: &mut Service, guest: usize) {
+pub fn migrate(lab: &Lab, service: &mut Service, guest: usize) {
     let (source, nic) = service.tenant.nics[guest].clone();
     let target = 3 - source;
     let plane = |host: u8| &service.hosts[usize::from(host) - 1];
@@ -197,7 +197,7 @@ fn migrate(lab: &Lab, service: &mut Service, guest: usize) {
     plane(target).attach(&during(target, true), nic.uid).unwrap();
     let connections = plane(source).connections(&during(source, true), nic.uid).unwrap();
     plane(source).apply(&during(source, true)).unwrap();
-    plane(target).track(service.tenant.uid, &connections).unwrap();
+    plane(target).track(&during(target, true), &connections).unwrap();
     plane(target).apply(&during(target, false)).unwrap();
     service.tenant.nics[guest].0 = target;
     service.apply();

@@ -17,6 +17,7 @@ mod lab;
 mod leftovers;
 mod ownership;
 mod rates;
+mod routers;
 mod tenant;
 mod trace;
 mod uplink;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rempart_net::{
-    Balancer, DataPlane, Direction, FrontRole, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Rule,
-    SecurityGroup, Subnet,
+    Balancer, DataPlane, Direction, FrontRole, LocalNic, Network, NetworkSpec, Peers, RemoteNic, Router,
+    Rule, SecurityGroup, Subnet,
 };
 use uuid::Uuid;
 
@@ -18,6 +18,7 @@ pub struct Tenant {
     pub subnet: Subnet,
     pub blocks_smtp: bool,
     pub balancers: Vec<Balancer>,
+    pub gateways: Vec<Router>,
     /// Tunnel addresses of hosts.
     pub tunnels: fn(u8) -> IpAddr,
 }
@@ -26,7 +27,7 @@ impl Tenant {
     /// All tenants have the same blocks, and the same addresses in them.
     pub fn new(vni: u32) -> Tenant {
         let blocks = vec!["10.0.0.0/24".parse().unwrap(), "fd10::/64".parse().unwrap()];
-        let subnet = Subnet { blocks, routes: Vec::new() };
+        let subnet = Subnet { blocks, routes: Vec::new(), custom_routes: Vec::new() };
         Tenant {
             uid: Uuid::new_v4(),
             vni,
@@ -35,6 +36,7 @@ impl Tenant {
             subnet,
             blocks_smtp: false,
             balancers: Vec::new(),
+            gateways: Vec::new(),
             tunnels: tunnel_address,
         }
     }
@@ -82,7 +84,22 @@ impl Tenant {
             front.has_upper_ports = host == 2;
             front.role = position.map(|position| [FrontRole::Holder, FrontRole::Standby][position]);
         }
+        let mut routers = self.gateways.clone();
+        for router in &mut routers {
+            router.nat.as_mut().unwrap().is_local = router.host == (self.tunnels)(host);
+        }
+        let targets = self
+            .nics
+            .iter()
+            .filter(|(_, nic)| self.subnet.custom_routes.iter().any(|route| route.router == Some(nic.uid)));
+        routers.extend(targets.map(|(at, nic)| Router {
+            uid: nic.uid,
+            addresses: nic.addresses.clone(),
+            host: (self.tunnels)(*at),
+            nat: None,
+        }));
         let spec = NetworkSpec {
+            routers,
             uid: self.uid,
             vni: self.vni,
             mtu: 1500,

@@ -105,6 +105,10 @@ impl Scenario {
         for name in INSTANCES {
             scenario.add_instance(name);
         }
+        for (name, version) in [("nat4", "IPv4"), ("nat6", "IPv6")] {
+            let group = scenario.pick(&[None, Some("g1")]);
+            scenario.cloud.add_nat_gateway(name, version, group);
+        }
         for group in GROUPS {
             scenario.set_rules(group);
         }
@@ -156,8 +160,21 @@ impl Scenario {
         let all = &["0.0.0.0/0", "::/0"][..];
         let destinations = self.pick(&[all, all, all, &["0.0.0.0/0"], &["203.0.113.0/28", "::/0"]]);
         let gateway = format!("internet-gateways/{}", self.pick(&["both", "both", "both", "out"]));
-        let routes: Vec<_> =
-            destinations.iter().map(|to| json!({"destinationCidrBlock": to, "targetRef": gateway})).collect();
+        let mut routes = Vec::new();
+        for to in destinations {
+            let nat = format!("internet-nat-gateway-instances/nat{}", if to.contains(':') { 6 } else { 4 });
+            let uses_nat = self.rng.random_bool(if network == "a" { 0.4 } else { 0.1 });
+            routes.push(
+                json!({"destinationCidrBlock": to, "targetRef": if uses_nat { &nat } else { &gateway }}),
+            );
+        }
+        if self.rng.random_bool(0.2) {
+            let (to, target) = (
+                self.pick(&["10.0.1.2/31", "203.0.113.64/31"]),
+                self.pick(&["instances/vm1", "instances/missing"]),
+            );
+            routes.push(json!({"destinationCidrBlock": to, "targetRef": target}));
+        }
         self.cloud.put(in_network(Kind::RouteTable, network, table), json!({"routes": routes})).unwrap();
     }
 

@@ -6,7 +6,7 @@ use rempart_api::{Kind, Scope};
 use crate::plumbing::kinds;
 
 /// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 22] = [
+pub(super) const NOUNS: [&str; 23] = [
     "instance",
     "volume",
     "snapshot",
@@ -18,6 +18,7 @@ pub(super) const NOUNS: [&str; 22] = [
     "nic",
     "public-ip",
     "security-group",
+    "nat-gateway",
     "load-balancer",
     "certificate",
     "ssh-key",
@@ -41,7 +42,7 @@ pub(crate) fn equivalent(noun: &str, verb: &str) -> Option<String> {
         ("controller", _) => format!("cluster {verb}"),
         ("network", "trace") => "net trace".to_owned(),
         ("instance", "create") => "run".to_owned(),
-        ("snapshot" | "backup" | "load-balancer", "create") => return None,
+        ("snapshot" | "backup" | "load-balancer" | "nat-gateway", "create") => return None,
         (_, "show") => format!("get {noun}"),
         (_, "create" | "list" | "explain" | "edit" | "label" | "delete" | "protect" | "unprotect") => {
             format!("{verb} {noun}")

@@ -55,7 +55,20 @@ pub(super) fn only(found: ResourceList, chosen: &[String]) -> Result<ResourceLis
         return Err(Failure::new(Exit::NotFound, format!("instance {name:?} not found"))
             .next("To list them: rempart list instances"));
     }
-    let own = [Kind::Instance, Kind::BlockStorage, Kind::Nic, Kind::PublicIp, Kind::BackupSchedule];
+    // A NAT gateway belongs to its network, whose routes need it. A load balancer serves other instances too, and is left out.
+    for (urn, view) in found.iter().filter(|(urn, _)| urn.kind() == Kind::NatGateway) {
+        used.extend(referred(&view.spec["nicRef"], Kind::Nic, urn));
+        used.extend(referred(&view.spec["publicIpRef"], Kind::PublicIp, urn));
+    }
+    let own = [
+        Kind::Instance,
+        Kind::LoadBalancer,
+        Kind::Certificate,
+        Kind::BlockStorage,
+        Kind::Nic,
+        Kind::PublicIp,
+        Kind::BackupSchedule,
+    ];
     Ok(found.into_iter().filter(|(urn, _)| !own.contains(&urn.kind()) || used.contains(urn)).collect())
 }
 

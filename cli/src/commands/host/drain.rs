@@ -171,11 +171,11 @@ pub(super) async fn wait_until_drained(
         let guests = guests(drain.running);
         return Err(Failure::failed(format!("{host} still runs {guests}")).next(next_step(drain.fallback)));
     }
-    if holds_balancer(&drain) {
-        return Err(Failure::failed(format!("{host} still receives the public traffic of a load balancer"))
-            .next(
-                "Make another host available for its address, or accept that it is down while this host is",
-            ));
+    if holds_service(&drain) {
+        return Err(Failure::failed(format!(
+            "{host} still receives the public traffic of a load balancer or NAT gateway"
+        ))
+        .next("Make another host available for its address, or accept that it is down while this host is"));
     }
     session.screen.note(&match drain.remaining.len() {
         0 => format!("{host} is drained and empty."),
@@ -285,18 +285,19 @@ pub(crate) fn of(view: &ResourceView) -> Option<DrainStatus> {
     serde_json::from_value(view.status.as_ref()?.get("drain")?.clone()).ok()
 }
 
-fn holds_balancer(drain: &DrainStatus) -> bool {
-    drain
-        .remaining
-        .iter()
-        .any(|item| item.resource.parse().is_ok_and(|urn: Urn| urn.kind() == Kind::LoadBalancer))
+fn holds_service(drain: &DrainStatus) -> bool {
+    drain.remaining.iter().any(|item| {
+        item.resource
+            .parse()
+            .is_ok_and(|urn: Urn| matches!(urn.kind(), Kind::LoadBalancer | Kind::NatGateway))
+    })
 }
 
 /// Returns the state of a drain in one word.
 pub(crate) fn summary(drain: &DrainStatus) -> &'static str {
     match (drain.settled, drain.running) {
         (false, _) => "draining",
-        (true, 0) if !holds_balancer(drain) => "drained",
+        (true, 0) if !holds_service(drain) => "drained",
         (true, _) => "blocked",
     }
 }

@@ -105,6 +105,7 @@ impl TargetCatalog {
                 vec![(Countable::Volumes, 1), (Countable::StorageGb, spec["sizeGB"].as_u64().unwrap_or(0))]
             }
             Kind::LoadBalancer => vec![(Countable::LoadBalancers, 1)],
+            Kind::NatGateway => vec![(Countable::NatGateways, 1)],
             Kind::PublicIp => vec![(Countable::PublicIps, 1)],
             Kind::Nic => {
                 vec![(Countable::Addresses, spec["addresses"].as_array().map_or(1, Vec::len).max(1) as u64)]

@@ -61,7 +61,8 @@ pub(super) async fn explain(
 /// Returns the verb for "cannot VERB instance ...".
 fn verb(workflow: &Workflow) -> &'static str {
     match workflow {
-        Workflow::Launch(_) | Workflow::CreateNetwork(_) => "create",
+        Workflow::Launch(_) | Workflow::CreateNetwork(_) | Workflow::CreateNatGateway(_) => "create",
+        Workflow::EditRoutes(_) => "change the routes of",
         Workflow::AttachNic(_) => "attach a NIC to",
         Workflow::DetachNic(_) => "detach a NIC from",
         Workflow::Serve(_) => "set up",
@@ -105,13 +106,19 @@ fn explain_option(workflow: &Workflow, problem: &Problem, failure: Failure) -> F
         Workflow::Serve(_) | Workflow::AddKey(_) | Workflow::RevokeKey(_) => {
             Failure { text: with_endpoint_options(&failure.text), ..failure }
         }
-        Workflow::Configure(_) => Failure { text: with_balancer_options(&failure.text), ..failure },
+        Workflow::Configure(_) | Workflow::CreateNatGateway(_) | Workflow::EditRoutes(_) => {
+            Failure { text: with_network_options(&failure.text), ..failure }
+        }
         _ => failure,
     }
 }
 
-/// The fields of load balancers, of certificates and of the workflow `configure`, with the options that set them.
-const BALANCER_OPTIONS: [(&[&str], &str); 8] = [
+/// The fields of load balancers, certificates, NAT gateways and their workflows, with the options that set them.
+const NETWORK_OPTIONS: [(&[&str], &str); 12] = [
+    (&["subnets"], "--subnet:"),
+    (&["table"], "--table:"),
+    (&["zone"], "--zone:"),
+    (&["publicIpRef"], "--public-ip:"),
     (&["certificate", "certificates", "certificateRefs"], "--certificate:"),
     (&["privateKey"], "--private-key:"),
     (&["domains"], "--domain:"),
@@ -122,12 +129,14 @@ const BALANCER_OPTIONS: [(&[&str], &str); 8] = [
     (&["path"], "--check-path:"),
 ];
 
-/// Replaces each JSON Pointer in the refusal of a load balancer or certificate with its option, or removes it if the message names the
-/// port or the member itself.
-pub(crate) fn with_balancer_options(message: &str) -> String {
+/// Replaces each JSON Pointer in the refusal of a network resource with its option, or removes it if the message names the
+/// port, the member or the route itself.
+pub(crate) fn with_network_options(message: &str) -> String {
     let is_redundant = |word: &&str| {
         let is_named =
-            ["/addMembers/", "/removeMembers/", "/removePorts/"].iter().any(|field| word.starts_with(field));
+            ["/addMembers/", "/removeMembers/", "/removePorts/", "/add/", "/remove/", "/spec/routes/"]
+                .iter()
+                .any(|field| word.starts_with(field));
         is_named || word.starts_with("/spec/frontends/") && word.ends_with("/port:")
     };
     let option = |word: &str| {
@@ -136,7 +145,7 @@ pub(crate) fn with_balancer_options(message: &str) -> String {
             .strip_suffix(':')?
             .rsplit('/')
             .find(|part| part.parse::<usize>().is_err())?;
-        BALANCER_OPTIONS.iter().find(|(fields, _)| fields.contains(&field)).map(|(_, option)| *option)
+        NETWORK_OPTIONS.iter().find(|(fields, _)| fields.contains(&field)).map(|(_, option)| *option)
     };
     message
         .split(' ')

@@ -269,9 +269,13 @@ impl Tx {
                         if let Some(Refusal { code: Some(code @ ErrorCode::NotReleased), detail, .. }) = busy
                         {
                             conflict(detail).with_code(code, [])
-                        } else if user.urn.kind() == Kind::LoadBalancer {
-                            conflict(format!("{target} belongs to {}; use another NIC", user.urn))
-                                .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
+                        } else if matches!(user.urn.kind(), Kind::LoadBalancer | Kind::NatGateway) {
+                            conflict(format!(
+                                "{target} belongs to {}; use another {}",
+                                user.urn,
+                                link.kind.noun()
+                            ))
+                            .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])
                         } else {
                             conflict(format!("{target} is attached to {}; detach it first", user.urn))
                                 .with_code(ErrorCode::Attached, [target.clone(), user.urn.clone()])

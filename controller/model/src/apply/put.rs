@@ -148,6 +148,7 @@ impl Tx {
             (Spec::Subnet(new), old) => {
                 let new = new.clone();
                 self.admit_subnet(&mut object, &new, old)?;
+                self.check_route_count(&object)?;
             }
             (Spec::BackupBucket(new), old) => keep_secret(Arc::make_mut(new), old)?,
             (Spec::BackupSchedule(new), Some(Spec::BackupSchedule(old))) => {
@@ -155,12 +156,16 @@ impl Tx {
             }
             (Spec::Model(_), _) => return Ok(self.admit_model(object)),
             (Spec::ModelEndpoint(_), old) => return self.admit_endpoint(object, old),
-            (Spec::RouteTable(_), _) => self.check_routes(&object)?,
+            (Spec::RouteTable(_), _) => {
+                self.check_routes(&object).and_then(|()| self.check_route_count(&object))?
+            }
             (Spec::Nic(new), _) => {
                 let new = new.clone();
                 self.check_nic_of_balancer(&object)?;
+                self.check_nic_of_gateway(&object)?;
                 self.admit_nic(&mut object, &new)?;
             }
+            (Spec::NatGateway(_), _) => self.check_nat_gateway(&object)?,
             (Spec::LoadBalancer(_), _) => self.admit_balancer(&mut object)?,
             (Spec::Certificate(new), old) => certificates::rules::admit(new, &mut object.detail, old)?,
             (Spec::PublicIp(new), _) => {

@@ -35,9 +35,9 @@ impl Tx {
     /// Deletes resources one by one, as the owner would. Those that are in use or not empty wait for a later batch.
     fn delete_some(&mut self, tenant: &str) -> usize {
         let mut kinds: Vec<_> = Kind::table().iter().filter(|row| row.scope != Scope::Global).collect();
-        // Delete instances, load balancers and NICs first, since they use most other kinds, and children before parents.
+        // Delete instances, network services and NICs first, since they use most other kinds, and children before parents.
         let uses = |kind| match kind {
-            Kind::Instance | Kind::LoadBalancer => 0,
+            Kind::Instance | Kind::LoadBalancer | Kind::NatGateway => 0,
             Kind::Nic => 1,
             _ => 2,
         };

@@ -54,7 +54,7 @@ impl Tx {
 
 /// Everything in a zone, hosts first.
 fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = &'a Object> + 'a {
-    let kinds = [Kind::Host, Kind::Instance, Kind::Subnet].into_iter();
+    let kinds = [Kind::Host, Kind::Instance, Kind::Subnet, Kind::NatGateway].into_iter();
     let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
     all.filter(move |object| zone_of(&object.spec) == Some(zone))
 }

@@ -1,7 +1,6 @@
 //! A stored resource: the client's spec, the control plane's decisions, and the host's reports.
 
 mod backup;
-mod balancer;
 mod cpu;
 mod fence;
 mod hardware;
@@ -10,6 +9,7 @@ mod inference;
 pub(crate) mod instance;
 mod layout;
 mod migration;
+mod network_services;
 mod service;
 mod settings;
 mod snapshot;
@@ -31,7 +31,6 @@ use super::command::network::{CheckResult, HealthResults, HostUplink};
 use super::spec::Spec;
 use super::transition::Overdue;
 pub use backup::{BackupDetail, BackupDisk, BackupGeneration, RestoredFrom, ScheduleDetail, TargetDetail};
-pub use balancer::{BalancerDetail, CertificateDetail, IssuedCertificate, OrderFailure, ProxyState};
 pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
@@ -45,6 +44,9 @@ pub use layout::{Layout, ReadError};
 pub use migration::{
     AbortRequest, AwaitedChanges, DrainDetail, GuestImpact, IncomingPlacement, MigrationDetail,
     MigrationMember, MigrationTraits, Preflight,
+};
+pub use network_services::{
+    BalancerDetail, CertificateDetail, IssuedCertificate, NatGatewayDetail, OrderFailure, ProxyState,
 };
 pub use service::{ServiceDetail, ServiceReport, ServiceState};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
@@ -291,6 +293,8 @@ pub enum Detail {
     LoadBalancer(Box<BalancerDetail>),
     /// Detail of an automatic certificate that has been ordered.
     Certificate(Box<CertificateDetail>),
+    /// Detail of a NAT gateway that has a host.
+    NatGateway(Box<NatGatewayDetail>),
 }
 
 impl Detail {

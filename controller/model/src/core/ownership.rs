@@ -1,6 +1,6 @@
 //! Owners and their parts, and deletion protection.
 //!
-//! A workflow records the instance, load balancer, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
+//! A workflow records the instance, network service, network or workspace that it creates a resource for. Only the `delete` workflow acts on that:
 //! a plain DELETE keeps the parts, and a later resource of the owner's name does not inherit them. `core/tx/owners.rs` records the
 //! uids. The parts of a composite resource are *managed* instead (`composite.rs`).
 
@@ -15,13 +15,13 @@ use super::refusal::Refusal;
 use super::spec::Spec;
 use super::state::State;
 
-const BALANCER_PREFIX: &str = "network-load-balancers/";
-
 /// Returns the annotation that a workflow gives the parts of `owner`, if they get one.
 pub(crate) fn annotation_for(owner: &Urn) -> Option<String> {
     match owner.kind() {
         Kind::Instance | Kind::Workspace => Some(owner.name().to_owned()),
-        Kind::LoadBalancer => Some(format!("{BALANCER_PREFIX}{}", owner.name())),
+        kind @ (Kind::LoadBalancer | Kind::NatGateway) => {
+            Some(format!("{}/{}", kind.info().collection, owner.name()))
+        }
         _ => None,
     }
 }
@@ -47,13 +47,11 @@ impl Object {
         else {
             return self.owner.as_ref().map(|owner| owner.urn.clone());
         };
-        if let Some(network) = name.strip_prefix("networks/") {
-            return rempart_api::check_name(network).ok().map(|()| self.urn.sibling(Kind::Network, network));
-        }
-        if let Some(balancer) = name.strip_prefix(BALANCER_PREFIX) {
-            return rempart_api::check_name(balancer)
-                .ok()
-                .map(|()| self.urn.sibling(Kind::LoadBalancer, balancer));
+        if let Some((collection, name)) = name.split_once('/') {
+            let kind = [Kind::Network, Kind::LoadBalancer, Kind::NatGateway]
+                .into_iter()
+                .find(|kind| kind.info().collection == collection)?;
+            return rempart_api::check_name(name).ok().map(|()| self.urn.sibling(kind, name));
         }
         rempart_api::check_name(name).ok()?;
         Some(match self.urn.kind() {

@@ -300,6 +300,7 @@ pub(crate) fn zone_of(spec: &Spec) -> Option<&str> {
         Spec::Host(host) => &host.zone,
         Spec::Instance(instance) => &instance.zone,
         Spec::Subnet(subnet) => &subnet.zone,
+        Spec::NatGateway(gateway) => &gateway.zone,
         _ => return None,
     };
     (!zone.is_empty()).then_some(zone)

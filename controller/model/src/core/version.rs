@@ -187,6 +187,8 @@ impl ClusterVersion {
     pub const WITH_AUDIT_CHANGES: ClusterVersion = ClusterVersion(5);
     /// The first version with load balancers and certificates, their providers in roles, their quota, and the health of their members.
     pub const WITH_LOAD_BALANCERS: ClusterVersion = ClusterVersion(5);
+    /// The first version with NAT gateways, their provider in roles, their quota, and routes to them.
+    pub const WITH_NAT_GATEWAYS: ClusterVersion = ClusterVersion(5);
 
     /// Returns the next version.
     #[must_use]
@@ -338,6 +340,12 @@ impl Spec {
             }
             Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::LoadBalancers) => {
                 ClusterVersion::WITH_LOAD_BALANCERS
+            }
+            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::NatGateways) => {
+                ClusterVersion::WITH_NAT_GATEWAYS
+            }
+            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::NatGateways) => {
+                ClusterVersion::WITH_NAT_GATEWAYS
             }
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,

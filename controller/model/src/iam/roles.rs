@@ -39,6 +39,7 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
         Provider::LoadBalancer | Provider::NetworkServices => {
             state.core.version >= ClusterVersion::WITH_LOAD_BALANCERS
         }
+        Provider::NatGateway => state.core.version >= ClusterVersion::WITH_NAT_GATEWAYS,
         _ => true,
     };
     if provider_of(&permission.provider).filter(is_offered).is_none() {

@@ -12,4 +12,4 @@ mod rules;
 pub(crate) mod status;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,11 +1,12 @@
 //! The desired state of tenant networks on each host.
 //!
-//! A host receives the whole of each network in which it has a guest or the front of a load balancer, and nothing of other networks. There is no index for this:
+//! A host receives the whole of each network in which it has a guest or a network service, and nothing of other networks. There is no index for this:
 //! membership follows from references (subnet <- NIC <- instance) and placements.
 
 mod affected_hosts;
 pub(crate) mod groups;
 mod guest_routes;
+mod routers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,6 +17,7 @@ use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
 use super::balancers::desired::DesiredBalancer;
+use super::routes::routers::Routers;
 use super::routes::target_of;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::{Detail, Mac, NicDetail, Object};
@@ -24,6 +26,7 @@ use crate::core::state::State;
 use crate::core::state::claims::effective_cidrs;
 pub use groups::{DesiredGroup, DesiredRule, Peers};
 pub(crate) use guest_routes::GuestRoutes;
+pub use routers::{DesiredNat, DesiredRouter};
 
 /// The desired state of a network on one host. Blocks are in CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +51,8 @@ pub struct DesiredNetwork {
     pub blocks_smtp: bool,
     /// The network's load balancers.
     pub balancers: Vec<DesiredBalancer>,
+    /// The network's NAT gateways, and the NICs that its routes lead to.
+    pub routers: Vec<DesiredRouter>,
 }
 
 /// The desired state of a subnet.
@@ -57,6 +62,8 @@ pub struct DesiredSubnet {
     pub blocks: Vec<String>,
     /// Destinations routed to an internet gateway, each with the gateway's egress-only flag.
     pub routes: Vec<(String, bool)>,
+    /// All other destinations, each with the uid of its router, unless it is unreachable.
+    pub custom_routes: Vec<(String, Option<Uuid>)>,
 }
 
 /// A NIC on another host.
@@ -107,7 +114,7 @@ pub(super) struct PlacedNic<'a> {
 }
 
 impl State {
-    /// Returns the desired state of a network on `host`; `None` if the host has no guest or front in it, or carries no networks.
+    /// Returns the desired state of a network on `host`; `None` if the host has no guest or service in it, or carries no networks.
     pub fn desired_network(&self, host: &str, network: &Urn) -> Option<DesiredNetwork> {
         let mtu = self.guest_mtu(host)?;
         let object = self.get(network)?;
@@ -117,8 +124,10 @@ impl State {
             .iter()
             .partition(|member: &&PlacedNic<'_>| member.host == host || member.incoming == Some(host));
         let balancers = self.balancers_in(network);
-        let has_front = balancers.iter().any(|balancer| balancer.object.has_front_on(host));
-        if local_members.is_empty() && !has_front {
+        let has_front = balancers.iter().any(|balancer| balancer.object.is_served_by(host));
+        let routers = Routers::of(self, network, &members);
+        let local_gateways = || routers.gateways.iter().filter(|gateway| gateway.host == Some(host));
+        if local_members.is_empty() && !has_front && local_gateways().next().is_none() {
             return None;
         }
         let remote = |member: &&PlacedNic<'_>| {
@@ -131,8 +140,11 @@ impl State {
             let host = self.network_settings(member.incoming?)?.tunnel_address;
             Some(RemoteNic { addresses: Vec::new(), host, hostname: String::new() })
         };
-        let subnets = self.collection(&collection_in(network, Kind::Subnet));
-        let local_groups = local_members.iter().flat_map(|member| &member.groups);
+        let (subnets, desired_routers) = self.desired_routing(network, &routers, host);
+        let local_groups = local_members
+            .iter()
+            .flat_map(|member| &member.groups)
+            .chain(local_gateways().flat_map(|gateway| &gateway.groups));
         let enforced = local_groups.chain(balancers.iter().flat_map(|balancer| &balancer.groups)).collect();
         Some(DesiredNetwork {
             uid: object.uid,
@@ -140,7 +152,8 @@ impl State {
             mtu,
             blocks_smtp: self.blocks_smtp(network.tenant()),
             blocks: to_strings(&object.blocks()),
-            subnets: subnets.map(|subnet| self.subnet(subnet)).collect(),
+            subnets,
+            routers: desired_routers,
             remote_nics: remote_members
                 .iter()
                 .filter_map(remote)
@@ -155,7 +168,7 @@ impl State {
         })
     }
 
-    /// Returns the networks in which `host` has guests or fronts, with their uids.
+    /// Returns the networks in which `host` has guests or services, with their uids.
     pub fn networks_on(&self, host: &str) -> BTreeMap<Urn, Uuid> {
         if self.network_settings(host).is_none() {
             return BTreeMap::new();
@@ -164,7 +177,7 @@ impl State {
             .on_host(host)
             .chain(self.incoming_to(host))
             .flat_map(|object| self.networks_of_instance(object))
-            .chain(self.networks_of_fronts(host));
+            .chain(self.networks_of_services(host));
         networks.filter_map(|urn| Some((urn.clone(), self.get(&urn)?.uid))).collect()
     }
 
@@ -218,8 +231,9 @@ impl State {
         self.get(&self.resolve(&spec.route_table_ref, Kind::RouteTable, &subnet.urn).ok()?)
     }
 
-    pub(super) fn subnet(&self, subnet: &Object) -> DesiredSubnet {
-        let routes = match self.route_table(subnet).map(|table| (&table.urn, &table.spec)) {
+    /// Returns the destinations that a subnet routes to an internet gateway, each with the gateway's egress-only flag.
+    pub(crate) fn internet_routes(&self, subnet: &Object) -> Vec<(String, bool)> {
+        match self.route_table(subnet).map(|table| (&table.urn, &table.spec)) {
             Some((urn, Spec::RouteTable(table))) => {
                 let route = |route: &rempart_api::network::Route| {
                     let Ok(ReferenceTarget::Resource(Kind::InternetGateway)) = target_of(route) else {
@@ -233,8 +247,7 @@ impl State {
                 table.routes.iter().filter_map(route).collect()
             }
             _ => Vec::new(),
-        };
-        DesiredSubnet { blocks: to_strings(&subnet.blocks()), routes }
+        }
     }
 
     fn local_nic(&self, member: &PlacedNic<'_>, network: &Object, host: &str) -> LocalNic {
@@ -313,14 +326,18 @@ impl State {
         })
     }
 
-    /// Whether a NIC has a public address, or its subnet a route to an internet gateway.
+    /// Whether a NIC has a public address, or its subnet a route to an internet gateway or a NAT gateway. Even behind a NAT gateway,
+    /// the guest's own host forwards its DNS queries.
     pub(crate) fn has_external_route(&self, nic: &Object) -> bool {
         let subnet = match &nic.detail {
             Detail::Nic(detail) => self.get(&detail.subnet),
             _ => None,
         };
         self.public_addresses(nic).next().is_some()
-            || subnet.is_some_and(|subnet| !self.subnet(subnet).routes.is_empty())
+            || subnet.is_some_and(|subnet| !self.internet_routes(subnet).is_empty())
+            || subnet
+                .and_then(|subnet| self.route_table(subnet))
+                .is_some_and(|table| self.targets(table, Kind::NatGateway).next().is_some())
     }
 }
 

@@ -1,25 +1,42 @@
 //! Route tables.
 
-use std::collections::BTreeSet;
+pub(super) mod routers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use rempart_api::network::{Route, RouteTableSpec};
-use rempart_api::{Kind, Reference};
+use rempart_api::{Kind, Reference, Urn};
 
+use super::balancers::members::is_started;
+use super::desired::collection_in;
 use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
-use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules, check_count};
+use crate::core::spec::{Link, LinkStrength, ReferenceTarget, Spec, SpecRules, check_count};
 use crate::core::state::State;
-use crate::core::tx::Tx;
+use crate::core::tx::{ObjectChange, Tx};
 use crate::core::version::ClusterVersion;
+use routers::{NextHop, Routers, has_custom_routes};
 
-/// The kinds that a route may target, besides an address.
-const TARGETS: [Kind; 2] = [Kind::InternetGateway, Kind::Instance];
+/// The kinds that a route may target, besides an address. The last one needs cluster version 5.
+pub(crate) const TARGETS: [Kind; 3] = [Kind::InternetGateway, Kind::Instance, Kind::NatGateway];
+
+/// The limit for the subnets of a network whose tables lead to routers. Hosts have a rule for each route of each such subnet.
+const MAX_SUBNET_ROUTES: usize = 10_000;
 
 /// Returns a route's target.
 pub(crate) fn target_of(route: &Route) -> Result<ReferenceTarget, String> {
-    match ReferenceTarget::classify(&route.target_ref, &TARGETS)? {
+    target_among(route, &TARGETS)
+}
+
+pub(crate) fn routes_of(table: &Object) -> &[Route] {
+    if let Spec::RouteTable(spec) = &table.spec { &spec.routes } else { &[] }
+}
+
+fn target_among(route: &Route, kinds: &[Kind]) -> Result<ReferenceTarget, String> {
+    match ReferenceTarget::classify(&route.target_ref, kinds)? {
         ReferenceTarget::Block(block) => {
             Err(format!("{block} is a CIDR block; a route's target must be a single address"))
         }
@@ -28,9 +45,14 @@ pub(crate) fn target_of(route: &Route) -> Result<ReferenceTarget, String> {
 }
 
 impl SpecRules for RouteTableSpec {
-    fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/routes", self.routes.len(), 1, 1000);
         let mut seen = BTreeSet::new();
+        let kinds = if state.core.version >= ClusterVersion::WITH_NAT_GATEWAYS {
+            &TARGETS[..]
+        } else {
+            &TARGETS[..2]
+        };
         for (position, route) in self.routes.iter().enumerate() {
             let pointer = format!("/spec/routes/{position}/destinationCidrBlock");
             let destination = match CidrBlock::parse_any(&route.destination_cidr_block) {
@@ -43,7 +65,7 @@ impl SpecRules for RouteTableSpec {
             if !seen.insert(destination) {
                 faults.push(FieldError::new(pointer, format!("a route to {destination} already exists")));
             }
-            let target = target_of(route);
+            let target = target_among(route, kinds);
             let why = match target {
                 Err(why) => Some(why),
                 Ok(ReferenceTarget::Address(address)) if number_of(address).0 != destination.version => {
@@ -61,8 +83,9 @@ impl SpecRules for RouteTableSpec {
         let link = |(position, route)| {
             let route: &Route = route;
             let kind = target_of(route).ok()?.kind()?;
-            // A network must not depend on the instances in it.
-            let strength = if kind == Kind::Instance { LinkStrength::Weak } else { LinkStrength::AtPut };
+            // A network must not depend on the instances and NAT gateways in it, whose NICs depend on this table.
+            let strength =
+                if kind == Kind::InternetGateway { LinkStrength::AtPut } else { LinkStrength::Weak };
             let pointer = format!("/spec/routes/{position}/targetRef");
             Some(Link::new(pointer, &route.target_ref, kind, strength))
         };
@@ -77,7 +100,125 @@ impl SpecRules for RouteTableSpec {
     }
 }
 
+/// NICs, each with one of its public addresses.
+pub(crate) type PublicNics = BTreeSet<(Urn, IpAddr)>;
+
+impl State {
+    pub(super) fn tables_with_custom_routes(&self, network: &Urn) -> impl Iterator<Item = &Object> + use<'_> {
+        self.collection(&collection_in(network, Kind::RouteTable))
+            .map(|table| &**table)
+            .filter(|table| has_custom_routes(table))
+    }
+
+    /// Returns the NICs whose public addresses the routes of a network open to every external client.
+    pub(crate) fn reachable_public_nics(&self, network: &Urn) -> PublicNics {
+        let (routers, subnets) =
+            (Routers::of(self, network, &[]), || self.collection(&collection_in(network, Kind::Subnet)));
+        // Replies may use the default route of any subnet, whatever its target.
+        let outward = subnets().flat_map(|subnet| routers.routes_of(subnet));
+        let defaults: BTreeSet<CidrBlock> = outward
+            .map(|(destination, _)| destination)
+            .filter(|destination| destination.length == 0)
+            .collect();
+        let open = subnets()
+            .filter(|subnet| self.internet_routes(subnet).iter().any(|(_, egress_only)| !egress_only));
+        let nics = open.flat_map(|subnet| self.referrers(&subnet.urn));
+        let all = nics.flat_map(|nic| self.public_addresses(nic).map(|address| (nic.urn.clone(), address)));
+        all.filter(|(_, address)| defaults.iter().any(|default| default.contains_address(*address))).collect()
+    }
+
+    /// Returns why each of `routes` drops its packets, if it does.
+    pub(crate) fn route_problems(&self, table: &Object, routes: &[Route]) -> Vec<Option<String>> {
+        let Some(network) = table.urn.parent().filter(|_| has_custom_routes(table)) else {
+            return vec![None; routes.len()];
+        };
+        let nics = self.members(&network);
+        let routers = Routers::of(self, &network, &nics);
+        let problem = |route: &Route| match routers.resolve(&table.urn, route)?.1 {
+            NextHop::Unreachable(why) => Some(why),
+            NextHop::Instance(router) if !is_started(router.instance) => {
+                Some(format!("instance {} is stopped", router.instance.urn.name()))
+            }
+            NextHop::NatGateway(gateway) if gateway.host.is_none() => {
+                Some(format!("NAT gateway {} has no host yet", gateway.object.urn.name()))
+            }
+            _ => None,
+        };
+        routes.iter().map(problem).collect()
+    }
+
+    /// Returns the route tables and NAT gateways whose status a change can affect.
+    pub(crate) fn routes_affected_by(&self, change: &ObjectChange) -> Vec<Urn> {
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let is_same = |(old, new): (&Object, &Object)| {
+            old.spec == new.spec
+                && old.placement() == new.placement()
+                && is_started(old) == is_started(new)
+                && old.service_hosts() == new.service_hosts()
+        };
+        let networks = || {
+            BTreeSet::from_iter(before.into_iter().chain(after).flat_map(|object| self.networks_with(object)))
+        };
+        match change.urn.kind() {
+            Kind::Host => self
+                .of_kind(Kind::NatGateway)
+                .filter(|gateway| gateway.is_served_by(change.urn.name()))
+                .map(|gateway| gateway.urn.clone())
+                .collect(),
+            Kind::Subnet | Kind::RouteTable => networks()
+                .iter()
+                .flat_map(|network| self.nat_gateways_in(network))
+                .map(|gateway| gateway.object.urn.clone())
+                .collect(),
+            Kind::Instance | Kind::Nic | Kind::NatGateway if !before.zip(after).is_some_and(is_same) => {
+                networks()
+                    .iter()
+                    .flat_map(|network| self.tables_with_custom_routes(network))
+                    .map(|table| table.urn.clone())
+                    .collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
 impl Tx {
+    /// Refuses a subnet or route table, which is not written yet, if it takes its network further past [`MAX_SUBNET_ROUTES`].
+    pub(crate) fn check_route_count(&self, object: &Object) -> Result<(), Refusal> {
+        let state = &self.state;
+        let Some(network) =
+            object.urn.parent().filter(|_| state.core.version >= ClusterVersion::WITH_NAT_GATEWAYS)
+        else {
+            return Ok(());
+        };
+        let count = |version: Option<&Object>| -> usize {
+            let parts = |kind: Kind| {
+                let others = state
+                    .collection(&collection_in(&network, kind))
+                    .map(|part| &**part)
+                    .filter(|part| part.urn != object.urn);
+                others.chain(version.filter(|own| own.urn.kind() == kind))
+            };
+            let sizes: BTreeMap<&Urn, usize> = parts(Kind::RouteTable)
+                .filter(|table| has_custom_routes(table))
+                .map(|table| (&table.urn, routes_of(table).len()))
+                .collect();
+            let subnets = parts(Kind::Subnet).take_while(|_| !sizes.is_empty());
+            subnets
+                .flat_map(|subnet| state.targets(subnet, Kind::RouteTable))
+                .filter_map(|table| sizes.get(&table).copied())
+                .sum()
+        };
+        let after = count(Some(object));
+        if after <= MAX_SUBNET_ROUTES || after <= count(state.get(&object.urn).map(|old| &**old)) {
+            return Ok(());
+        }
+        Err(Refusal::conflict(format!(
+            "the subnets of network {} that use instances or NAT gateways may have {MAX_SUBNET_ROUTES} routes in all, but would have {after}; remove some",
+            network.name()
+        )))
+    }
+
     /// Refuses to delete a gateway through which public addresses are reached, since their instances would become unreachable.
     /// Otherwise a route may lose its gateway.
     pub(crate) fn check_gateway_unused(&self, gateway: &Object) -> Result<(), Refusal> {

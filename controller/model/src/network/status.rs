@@ -84,12 +84,20 @@ fn part_since(at: Timestamp, state: Phase, why: Option<(&str, String)>) -> Value
 fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
     let network = object.urn.parent().and_then(|network| state.get(&network));
     let blocks = network.map(|network| network.blocks()).unwrap_or_default();
-    let each = table.routes.iter().map(|route| match target_of(route) {
+    let unusable = |why: String| {
+        part(
+            object,
+            Phase::Pending,
+            Some(("TargetUnusable", format!("The route drops its packets, because {why}."))),
+        )
+    };
+    let problems = state.route_problems(object, &table.routes);
+    let each = table.routes.iter().zip(problems).map(|(route, problem)| match target_of(route) {
         Ok(ReferenceTarget::Resource(kind)) => match state.resolve(&route.target_ref, kind, &object.urn) {
             Ok(target) => match state.get(&target) {
-                Some(target) => held(object, target),
-                // An instance may be created later; a missing gateway did exist and was deleted.
-                None if kind == Kind::Instance => {
+                Some(target) => problem.map_or_else(|| held(object, target), unusable),
+                // An instance or NAT gateway may be created later; a missing internet gateway did exist and was deleted.
+                None if kind != Kind::InternetGateway => {
                     part(object, Phase::Pending, Some(("TargetMissing", format!("{target} does not exist."))))
                 }
                 None => {
@@ -105,7 +113,7 @@ fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
             let why = format!("{address} is no longer inside the network's CIDR blocks.");
             part(object, Phase::Error, Some(("TargetLost", why)))
         }
-        _ => part(object, Phase::Active, None),
+        _ => problem.map_or_else(|| part(object, Phase::Active, None), unusable),
     });
     each.collect()
 }

@@ -7,6 +7,7 @@ mod balancer;
 mod external;
 mod filter;
 mod liveness;
+mod routers;
 
 use std::net::IpAddr;
 
@@ -17,6 +18,8 @@ use rempart_api::{Kind, Urn};
 use super::address_pools::is_host_range;
 use super::desired::groups::single_address;
 use super::desired::{GuestRoutes, PlacedNic, collection_in, network_of};
+use super::policy::is_public;
+use super::routes::routers::Routers;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
@@ -78,7 +81,8 @@ pub fn trace_to_public_address(
     Ok(Tracer::follow(state, connection, |path| path.enter(resource, public, source)))
 }
 
-/// Traces an inbound connection to a public address of `instance` that admits it, or else to the first.
+/// Traces an inbound connection to a public address of `instance` that admits it, or else to the first. A private source may be behind
+/// another instance.
 fn trace_inbound(state: &State, instance: &Object, connection: &Connection, source: IpAddr) -> Trace {
     let nics = state.targets(instance, Kind::Nic).filter_map(|nic| state.get(&nic));
     let resources = nics.flat_map(|nic| state.targets(nic, Kind::PublicIp)).filter_map(|urn| state.get(&urn));
@@ -86,10 +90,16 @@ fn trace_inbound(state: &State, instance: &Object, connection: &Connection, sour
         let public = address(resource).filter(|public| public.is_ipv4() == source.is_ipv4())?;
         Some(Tracer::follow(state, connection, |path| path.enter(resource, public, source)))
     });
-    traces.min_by_key(|trace| (!trace.passes, !trace.is_unknown())).unwrap_or_else(|| {
-        let why = format!("{} has no public {} address", instance.urn.name(), number_of(source).0);
-        Trace { passes: false, steps: vec![blocked(Some(&instance.urn), why)] }
-    })
+    let direct = traces.min_by_key(|trace| (!trace.passes, !trace.is_unknown()));
+    let prefers_route = direct.is_none() || !(source.is_unspecified() || is_public(source));
+    prefers_route
+        .then(|| routers::trace_from_behind(state, instance, connection, source))
+        .flatten()
+        .or(direct)
+        .unwrap_or_else(|| {
+            let why = format!("{} has no public {} address", instance.urn.name(), number_of(source).0);
+            Trace { passes: false, steps: vec![blocked(Some(&instance.urn), why)] }
+        })
 }
 
 fn address(public_ip: &Object) -> Option<IpAddr> {
@@ -203,27 +213,31 @@ impl<'a> Tracer<'a> {
         };
         self.pass(Some(&own.nic.urn), format!("{name} sends from {source} to {to}"));
         self.filter(own, &members, Direction::Egress, to)?;
-        if !is_internal {
-            return self.leave(own, &nic.network, to);
-        }
+
         if let Some(balancer) =
             state.balancers_in(&nic.network).iter().find(|balancer| balancer.addresses.contains(&to))
         {
             return self.balance(balancer, Some(own), &members, [source, to]);
         }
+        let routers = Routers::of(state, &nic.network, &members);
+        if let Some(result) = self.follow_route(&routers, own, &members, [source, to]) {
+            return result;
+        }
+        if !is_internal {
+            return self.leave(own, &nic.network, to);
+        }
         let Some(peer) = members.iter().find(|member| member.detail.addresses.contains(&to)) else {
             let why = format!("no instance in the network has the address {to}");
             return Err(blocked(Some(&nic.network), why));
         };
-        self.check_tunnel(own, peer)?;
-        self.arrive(peer, &members, source, to)
+        self.deliver(&routers, [own, peer], &members, [source, to])
     }
 
-    fn check_tunnel(&self, own: &PlacedNic<'_>, peer: &PlacedNic<'_>) -> TraceResult {
+    fn check_tunnel(&self, own: &str, peer: &str) -> TraceResult {
         // A tunnel has one IP version.
         let version =
             |host| self.state.network_settings(host).map(|carrier| carrier.tunnel_address.is_ipv4());
-        if version(own.host).is_none() || version(own.host) != version(peer.host) {
+        if version(own).is_none() || version(own) != version(peer) {
             let why = "there is no tunnel between the hosts of the two instances; an operator must check their tunnel-address \
                 settings";
             return Err(blocked(None, why.to_owned()));
@@ -264,13 +278,18 @@ impl<'a> Tracer<'a> {
             Some(&own.detail.subnet),
             format!("traffic leaves through an internet gateway, translated to {translated}"),
         );
+        self.cross_internet(network, public.unwrap_or(any_address_like(to)), to)
+    }
+
+    /// Follows a packet that has left `network` with the address `source`.
+    fn cross_internet(&mut self, network: &Urn, source: IpAddr, to: IpAddr) -> TraceResult {
         match public_ip(self.state, network, to) {
             Some(resource) => {
                 let note = format!(
                     "the operator's blocked ranges are not checked; if they include {to}, the host drops the traffic"
                 );
                 self.pass(None, note);
-                self.enter(resource, to, public.unwrap_or(any_address_like(to)))
+                self.enter(resource, to, source)
             }
             None => {
                 let note = "this workspace allows the traffic; the operator's blocked ranges and the destination are not checked";
@@ -283,6 +302,15 @@ impl<'a> Tracer<'a> {
     /// Follows a packet from `source`, outside of the network, to a public address.
     fn enter(&mut self, public_ip: &Object, public: IpAddr, source: IpAddr) -> TraceResult {
         let state = self.state;
+        if let Some(gateway) =
+            state.referrers(&public_ip.urn).find(|user| user.urn.kind() == Kind::NatGateway)
+        {
+            let why = format!(
+                "{public} belongs to NAT gateway {}, which accepts no inbound connections",
+                gateway.urn.name()
+            );
+            return Err(blocked(Some(&gateway.urn), why));
+        }
         let unused = || {
             blocked(
                 Some(&public_ip.urn),
@@ -317,7 +345,7 @@ impl<'a> Tracer<'a> {
         [source, public]: [IpAddr; 2],
     ) -> TraceResult {
         let state = self.state;
-        let routes = state.get(subnet).map(|subnet| state.subnet(subnet).routes).unwrap_or_default();
+        let routes = state.get(subnet).map(|subnet| state.internet_routes(subnet)).unwrap_or_default();
         if routes.iter().all(|(_, egress_only)| *egress_only) {
             let why = format!(
                 "its subnet has no route to an internet gateway that allows inbound connections to {public}"
@@ -331,11 +359,12 @@ impl<'a> Tracer<'a> {
             );
             return Err(blocked(Some(network), why));
         }
-        // A host has one routing table for a network, so replies may use the route of any subnet.
-        if !state
-            .collection(&collection_in(network, Kind::Subnet))
-            .any(|subnet| self.has_route(subnet, source))
-        {
+        // A host has one routing table for a network, so replies may use the route of any subnet, whatever its target.
+        let routers = Routers::of(state, network, &[]);
+
+        if !state.collection(&collection_in(network, Kind::Subnet)).any(|subnet| {
+            routers.routes_of(subnet).iter().any(|(destination, _)| destination.contains_address(source))
+        }) {
             let why = format!(
                 "its route table has no route for replies to {source}; add one to an internet gateway"
             );
@@ -378,7 +407,7 @@ impl<'a> Tracer<'a> {
     }
 
     fn has_route(&self, subnet: &Object, to: IpAddr) -> bool {
-        let routes = self.state.subnet(subnet).routes;
+        let routes = self.state.internet_routes(subnet);
         routes
             .iter()
             .any(|(block, _)| CidrBlock::parse_any(block).is_ok_and(|block| block.contains_address(to)))

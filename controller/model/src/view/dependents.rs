@@ -23,6 +23,7 @@ impl State {
         dependents.extend(self.volumes_affected_by_sku(change).map(|volume| volume.urn.clone()));
         dependents.extend(self.groups_affected_by(change));
         dependents.extend(self.balancers_affected_by(change));
+        dependents.extend(self.routes_affected_by(change));
         dependents.extend(self.certificates_affected_by(change));
         dependents.extend(before.or(after).and_then(Object::manager).cloned());
         if let Some(Spec::Backup(backup)) = before.or(after).map(|object| &object.spec) {
@@ -39,7 +40,7 @@ impl State {
         dependents
     }
 
-    /// Adds the resources that show `object` as `attachedTo`: an instance's volumes, and the public IPs of a NIC or of an instance's
+    /// Adds the resources that show `object` as `attachedTo`: an instance's volumes, and the public IPs of a NIC, a NAT gateway or an instance's
     /// NICs.
     fn add_attached(&self, object: &Object, dependents: &mut BTreeSet<Urn>) {
         match object.urn.kind() {
@@ -48,7 +49,7 @@ impl State {
                 let nics = self.targets(object, Kind::Nic).filter_map(|nic| self.get(&nic));
                 nics.for_each(|nic| self.add_attached(nic, dependents));
             }
-            Kind::Nic => dependents.extend(self.targets(object, Kind::PublicIp)),
+            Kind::Nic | Kind::NatGateway => dependents.extend(self.targets(object, Kind::PublicIp)),
             _ => {}
         }
     }

@@ -124,7 +124,18 @@ fn populated() -> (World, Vec<Urn>) {
     let frontend = json!({"port": 80, "protocol": "tcp", "target": {"members": ["nic"]}});
     world.created(&in_w1(Kind::LoadBalancer, "lb"), json!({"nicRef": "front", "frontends": [frontend]}));
     world.created(&in_w1(Kind::Certificate, "c"), json!({"domains": ["example.eu"]}));
-    urns.extend([endpoint(), in_w1(Kind::Certificate, "c"), in_w1(Kind::LoadBalancer, "lb")]);
+    world.created(&in_w1(Kind::Nic, "nat"), json!({"subnetRef": "networks/n1/subnets/s"}));
+    world.created(&in_w1(Kind::PublicIp, "nat"), json!({"version": "IPv4"}));
+    world.created(
+        &in_w1(Kind::NatGateway, "nat"),
+        json!({"nicRef": "nat", "publicIpRef": "nat", "zone": "a"}),
+    );
+    urns.extend([
+        endpoint(),
+        in_w1(Kind::NatGateway, "nat"),
+        in_w1(Kind::Certificate, "c"),
+        in_w1(Kind::LoadBalancer, "lb"),
+    ]);
     (world, urns)
 }
 
@@ -158,7 +169,10 @@ fn every_kind_has_matching_metadata() {
         expected.sort_unstable();
         let fields: Vec<&String> = metadata.as_object().unwrap().keys().collect();
         assert_eq!(fields, expected, "{}", row.name);
-        assert_eq!(metadata["apiVersion"], if row.kind == Kind::LoadBalancer { "v1beta1" } else { "v1" });
+        assert_eq!(
+            metadata["apiVersion"],
+            if matches!(row.kind, Kind::LoadBalancer | Kind::NatGateway) { "v1beta1" } else { "v1" }
+        );
         assert_eq!(metadata["kind"], row.name);
         assert_eq!(metadata["provider"], row.provider.id());
         assert_eq!(metadata["ref"], urn.to_string());
@@ -207,6 +221,7 @@ fn every_status_matches_its_api_type() {
             Kind::Model => status_round_trip::<rempart_api::inference::ModelStatus>(&view),
             Kind::ModelEndpoint => status_round_trip::<rempart_api::inference::ModelEndpointStatus>(&view),
             Kind::LoadBalancer => status_round_trip::<rempart_api::load_balancer::LoadBalancerStatus>(&view),
+            Kind::NatGateway => status_round_trip::<rempart_api::nat_gateway::NatGatewayStatus>(&view),
             Kind::Certificate => status_round_trip::<rempart_api::certificate::CertificateStatus>(&view),
             Kind::SshKey => status_round_trip::<rempart_api::ssh_key::SshKeyStatus>(&view),
             Kind::Snapshot => status_round_trip::<SnapshotStatus>(&view),
@@ -253,7 +268,7 @@ fn view_values_match_the_api_contract() {
     );
     assert_eq!(
         view_json(&world, &workspace("w1"))["status"]["resourceCount"],
-        28,
+        31,
         "with what is in its network"
     );
     let image = view_json(&world, &Urn::in_tenant(Kind::Image, "t1", "i"));

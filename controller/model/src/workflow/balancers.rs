@@ -6,7 +6,7 @@ mod frontends;
 use std::collections::BTreeSet;
 
 use rempart_api::load_balancer::LoadBalancerSpec;
-use rempart_api::workflow::{ConfigureBalancer, KeepReason};
+use rempart_api::workflow::ConfigureBalancer;
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::json;
 
@@ -99,21 +99,6 @@ impl Planner<'_> {
         } else if !is_public && !addresses.is_empty() {
             self.update_public_ips(&nic.urn, Vec::clear)?;
             self.release(&balancer, &addresses)?;
-        }
-        Ok(())
-    }
-
-    /// Deletes those of `parts` that were created for `balancer`, unless they are protected or still in use.
-    fn release(&mut self, balancer: &Object, parts: &[Object]) -> Result<(), Refusal> {
-        for part in parts {
-            match () {
-                () if !part.is_part_of(balancer, true) => self.keep(&part.urn, KeepReason::NotOwned),
-                () if part.is_protected() => self.keep(&part.urn, KeepReason::Protected),
-                () if self.state().referrers(&part.urn).next().is_some() => {
-                    self.keep(&part.urn, KeepReason::InUse)
-                }
-                () => self.delete(&part.urn)?,
-            }
         }
         Ok(())
     }

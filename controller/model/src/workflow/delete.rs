@@ -126,6 +126,21 @@ impl Planner<'_> {
         Err(Refusal::conflict(why).with_code(ErrorCode::HasSnapshots, snapshots))
     }
 
+    /// Deletes those of `parts` that were created for `owner`, unless they are protected or still in use.
+    pub(super) fn release(&mut self, owner: &Object, parts: &[Object]) -> Result<(), Refusal> {
+        for part in parts {
+            match () {
+                () if !part.is_part_of(owner, true) => self.keep(&part.urn, KeepReason::NotOwned),
+                () if part.is_protected() => self.keep(&part.urn, KeepReason::Protected),
+                () if self.state().referrers(&part.urn).next().is_some() => {
+                    self.keep(&part.urn, KeepReason::InUse)
+                }
+                () => self.delete(&part.urn)?,
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn delete_network(&mut self, urn: &Urn) -> Result<(), Refusal> {
         let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
         let state = self.state().clone();

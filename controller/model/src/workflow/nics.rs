@@ -135,6 +135,12 @@ impl Planner<'_> {
             return Ok(());
         }
         if let Some(from) = from {
+            if from.urn.kind() == Kind::NatGateway {
+                return Err(Refusal::conflict(format!(
+                    "{urn} is the address of NAT gateway {}; give the gateway another public IP, or delete it",
+                    from.urn.name()
+                )));
+            }
             let position = self.state().targets(&from, Kind::PublicIp).position(|held| held == *urn);
             self.update_public_ips(&from.urn, |all| {
                 position.into_iter().for_each(|position| _ = all.remove(position))

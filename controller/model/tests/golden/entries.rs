@@ -113,6 +113,7 @@ labels!(spec_label, SPECS, Spec {
     User => "user",
     LoadBalancer => "load-balancer",
     Certificate => "certificate",
+    NatGateway => "nat-gateway",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -407,6 +408,7 @@ fn samples() -> Vec<Envelope> {
         .chain([crate::workflows::restore_in_place()])
         .chain(crate::balancers::commands())
         .chain(crate::proxies::commands())
+        .chain(crate::nat_gateways::commands())
         .map(envelope)
         .collect()
 }
@@ -813,7 +815,7 @@ pub(crate) fn specs() -> Vec<Spec> {
             owners: vec!["alice@example.eu".into()],
             subjects: None,
             suspended: true,
-            quota: Countable::ALL.into_iter().filter(|item| !matches!(item, Countable::Gpus | Countable::LoadBalancers)).zip(1..).collect(),
+            quota: Countable::ALL.into_iter().filter(|item| !matches!(item, Countable::Gpus | Countable::LoadBalancers | Countable::NatGateways)).zip(1..).collect(),
         }),
         Spec::from(TenantSpec {
             owners: vec!["alice@example.eu".into()],

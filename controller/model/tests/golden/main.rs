@@ -15,6 +15,7 @@ mod history;
 mod images;
 mod inference;
 mod migrations;
+mod nat_gateways;
 mod proxies;
 mod rows;
 mod users;

@@ -41,6 +41,7 @@ labels!(detail_label, DETAILS, Detail {
     User => "user",
     LoadBalancer => "load-balancer",
     Certificate => "certificate",
+    NatGateway => "nat-gateway",
     BackupSchedule => "backup-schedule",
 });
 
@@ -441,6 +442,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::images::rows(&objects));
     objects.extend(crate::balancers::rows(&objects));
     objects.extend(crate::proxies::rows(&objects));
+    objects.push(crate::nat_gateways::row(&objects));
     objects
 }
 

@@ -27,7 +27,9 @@ use crate::spec::{name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
-pub(crate) const EXERCISED: [&str; 30] = [
+pub(crate) const EXERCISED: [&str; 32] = [
+    "create-nat-gateway",
+    "edit-routes",
     "serve",
     "add-key",
     "configure",

@@ -3,8 +3,8 @@
 use rempart_api::Scope;
 use rempart_api::inference::ApiKey;
 use rempart_api::workflow::{
-    AttachNic, BATCHES, Batch, ConfigureBalancer, CreateNetwork, Delete, DetachNic, Launch, MoveAddress,
-    PROVIDER, Plan, Rebuild, Resize, Restore, RevokeKey, Serve, Workflow,
+    AttachNic, BATCHES, Batch, ConfigureBalancer, CreateNatGateway, CreateNetwork, Delete, DetachNic,
+    EditRoutes, Launch, MoveAddress, PROVIDER, Plan, Rebuild, Resize, Restore, RevokeKey, Serve, Workflow,
 };
 use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
@@ -65,6 +65,11 @@ fn describe(name: &str, schemas: &mut SchemaGenerator) -> (&'static str, Schema)
             "Create a load balancer, or change its ports, members or health checks",
             schemas.subschema_for::<ConfigureBalancer>(),
         ),
+        "create-nat-gateway" => (
+            "Create a NAT gateway, and route subnets through it",
+            schemas.subschema_for::<CreateNatGateway>(),
+        ),
+        "edit-routes" => ("Add or remove routes of a network", schemas.subschema_for::<EditRoutes>()),
         other => unreachable!("the workflow {other} has no description"),
     }
 }

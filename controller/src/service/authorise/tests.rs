@@ -125,6 +125,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
         | Kind::BackupBucket
         | Kind::ModelEndpoint
         | Kind::LoadBalancer
+        | Kind::NatGateway
         | Kind::Certificate
         | Kind::Network
         | Kind::Subnet

@@ -20,10 +20,10 @@ fn dry_run(changes: &[(ChangeAction, Kind, &str, Option<api::KeepReason>)]) -> a
 fn every_workflow_is_an_action_whose_schema_matches_its_parser() {
     let schema = options_schema();
     let alternatives = schema["anyOf"].as_array().unwrap();
-    for (name, kinds) in Workflow::ROUTES
-        .into_iter()
-        .filter(|(_, kinds)| !matches!(kinds, [Kind::ModelEndpoint | Kind::LoadBalancer]))
-    {
+    for (name, kinds) in Workflow::ROUTES.into_iter().filter(|(name, kinds)| {
+        *name != "edit-routes"
+            && !matches!(kinds, [Kind::ModelEndpoint | Kind::LoadBalancer | Kind::NatGateway])
+    }) {
         let action = action_name(name);
         let alternative = alternatives.iter().find(|one| one["title"] == action).expect(action);
         let error = parse(action, kinds[0], Some(&json!({ "typo": 1 }))).unwrap().unwrap_err();
@@ -51,7 +51,7 @@ fn invalid_requests_are_refused_without_their_user_data() {
     let wrong_kind = parse(DELETE_WITH_PARTS, Kind::BlockStorage, None).unwrap().unwrap_err();
     assert_eq!(
         wrong_kind,
-        "delete-with-parts requires the kind instance or network or workspace or load-balancer, not volume"
+        "delete-with-parts requires the kind instance or network or workspace or load-balancer or nat-gateway, not volume"
     );
     assert!(parsed("resize", &json!({})).unwrap_err().contains("missing field `sku`"));
     for options in [

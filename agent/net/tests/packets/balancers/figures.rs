@@ -1,4 +1,4 @@
-//! A benchmark for `make bench`: the CPU cost of a request through a load balancer, beside that of a direct one or of bare HAProxy.
+//! A benchmark for `make bench`: the CPU cost of a request through a load balancer or a NAT gateway, beside that of a direct one or of bare HAProxy.
 
 use std::io::{Read as _, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
@@ -9,12 +9,13 @@ use rempart_net::{HttpSettings, Peers};
 use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 use socket2::SockRef;
 
-use super::service::{CLIENT, FAR, NEAR, VIP};
+use super::service::{CLIENT, FAR, NEAR, Service, VIP};
 use super::{public, web};
 use crate::lab::{inside, udp, wait};
 use crate::ownership::ProviderLink;
 use crate::tenant::ingress;
 
+const PATHS: [&str; 2] = ["internal", "public"];
 const BURST: u32 = 100;
 const BURSTS: usize = 300;
 
@@ -50,15 +51,37 @@ fn measure_balanced_request_cost() {
         }
     };
     let open = [0, 1, 2].map(|path| inside(&namespaces[path], || connect(path)));
-    let tcp = compare(&namespaces, |path| exchange(&open[path]));
-    let new = compare(&namespaces, |path| exchange(&connect(path)));
-    let datagrams = compare(&namespaces, |path| {
+    let tcp = compare(&namespaces, PATHS, |path| exchange(&open[path]));
+    let new = compare(&namespaces, PATHS, |path| exchange(&connect(path)));
+    let datagrams = compare(&namespaces, PATHS, |path| {
         udp_clients[path].send_to(&[0; 18], targets[path]).unwrap();
         udp_server.send_to(&[0; 18], udp_server.recv_from(&mut [0; 18]).unwrap().1).unwrap();
         udp_clients[path].recv(&mut [0; 18]).unwrap();
     });
     println!("CPU of a request to a guest on another host, and its ratio through a load balancer:");
     println!("  TCP, open connection: {tcp}\n  TCP, new connection: {new}\n  UDP, 64 bytes: {datagrams}");
+}
+
+#[test]
+#[ignore = "figures, not a test: make bench"]
+fn measure_nat_gateway_cost() {
+    let link = ProviderLink::new();
+    let direct = public::start(&link, &[], None);
+    let mut behind = Service::start(&link.lab, direct.hosts.clone(), 302, None);
+    crate::routers::nat::add_gateways(&link, &mut behind, 70);
+    let namespaces = [&direct.guests[NEAR], &behind.guests[NEAR], &behind.guests[FAR]]
+        .map(|guest| guest.namespace.clone());
+    let any = IpAddr::from([0, 0, 0, 0]);
+    let (clients, server) =
+        (namespaces.each_ref().map(|name| udp(name, any, 0)), udp(&link.lab.world(), any, 1));
+    let figures = compare(&namespaces, ["same host", "other host"], |path| {
+        clients[path].send_to(&[0; 18], "203.0.113.1:1").unwrap();
+        server.send_to(&[0; 18], server.recv_from(&mut [0; 18]).unwrap().1).unwrap();
+        clients[path].recv(&mut [0; 18]).unwrap();
+    });
+    println!(
+        "CPU of a UDP request through an internet gateway, and its ratio through a NAT gateway: {figures}"
+    );
 }
 
 /// Bare HAProxy runs with its defaults in a guest on the proxy's host, so its packets cross the same hosts. All processes share one CPU,
@@ -122,9 +145,9 @@ fn measure_proxied_request_cost() {
     haproxy.kill().and_then(|()| haproxy.wait()).unwrap();
 }
 
-/// Times `request` on the direct, the internal and the public path, each from its namespace. They take turns, and the tenth percentile
+/// Times `request` on the direct path and on two named ones, each from its namespace. They take turns, and the tenth percentile
 /// excludes noise.
-fn compare(namespaces: &[String; 3], request: impl Fn(usize) + Sync) -> String {
+fn compare(namespaces: &[String; 3], names: [&str; 2], request: impl Fn(usize) + Sync) -> String {
     let mut times = [(); 3].map(|()| Vec::new());
     for path in (0..3).cycle().take(3 * BURSTS) {
         times[path].push(inside(&namespaces[path], || {
@@ -133,9 +156,15 @@ fn compare(namespaces: &[String; 3], request: impl Fn(usize) + Sync) -> String {
             begin.elapsed()
         }));
     }
-    let [direct, internal, public] = times.map(|mut times| {
+    let [direct, first, second] = times.map(|mut times| {
         times.sort();
         times[BURSTS / 10].as_secs_f64() * 1e6 / f64::from(BURST)
     });
-    format!("{direct:.1} us; internal {:.2} times, public {:.2} times", internal / direct, public / direct)
+    format!(
+        "{direct:.1} us; {} {:.2} times, {} {:.2} times",
+        names[0],
+        first / direct,
+        names[1],
+        second / direct
+    )
 }

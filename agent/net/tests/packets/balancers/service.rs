@@ -117,7 +117,11 @@ pub struct Server(Arc<TcpListener>);
 
 impl Server {
     pub fn start(guest: &Guest, name: &'static str) -> Server {
-        let listener = Arc::new(inside(&guest.namespace, || TcpListener::bind("[::]:8080").unwrap()));
+        Server::start_in(&guest.namespace, name)
+    }
+
+    pub fn start_in(namespace: &str, name: &'static str) -> Server {
+        let listener = Arc::new(inside(namespace, || TcpListener::bind("[::]:8080").unwrap()));
         let accepting = listener.clone();
         std::thread::spawn(move || {
             while let Ok((stream, client)) = accepting.accept() {

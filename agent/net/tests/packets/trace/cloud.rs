@@ -7,8 +7,8 @@ use rempart_api::network::{Direction, IpVersion};
 use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use rempart_model::{
     ClusterVersion, Command, DesiredInstance, DesiredNetwork, DesiredObject, DesiredRule, ENVELOPE_FORMAT,
-    Envelope, FoundCommand, HostSeen, InstanceReport, ObjectReport, Outcome, Peers, PowerAction,
-    PowerCommand, PutCommand, ReportCommand, Spec, State, UpgradeCommand,
+    Envelope, FoundCommand, HostSeen, InstanceReport, NetworkCommand, ObjectReport, Outcome, Peers,
+    PowerAction, PowerCommand, PutCommand, ReportCommand, Spec, State, UpgradeCommand,
 };
 use rempart_net as net;
 use serde_json::{Value, json};
@@ -107,6 +107,20 @@ impl Cloud {
         self.apply(Command::Put(Box::new(put(urn, spec))))
     }
 
+    /// Adds a NAT gateway on the host that has the external network.
+    pub fn add_nat_gateway(&mut self, name: &str, version: &str, group: Option<&str>) {
+        let urn = in_workspace(Kind::NatGateway, name);
+        self.put(in_workspace(Kind::Nic, name), json!({"subnetRef": "networks/a/subnets/t"})).unwrap();
+        self.put(in_workspace(Kind::PublicIp, name), json!({"version": version})).unwrap();
+        self.put(
+            urn.clone(),
+            json!({"nicRef": name, "publicIpRef": name, "zone": "a", "securityGroupRef": group}),
+        )
+        .unwrap();
+        let command = NetworkCommand::NatHost(self.state.get(&urn).unwrap().uid, Some("h1".into()));
+        self.apply(Command::Network(Box::new(command))).unwrap();
+    }
+
     pub fn add_instance(&mut self, name: &str, host: u8, nics: &[String]) {
         self.put(in_workspace(Kind::BlockStorage, name), json!({"sizeGB": 1, "skuRef": "disk"})).unwrap();
         let spec = json!({
@@ -194,7 +208,25 @@ fn network(desired: DesiredNetwork) -> net::Network {
             destination: destination.parse().unwrap(),
             gateway: net::Gateway { egress_only },
         });
-        net::Subnet { blocks: parsed(&subnet.blocks), routes: routes.collect() }
+        let custom = subnet.custom_routes.into_iter().map(|(destination, router)| net::CustomRoute {
+            destination: destination.parse().unwrap(),
+            router,
+        });
+        net::Subnet {
+            blocks: parsed(&subnet.blocks),
+            routes: routes.collect(),
+            custom_routes: custom.collect(),
+        }
+    });
+    let routers = desired.routers.into_iter().map(|router| net::Router {
+        uid: router.uid,
+        addresses: router.addresses,
+        host: router.host,
+        nat: router.nat.map(|nat| net::NatGateway {
+            public_address: nat.public_address,
+            groups: nat.groups,
+            is_local: nat.is_local,
+        }),
     });
     let remote_nics = desired.remote_nics.into_iter();
     let remote_nics = remote_nics.map(|nic| net::RemoteNic {
@@ -228,6 +260,7 @@ fn network(desired: DesiredNetwork) -> net::Network {
         vni: desired.vni,
         mtu: desired.mtu,
         balancers: Vec::new(),
+        routers: routers.collect(),
         blocks_smtp: desired.blocks_smtp,
         blocks: parsed(&desired.blocks),
         subnets: subnets.collect(),

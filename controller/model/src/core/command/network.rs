@@ -1,4 +1,4 @@
-//! The commands and stored types of the network policy, of network checks, and of load balancers and their certificates.
+//! The commands and stored types of the network policy, of network checks, of NAT gateways, and of load balancers and their certificates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -37,6 +37,8 @@ pub enum NetworkCommand {
     Issued(Uuid, IssuedCertificate),
     /// The leader has failed to obtain it, for this reason.
     OrderFailed(Uuid, String),
+    /// The leader replaces the host of the NAT gateway with this uid.
+    NatHost(Uuid, Option<String>),
 }
 
 /// The results of the load balancers' health checks of one NIC, by the address and port that were checked.

@@ -67,6 +67,7 @@ impl UsageSums {
                 count(Countable::StorageGb, bytes.div_ceil(1 << 30));
             }
             (Spec::LoadBalancer(_), _) => count(Countable::LoadBalancers, 1),
+            (Spec::NatGateway(_), _) => count(Countable::NatGateways, 1),
             (Spec::PublicIp(_), _) => count(Countable::PublicIps, 1),
             (_, Detail::Nic(nic)) => count(Countable::Addresses, nic.addresses.len() as u64),
             _ => {}
@@ -173,7 +174,7 @@ impl State {
             (countable, Usage { used: sums.amount(countable), limit })
         };
         let is_shown = |(countable, usage): &(Countable, Usage)| {
-            !matches!(countable, Countable::Gpus | Countable::LoadBalancers)
+            !matches!(countable, Countable::Gpus | Countable::LoadBalancers | Countable::NatGateways)
                 || usage.used > 0
                 || usage.limit.is_some()
         };

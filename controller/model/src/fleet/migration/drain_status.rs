@@ -45,12 +45,13 @@ pub fn drain_status(state: &State, host: &str) -> Option<DrainStatus> {
         let (state, message) = progress_of(state, migration);
         DrainItem { resource: detail.progress.subject.clone(), state, message }
     }));
-    remaining.extend(state.balancers_held_by(host).map(|balancer| {
-        let (state, message) = match state.can_hand_over(balancer) {
+    remaining.extend(state.services_held_by(host).map(|service| {
+        let (state, message) = match state.can_hand_over(service) {
+            true if service.service_hosts().len() == 1 => (DrainItemState::Waiting, "moves to another host"),
             true => (DrainItemState::Waiting, "moves to its standby"),
             false => (DrainItemState::Blocked, "no other host can receive its traffic"),
         };
-        DrainItem { resource: balancer.urn.to_string(), state, message: message.to_owned() }
+        DrainItem { resource: service.urn.to_string(), state, message: message.to_owned() }
     }));
     Some(DrainStatus {
         since: drain.since,

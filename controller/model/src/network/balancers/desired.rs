@@ -100,7 +100,7 @@ impl State {
         nics: &[PlacedNic<'_>],
         host: &str,
     ) -> DesiredBalancer {
-        let has_front = balancer.object.has_front_on(host);
+        let has_front = balancer.object.is_served_by(host);
 
         let frontend = |frontend: &Frontend| {
             let started =
@@ -127,7 +127,7 @@ impl State {
         };
         let hosts = balancer
             .object
-            .front_hosts()
+            .service_hosts()
             .iter()
             .filter_map(|name| Some((name, self.network_settings(name)?.tunnel_address)));
         let front = DesiredFront {

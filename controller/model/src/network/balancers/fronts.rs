@@ -4,21 +4,14 @@
 //! it is until a better host exists.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use rempart_api::fleet::HostState;
-use rempart_api::{Kind, Timestamp, Urn};
+use rempart_api::{Kind, Timestamp};
 
 use super::members::Balancer;
 use crate::core::command::network::NetworkCommand;
 use crate::core::object::{BalancerDetail, Detail, HostDetail, Object, ProxyState};
 use crate::core::state::State;
-use crate::core::state::queries::host_state;
 use crate::core::tx::Tx;
-
-/// The time for which a host must have been reachable before it replaces an unreachable one. After an outage of the link to the
-/// controllers, the first hosts to reconnect would otherwise get every front.
-const SETTLING_MS: i64 = 60_000;
 
 /// The fitness of a host for the front that it has, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,16 +25,6 @@ enum Fitness {
 }
 
 impl Object {
-    /// Returns the hosts of a balancer's front, the holder first; empty for any other object.
-    pub(crate) fn front_hosts(&self) -> &[String] {
-        if let Detail::LoadBalancer(detail) = &self.detail { &detail.hosts } else { &[] }
-    }
-
-    /// Returns whether `host` is a balancer's holder or standby.
-    pub(crate) fn has_front_on(&self, host: &str) -> bool {
-        self.front_hosts().iter().any(|own| own == host)
-    }
-
     /// Returns the state of a balancer's proxy on `host`, once that has reported it.
     pub(crate) fn proxy_on(&self, host: &str) -> Option<ProxyState> {
         if let Detail::LoadBalancer(detail) = &self.detail { detail.proxies.get(host).copied() } else { None }
@@ -56,13 +39,15 @@ impl State {
         let mut load: BTreeMap<String, usize> = BTreeMap::new();
         let mut has_routed_blocks = None;
         balancers()
-            .flat_map(|balancer| balancer.object.front_hosts())
+            .flat_map(|balancer| balancer.object.service_hosts())
             .for_each(|host| *load.entry(host.clone()).or_default() += 1);
         let mut changes = Vec::new();
         for balancer in balancers() {
             let has_routed_blocks = *has_routed_blocks.get_or_insert_with(|| self.has_routed_blocks());
-            let (old, new) =
-                (balancer.object.front_hosts(), self.choose_fronts(&balancer, &load, has_routed_blocks, now));
+            let (old, new) = (
+                balancer.object.service_hosts(),
+                self.choose_fronts(&balancer, &load, has_routed_blocks, now),
+            );
             if old != new {
                 new.iter()
                     .filter(|host| !old.contains(host))
@@ -80,36 +65,25 @@ impl State {
         has_routed_blocks: bool,
         now: Timestamp,
     ) -> Vec<String> {
-        let serves = |host: &str, address: IpAddr| match has_routed_blocks {
-            true => self.serves_address(host, address),
-            // The same answer, without a search of all hosts.
-            false => self.has_provider_interface(host),
-        };
         let is_able = |host: &str| {
-            // Agents of 0.3.0 know no fronts, and report no migration address with their network.
-            self.host_detail(host)
-                .is_some_and(|host| !host.is_revoked() && host.uplink.migration_address.is_some())
-                && self.has_networking(host)
-                && balancer.public_addresses.iter().all(|(public, _)| serves(host, *public))
+            self.can_serve(
+                host,
+                balancer.public_addresses.iter().map(|(public, _)| *public),
+                has_routed_blocks,
+            )
         };
         if !balancer.needs_front() {
             return Vec::new();
         }
-        let able = balancer.object.front_hosts().iter().map(String::as_str).filter(|host| is_able(host));
+        let able = balancer.object.service_hosts().iter().map(String::as_str).filter(|host| is_able(host));
         let mut hosts: Vec<(Fitness, &str)> = able.map(|host| (self.fitness(balancer, host), host)).collect();
         // The sort is stable, so the holder changes only if the standby is fitter.
         hosts.sort_by_key(|(fitness, _)| *fitness);
         let follows_outage = hosts.iter().any(|(fitness, _)| *fitness == Fitness::Unreachable);
-        let is_settled = |host: &HostDetail| {
-            host.since.is_some_and(|since| now.unix_ms() - since.unix_ms() >= SETTLING_MS)
-        };
-        let is_ready = |object: &Object| {
-            matches!(&object.detail, Detail::Host(host)
-                if host_state(object, host) == HostState::Ready && host.drain.is_none() && (!follows_outage || is_settled(host)))
-        };
+
         let has_failed = |host: &str| balancer.object.proxy_on(host) == Some(ProxyState::Failed);
         while !matches!(hosts.get(1), Some((Fitness::Good | Fitness::Starting, _))) {
-            let ready = self.of_kind(Kind::Host).filter(|host| is_ready(host)).map(|host| host.urn.name());
+            let ready = self.hosts_for_services(follows_outage, now).map(|host| host.urn.name());
             let candidates = ready.filter(|name| {
                 hosts.iter().all(|(_, own)| own != name) && is_able(name) && !has_failed(name)
             });
@@ -124,7 +98,7 @@ impl State {
         let Some(host) = self.host_detail(name).filter(|host| host.reachable) else {
             return Fitness::Unreachable;
         };
-        let is_holder = balancer.object.front_hosts().first().is_some_and(|holder| holder == name);
+        let is_holder = balancer.object.service_hosts().first().is_some_and(|holder| holder == name);
         let is_ready = match balancer.object.proxy_on(name) {
             Some(ProxyState::Failed) => return Fitness::ProxyFailed,
             None if balancer.spec.has_proxy() => is_holder,
@@ -152,18 +126,14 @@ impl State {
     pub fn changes_proxy(&self, host: &str, balancer: uuid::Uuid, proxy: ProxyState) -> bool {
         self.by_uid(balancer).is_some_and(|object| {
             object.proxy_on(host) != Some(proxy)
-                && object.has_front_on(host)
+                && object.is_served_by(host)
                 && self.balancer(object).is_some_and(|balancer| balancer.spec.has_proxy())
         })
     }
 
-    fn has_provider_interface(&self, host: &str) -> bool {
-        self.network_settings(host).is_some_and(|host| host.outside)
-    }
-
     /// Returns whether a second host is ready to take over a balancer by itself.
     pub(crate) fn has_standby(&self, balancer: &Balancer<'_>) -> bool {
-        let standby = balancer.object.front_hosts().get(1);
+        let standby = balancer.object.service_hosts().get(1);
         standby.is_some_and(|host| {
             (balancer.public_addresses.is_empty() || self.has_provider_interface(host))
                 && self.fitness(balancer, host) == Fitness::Good
@@ -171,27 +141,13 @@ impl State {
     }
 
     /// Returns whether a host that is not being drained has the front of a balancer, or is about to get it.
-    pub(crate) fn can_hand_over(&self, object: &Object) -> bool {
+    pub(in crate::network) fn can_hand_over_balancer(&self, object: &Object) -> bool {
         self.balancer(object).is_some_and(|balancer| {
             let hosts =
                 self.choose_fronts(&balancer, &BTreeMap::new(), self.has_routed_blocks(), self.core.clock);
             hosts
                 .iter()
                 .any(|host| matches!(self.fitness(&balancer, host), Fitness::Good | Fitness::Starting))
-        })
-    }
-
-    /// Returns the balancers whose holder is `host`.
-    pub(crate) fn balancers_held_by<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Object> {
-        let all = self.of_kind(Kind::LoadBalancer).map(|balancer| &**balancer);
-        all.filter(move |balancer| balancer.front_hosts().first().is_some_and(|holder| holder == host))
-    }
-
-    /// Returns the networks in which `host` has a front. Linear in the number of balancers.
-    pub(crate) fn networks_of_fronts<'a>(&'a self, host: &'a str) -> impl Iterator<Item = Urn> + 'a {
-        self.of_kind(Kind::LoadBalancer).filter_map(move |balancer| match &balancer.detail {
-            Detail::LoadBalancer(detail) if balancer.has_front_on(host) => Some(detail.network.clone()),
-            _ => None,
         })
     }
 }

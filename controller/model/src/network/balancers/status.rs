@@ -141,7 +141,7 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
     let nic =
         state.balancer_nic(balancer.object).filter(|nic| state.public_addresses(nic).next().is_some())?;
     let Detail::Nic(detail) = &nic.detail else { return None };
-    let routes = state.get(&detail.subnet).map(|subnet| state.subnet(subnet).routes).unwrap_or_default();
+    let routes = state.get(&detail.subnet).map(|subnet| state.internet_routes(subnet)).unwrap_or_default();
     let (message, advice) = if balancer.public_addresses.len() < state.public_addresses(nic).count() {
         ("A public IP is unreachable, because the balancer's NIC has no address of its IP version.", "")
     } else if routes.iter().all(|(_, egress_only)| *egress_only) {
@@ -149,7 +149,7 @@ fn explain_front(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> 
             "The public IP is unreachable, because the subnet has no route to an internet gateway that allows inbound connections.",
             "",
         )
-    } else if balancer.object.front_hosts().is_empty() {
+    } else if balancer.object.service_hosts().is_empty() {
         (
             "The public IP is unreachable, because no host can receive its traffic yet. Contact your operator if this persists.",
             " It needs a ready host with a current agent, and with provider-interface or routed-blocks for all its addresses.",
@@ -172,8 +172,10 @@ fn explain_closed_member(state: &State, balancer: &Balancer<'_>) -> Option<Expla
 /// Explains a proxy that serves on no reachable host, or that has failed on one.
 fn explain_proxy(state: &State, balancer: &Balancer<'_>) -> Option<Explanation> {
     let object = balancer.spec.has_proxy().then_some(balancer.object)?;
-    let mut hosts =
-        object.front_hosts().iter().filter(|host| state.host_detail(host).is_some_and(|host| host.reachable));
+    let mut hosts = object
+        .service_hosts()
+        .iter()
+        .filter(|host| state.host_detail(host).is_some_and(|host| host.reachable));
     if let Some(host) = hosts.clone().find(|host| object.proxy_on(host) == Some(ProxyState::Failed)) {
         let message = "The proxy has failed on one of its hosts, or has not accepted the latest change. Contact your operator if this persists.";
         return Some(Explanation::new(

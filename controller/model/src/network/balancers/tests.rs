@@ -1,5 +1,5 @@
 mod proxies;
-mod public;
+pub(crate) mod public;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

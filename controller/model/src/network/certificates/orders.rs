@@ -83,7 +83,7 @@ impl State {
         {
             Some(OrderObstacle::NoHttpPort)
         } else {
-            (!balancer.object.front_hosts().first().is_some_and(is_ready))
+            (!balancer.object.service_hosts().first().is_some_and(is_ready))
                 .then_some(OrderObstacle::ProxyNotReady)
         }
     }

@@ -10,6 +10,7 @@ use crate::core::spec::Spec;
 use crate::core::state::{Name, State};
 use crate::core::tx::ObjectChange;
 use crate::network::policy::is_smtp_allowed;
+use crate::network::service_hosts::SERVICE_KINDS;
 
 impl State {
     /// Returns the affected hosts, each with a network whose desired state may have changed there. `self` is the state after the
@@ -29,13 +30,12 @@ impl State {
             let placements =
                 versions().flat_map(|object| [object.placement(), object.incoming().map(|to| &to.placement)]);
             let left = placements.flatten().map(|placement| &*placement.host);
-            let balancers = self.balancers_in(&network);
-            let fronts = balancers
-                .iter()
-                .map(|balancer| balancer.object)
-                .chain(versions().map(|object| &**object))
-                .flat_map(Object::front_hosts);
-            let hosts: BTreeSet<&str> = member_hosts.chain(left).chain(fronts.map(String::as_str)).collect();
+            let services = SERVICE_KINDS.into_iter().flat_map(|kind| self.of_tenant(kind, network.tenant()));
+            let services =
+                services.filter(|service| service.service_network() == Some(&network)).chain(versions());
+            let service_hosts = services.flat_map(|service| service.service_hosts());
+            let hosts: BTreeSet<&str> =
+                member_hosts.chain(left).chain(service_hosts.map(String::as_str)).collect();
             affected.extend(hosts.into_iter().map(|host| (self.shared_name(host), network.clone())));
         }
         affected
@@ -43,8 +43,8 @@ impl State {
 
     /// Returns the networks that an object belongs to or affects.
     pub(in crate::network) fn networks_with(&self, object: &Object) -> BTreeSet<Urn> {
-        if let Detail::LoadBalancer(detail) = &object.detail {
-            return [detail.network.clone()].into();
+        if let Some(network) = object.service_network() {
+            return [network.clone()].into();
         }
         match object.urn.kind() {
             Kind::Network => [object.urn.clone()].into(),
@@ -53,6 +53,7 @@ impl State {
             Kind::LoadBalancer => {
                 self.balancer_nic(object).and_then(|nic| network_of(nic)).into_iter().collect()
             }
+            Kind::NatGateway => self.linked(object, Kind::Nic).filter_map(network_of).collect(),
             Kind::Instance => self.networks_of_instance(object),
             Kind::SecurityGroup | Kind::Certificate => {
                 let users = self.referrers(&object.urn);

@@ -154,6 +154,10 @@ fn trace_ends_at_the_deciding_rule_or_route() {
         "no rule in security group peers allows this traffic to two",
     );
     assert_blocked(run_trace(&world, "one", "10.0.1.6", 80), "no instance in the network has the address");
+    world.updated(
+        &in_net(Kind::RouteTable, "rt"),
+        json!({"routes": [{"destinationCidrBlock": "::/0", "targetRef": "instances/later"}]}),
+    );
     assert_blocked(run_trace(&world, "one", "192.168.1.1", 80), "is a private address");
     assert_blocked(run_trace(&world, "one", "192.0.2.7", 80), "no route to 192.0.2.7");
     world.created(&in_workspace(Kind::InternetGateway, "gate"), json!({}));

@@ -23,6 +23,7 @@ impl Tx {
             NetworkCommand::Controllers(addresses) => self.network_state().controllers.clone_from(addresses),
             NetworkCommand::Health(host, changes) => self.record_health(host, changes),
             NetworkCommand::Fronts(balancer, hosts) => self.set_fronts(*balancer, hosts),
+            NetworkCommand::NatHost(gateway, host) => self.set_gateway_host(*gateway, host.as_deref()),
             NetworkCommand::Proxy(host, balancer, state) => self.record_proxy(host, *balancer, *state),
             NetworkCommand::Issued(certificate, issued) => self.record_order(*certificate, Ok(issued)),
             NetworkCommand::OrderFailed(certificate, why) => self.record_order(*certificate, Err(why)),

@@ -197,9 +197,9 @@ fn each_route_has_a_state() {
         let each = routes.as_array().unwrap().iter();
         each.map(|route| route["state"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
-    assert_eq!(states(&world), ["active", "pending", "active"]);
+    assert_eq!(states(&world), ["active", "pending", "pending"]);
     world.deleted(&gateway);
-    assert_eq!(states(&world), ["error", "pending", "active"]);
+    assert_eq!(states(&world), ["error", "pending", "pending"]);
     let why = world.explanation(&table).unwrap().tenant;
     assert!(why.contains("internet-gateways/g does not exist") && why.contains("instances/later"), "{why}");
     for (route, pointer) in [

@@ -14,6 +14,7 @@ use crate::core::state::State;
 use crate::network::balancers::desired::protocol_numbers;
 use crate::network::balancers::members::{Balancer, port};
 use crate::network::desired::{GuestRoutes, PlacedNic};
+use crate::network::routes::routers::Routers;
 
 /// The most combinations of groups and ports that are judged for a status. Each takes time in proportion to the network's size.
 const MAX_VERDICTS: usize = 20;
@@ -77,7 +78,7 @@ impl Tracer<'_> {
                 format!("the NIC has no private {} address for {public} to map to", number_of(public).0);
             return Err(blocked(Some(&nic.urn), why));
         };
-        let Some(holder) = balancer.object.front_hosts().first() else {
+        let Some(holder) = balancer.object.service_hosts().first() else {
             return Err(blocked(
                 Some(urn),
                 format!("no host can receive the traffic of {public}; contact your operator"),
@@ -91,7 +92,7 @@ impl Tracer<'_> {
     fn enter_proxy(&self, balancer: &Balancer<'_>, frontend: &Frontend, name: &str) -> TraceResult {
         let object = balancer.object;
         let serves = |host: &String| object.proxy_on(host).is_some_and(|proxy| proxy != ProxyState::Failed);
-        if !object.front_hosts().iter().any(serves) {
+        if !object.service_hosts().iter().any(serves) {
             return Err(blocked(Some(&object.urn), format!("the proxy of {name} is not running")));
         }
         if !frontend.certificate_refs().is_empty()
@@ -182,7 +183,7 @@ impl Tracer<'_> {
                 serving.len()
             ),
         );
-        let steps = self.steps.len();
+        let (steps, routers) = (self.steps.len(), Routers::of(self.state, &balancer.network, nics));
         for (member, target) in serving {
             // The steps of one member stand for all, unless another blocks the connection.
             self.steps.truncate(steps);
@@ -193,8 +194,10 @@ impl Tracer<'_> {
             } else if client.is_some_and(|client| client.instance.uid == member.instance.uid) {
                 // The guest sees its own connection come from the balancer.
                 self.filter(member, nics, Direction::Ingress, source)?;
+            } else if let Some(client) = client {
+                self.follow_route(&routers, client, nics, [source, target])
+                    .unwrap_or_else(|| self.deliver(&routers, [client, member], nics, [source, target]))?;
             } else {
-                client.map_or(Ok(()), |client| self.check_tunnel(client, member))?;
                 self.arrive(member, nics, source, target)?;
             }
         }

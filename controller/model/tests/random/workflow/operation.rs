@@ -50,6 +50,8 @@ fn request() -> impl Strategy<Value = WorkflowOperation> {
         4 => Just("serve"),
         1 => Just("add-key"),
         4 => Just("configure"),
+        3 => Just("create-nat-gateway"),
+        2 => Just("edit-routes"),
     ];
     (name, any::<u8>(), any::<u16>(), prop::bool::weighted(0.3)).prop_map(
         |(name, pick, choice, is_deferred)| WorkflowOperation::Request { name, pick, choice, is_deferred },

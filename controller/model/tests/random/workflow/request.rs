@@ -121,6 +121,22 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
             (existing(state, Kind::ModelEndpoint, pick)?, key)
         }
         "configure" => return Some(configure(state, pick, choice)),
+        "create-nat-gateway" => match existing(state, Kind::NatGateway, pick) {
+            Some(urn) => {
+                return Some(WorkflowRequest::new(urn, "delete", json!({})).counted_as("delete with parts"));
+            }
+            None => (Urn::in_workspace(Kind::NatGateway, "t1", choice.workspace(), "nat"), json!({})),
+        },
+        "edit-routes" => {
+            let via = existing(state, Kind::Instance, pick / 8)
+                .map_or_else(|| "nat".to_owned(), |urn| urn.to_string());
+            let destination = ["192.168.0.0/16", "0.0.0.0/0"][usize::from(pick % 2)];
+            let remove = Vec::from_iter((pick % 2 == 1).then_some(destination));
+            (
+                existing(state, Kind::Network, pick / 2)?,
+                json!({"remove": remove, "add": [{"destination": destination, "via": via}]}),
+            )
+        }
         unknown => panic!("no requests are generated for the workflow {unknown}"),
     };
     Some(WorkflowRequest::new(urn, name, body))

@@ -9,7 +9,7 @@ use crate::core::command::{HostAction, HostAddressesCommand};
 use crate::network::trace::trace_to_public_address;
 
 /// Joins host `hN` with a provider interface and an agent of this release.
-pub(super) fn join(world: &mut World, number: u8) {
+pub(crate) fn join(world: &mut World, number: u8) {
     let (host, network) =
         (format!("h{number}"), HostNetwork { tunnel_address: [192, 168, 70, number].into(), outside: true });
     world.join(&host, "a", HostReport { network: Some(network), ..migrating_host() });
@@ -23,7 +23,7 @@ pub(super) fn choose(world: &mut World, later_ms: i64) -> String {
     for _ in 0..4 {
         let changes = world.state.front_changes(Timestamp::from_unix_ms(world.clock + later_ms));
         if changes.is_empty() {
-            return world.get(&balancer()).front_hosts().join(" ");
+            return world.get(&balancer()).service_hosts().join(" ");
         }
         changes.into_iter().for_each(|change| world.done(Command::Network(Box::new(change))));
     }

@@ -1,4 +1,4 @@
-//! Numbers of 24 bits for hosts and fronts. They need no allocation, and do not change when others come or go, except in a collision.
+//! Numbers of 24 bits for hosts, fronts and routers. They need no allocation, and do not change when others come or go, except in a collision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use crate::{Mac, Network};
 
 /// Numbers the hosts of a network by their tunnel addresses. `own` is this host's.
-pub(super) fn hosts(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, u32> {
+pub(crate) fn hosts(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, u32> {
     let wish = |host: IpAddr| {
         let Mac([.., a, b, c]) = Mac::of_host(host);
         (host, [a, b, c])
@@ -17,7 +17,7 @@ pub(super) fn hosts(network: &Network, own: IpAddr) -> BTreeMap<IpAddr, u32> {
 }
 
 /// Gives each key the number in its three bytes, or the next free one. All hosts resolve a collision alike, because the keys are sorted.
-pub(super) fn unique<K: Ord>(wishes: BTreeMap<K, [u8; 3]>) -> BTreeMap<K, u32> {
+pub(crate) fn unique<K: Ord>(wishes: BTreeMap<K, [u8; 3]>) -> BTreeMap<K, u32> {
     let mut taken = BTreeSet::new();
     let assign = |(key, [a, b, c]): (K, [u8; 3])| {
         let mut number = u32::from_be_bytes([0, a, b, c]);
@@ -30,7 +30,7 @@ pub(super) fn unique<K: Ord>(wishes: BTreeMap<K, [u8; 3]>) -> BTreeMap<K, u32> {
 }
 
 /// Returns the address that has this number in each of the blocks.
-pub(super) fn addresses(blocks: [IpNet; 2], number: u32) -> [IpAddr; 2] {
+pub(crate) fn addresses(blocks: [IpNet; 2], number: u32) -> [IpAddr; 2] {
     blocks.map(|block| match block.addr() {
         IpAddr::V4(first) => Ipv4Addr::from_bits(first.to_bits() + number).into(),
         IpAddr::V6(first) => Ipv6Addr::from_bits(first.to_bits() + u128::from(number)).into(),

@@ -1,4 +1,4 @@
-//! Gives the fronts of load balancers their holder and standby, and replaces hosts that fail or are drained.
+//! Gives load balancers and NAT gateways their hosts, and replaces hosts that fail or are drained.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use rempart_model::Command;
 use crate::raft::Node;
 use crate::replica::{Replica, now, propose_as_system};
 
-/// The pause between two rounds. It is short because a new balancer waits for it.
+/// The pause between two rounds. It is short because a new service waits for it.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The longest time between two rounds. A host can become eligible without any change of the state, and a proposal can fail.
@@ -17,10 +17,12 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn run(node: &Node, replica: &Replica) {
     let mut states = replica.watch();
     loop {
-        let changes = states.borrow_and_update().clone().front_changes(now());
+        let state = states.borrow_and_update().clone();
+        let changes = [state.front_changes(now()), state.nat_gateway_changes(now())].concat();
+        drop(state);
         for change in changes {
             if let Err(error) = propose_as_system(node, Command::Network(Box::new(change))).await {
-                tracing::warn!(%error, "failed to choose the hosts of a load balancer; retrying");
+                tracing::warn!(%error, "failed to choose the hosts of a load balancer or NAT gateway; retrying");
             }
         }
         tokio::time::sleep(PAUSE).await;

@@ -1,8 +1,8 @@
-//! The health of a tenant's load balancers, and the expiry of its certificates, in Prometheus's text format.
+//! The health of a tenant's load balancers and NAT gateways, and the expiry of its certificates, in Prometheus's text format.
 
 use std::fmt::Write as _;
 
-use rempart_api::Kind;
+use rempart_api::{Kind, Urn};
 use rempart_model::{Object, Spec, State};
 
 const GAUGES: [(&str, &str); 2] = [
@@ -10,9 +10,7 @@ const GAUGES: [(&str, &str); 2] = [
     ("rempart_load_balancer_members_in_service", "Members that are known to get new connections."),
 ];
 
-const EXPIRY: &str = "rempart_certificate_expiry_timestamp_seconds";
-
-/// Renders the gauges of those balancers and certificates of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
+/// Renders the gauges of those resources of `tenant` that `may_read` accepts. Names need no escaping, because they are validated.
 pub(super) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Object) -> bool) -> String {
     let mut samples = Vec::new();
     for balancer in state.of_tenant(Kind::LoadBalancer, tenant).filter(|balancer| may_read(balancer)) {
@@ -48,20 +46,34 @@ pub(super) fn to_prometheus(state: &State, tenant: &str, may_read: impl Fn(&Obje
             let _ = writeln!(text, "{gauge}{{{labels}}} {}", values[position]);
         }
     }
-    let certificates = state.of_tenant(Kind::Certificate, tenant).filter(|certificate| may_read(certificate));
-    for (position, certificate) in certificates.enumerate() {
-        if position == 0 {
-            let _ = writeln!(
-                text,
-                "# HELP {EXPIRY} End of the validity; 0 until it is issued or uploaded.\n# TYPE {EXPIRY} gauge"
-            );
-        }
-        let (workspace, name) = (certificate.urn.workspace(), certificate.urn.name());
-        let seconds = certificate.certificate_expiry().map_or(0, |end| end.unix_ms() / 1000);
-        let _ = writeln!(
-            text,
-            r#"{EXPIRY}{{tenant="{tenant}",workspace="{workspace}",name="{name}"}} {seconds}"#
-        );
-    }
+    let readable = |kind: Kind| state.of_tenant(kind, tenant).filter(|object| may_read(object));
+    let expiries = readable(Kind::Certificate)
+        .map(|one| (&one.urn, one.certificate_expiry().map_or(0, |end| end.unix_ms() / 1000)));
+    add_gauge(
+        &mut text,
+        "rempart_certificate_expiry_timestamp_seconds",
+        "End of the validity; 0 until it is issued or uploaded.",
+        expiries,
+    );
+    let gateways =
+        readable(Kind::NatGateway).map(|gateway| (&gateway.urn, i64::from(state.is_gateway_up(gateway))));
+    add_gauge(
+        &mut text,
+        "rempart_nat_gateway_up",
+        "1 if the NAT gateway has a host that is reporting.",
+        gateways,
+    );
     text
+}
+
+/// Appends a gauge that has one sample for each resource.
+fn add_gauge<'a>(text: &mut String, gauge: &str, help: &str, samples: impl Iterator<Item = (&'a Urn, i64)>) {
+    for (position, (urn, value)) in samples.enumerate() {
+        if position == 0 {
+            let _ = writeln!(text, "# HELP {gauge} {help}\n# TYPE {gauge} gauge");
+        }
+        let (tenant, workspace, name) = (urn.tenant(), urn.workspace(), urn.name());
+        let _ =
+            writeln!(text, r#"{gauge}{{tenant="{tenant}",workspace="{workspace}",name="{name}"}} {value}"#);
+    }
 }

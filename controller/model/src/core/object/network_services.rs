@@ -1,9 +1,18 @@
-//! The stored fields of load balancers and of their certificates.
+//! The stored fields of NAT gateways, of load balancers and of their certificates.
 
 use std::collections::BTreeMap;
 
 use rempart_api::{Timestamp, Urn};
 use serde::{Deserialize, Serialize};
+
+/// Internal state of a NAT gateway that has a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NatGatewayDetail {
+    /// The network of its NIC, which may be deleted in the same entry as the gateway.
+    pub network: Urn,
+    /// The host that translates its connections.
+    pub host: String,
+}
 
 /// Internal state of a load balancer that is public or has a proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,78 @@
+//! The status of a NAT gateway, which is derived from its host and from the routes whenever it is read.
+
+use std::collections::BTreeSet;
+
+use rempart_api::{Kind, Reference, Urn};
+use serde_json::{Map, Value, json};
+
+use super::NatGateway;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::state::State;
+use crate::network::desired::collection_in;
+use crate::network::routes::routers::{NextHop, Routers};
+use crate::network::routes::routes_of;
+
+impl State {
+    /// Returns whether a NAT gateway has a host that is reporting.
+    pub fn is_gateway_up(&self, gateway: &Object) -> bool {
+        gateway.service_hosts().iter().filter_map(|host| self.host_detail(host)).any(|host| host.reachable)
+    }
+
+    /// Returns the subnets that have a usable route to a gateway.
+    pub(crate) fn subnets_behind(&self, gateway: &NatGateway<'_>) -> Vec<&Urn> {
+        let routers = Routers::of(self, &gateway.network, &[]);
+        let is_own = |hop: &NextHop<'_>| matches!(hop, NextHop::NatGateway(other) if other.object.uid == gateway.object.uid);
+        let leads_here = |table: &&Object| {
+            routes_of(table)
+                .iter()
+                .filter_map(|route| routers.resolve(&table.urn, route))
+                .any(|(_, hop)| is_own(&hop))
+        };
+        let tables: BTreeSet<&Urn> = self
+            .tables_with_custom_routes(&gateway.network)
+            .filter(leads_here)
+            .map(|table| &table.urn)
+            .collect();
+        let subnets = self.collection(&collection_in(&gateway.network, Kind::Subnet));
+        subnets
+            .filter(|subnet| self.targets(subnet, Kind::RouteTable).any(|table| tables.contains(&table)))
+            .map(|subnet| &subnet.urn)
+            .collect()
+    }
+}
+
+/// Returns the kind-specific status fields of a gateway.
+pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
+    let Some(gateway) = state.nat_gateway(object) else { return Map::new() };
+    let subnets: Vec<Reference> = state.subnets_behind(&gateway).into_iter().map(Reference::to_urn).collect();
+    Map::from_iter([
+        ("publicAddress".to_owned(), json!(gateway.public_address)),
+        ("networkRef".to_owned(), json!(Reference::to_urn(&gateway.network))),
+        ("subnetRefs".to_owned(), json!(subnets)),
+    ])
+}
+
+/// Explains why a gateway carries no traffic; `None` if all is well, and for any other object.
+pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
+    let gateway = state.nat_gateway(object)?;
+    let (reason, message, advice) = match gateway.host {
+        None => (
+            "AwaitingHost",
+            "The NAT gateway has no host yet. Contact your operator if this persists.",
+            " It needs a ready host with a current agent, and with provider-interface or routed-blocks for its address.".to_owned(),
+        ),
+        Some(host) if !state.is_gateway_up(object) => (
+            "HostUnreachable",
+            "The host of the NAT gateway is not reporting, and no other can take over yet. Contact your operator if this persists.",
+            format!(" It is on {host}."),
+        ),
+        Some(_) if state.subnets_behind(&gateway).is_empty() => (
+            "NoRoutes",
+            "No subnet uses the NAT gateway. Add a route to it, in the IP version of its public IP.",
+            String::new(),
+        ),
+        Some(_) => return None,
+    };
+    Some(Explanation::new(reason, message, format!("{message}{advice}")))
+}
