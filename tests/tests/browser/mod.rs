@@ -25,6 +25,7 @@ mod long_list;
 mod migration;
 mod passkeys;
 mod permissions;
+mod routing;
 mod side_effects;
 mod workflows;
 

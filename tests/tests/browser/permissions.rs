@@ -6,7 +6,7 @@ use serde_json::json;
 use super::Fixture;
 
 /// Waits until the button or link with this text is enabled, or reports the missing permission.
-async fn expect_enabled(fixture: &Fixture, label: &str, allowed: bool) {
+pub(super) async fn expect_enabled(fixture: &Fixture, label: &str, allowed: bool) {
     let script = format!(
         "const one = [...document.querySelectorAll('main :is(a, button)')].find((one) => one.textContent === '{label}');
         const why = document.getElementById(one.getAttribute('aria-describedby'))?.textContent ?? '';

@@ -39,7 +39,9 @@ export async function problemOf({ status, statusText }: Pick<Response, "status" 
 /** Removes the `ref` that a workflow puts before field errors, if it is that of the workflow's own resource. */
 function withoutOwnRef(detail: string, requestPath = ""): string {
   const [, path = "", fieldErrors] = /^[a-z.]+\/v\d\w*(\/.+?): (\/[^]*)$/.exec(detail) ?? [];
-  return fieldErrors && siblings(requestPath).endsWith(encodeURI(path)) ? fieldErrors : detail;
+  // `edit-routes` is addressed to a network, but its form edits one route table.
+  const isOwn = siblings(requestPath).endsWith(encodeURI(path)) || requestPath.endsWith("/edit-routes");
+  return fieldErrors && isOwn ? fieldErrors : detail;
 }
 
 type SignIn = () => Promise<void>;

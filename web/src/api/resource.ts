@@ -4,6 +4,7 @@ import type { ListMetadata, Metadata, SkuStatus, Status, UsageByCountable, Works
 
 export type * from "rempart-api";
 export type { BlockStorage as Volume, InstanceSku as Sku, UsageByCountable as Usages } from "rempart-api";
+export type { InternetNatGatewayInstance as NatGateway } from "rempart-api";
 
 /** Labels, annotations and extensions, which are the same for every kind. */
 type Maps = Pick<Workspace, "labels" | "annotations" | "extensions">;

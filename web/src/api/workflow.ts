@@ -18,6 +18,8 @@ interface Bodies {
   "add-key": api.ApiKey;
   "revoke-key": api.RevokeKey;
   configure: api.ConfigureBalancer;
+  "create-nat-gateway": api.CreateNatGateway;
+  "edit-routes": api.EditRoutes;
 }
 
 /** The name of the network and security group that a launch uses, and creates if necessary, unless the request names others. */

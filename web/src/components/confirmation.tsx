@@ -10,7 +10,7 @@ const SHOWN_MS = 6000;
 type Verb = keyof typeof t.confirmations;
 
 /** The actions and workflows that share the wording of another verb. */
-const SYNONYMS: Record<string, Verb> = { launch: "create", serve: "create", "create-network": "create" };
+const SYNONYMS: Record<string, Verb> = { launch: "create", serve: "create", "create-network": "create", "create-nat-gateway": "create" };
 
 function describe({ method, path, headers, body }: Request): string {
   const [address = ""] = path.replace("/providers/", "").split("?");

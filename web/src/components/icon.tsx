@@ -10,6 +10,7 @@ const PATHS = {
   backup: "M2 3h12v3H2zM3 6v7.5h10V6M6.5 9h3",
   network: "M6 2h4v3.5H6zM1.5 10.5h4V14h-4zM10.5 10.5h4V14h-4zM8 5.5V8M3.5 10.5V8h9v2.5",
   balancer: "M1.5 8H14M5 8l4-4.5h5M5 8l4 4.5h5",
+  exit: "M7 2H2v12h5M6 8h8M11 5l3 3-3 3",
   lock: "M3 7h10v7H3zM5 7V5a3 3 0 0 1 6 0v2",
   shield: "M8 2l5.5 2v4c0 3-2.5 5-5.5 6.2C5 13 2.5 11 2.5 8V4z",
   globe: "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2M2 8h12M8 2c-3.5 3-3.5 9 0 12 3.5-3 3.5-9 0-12",

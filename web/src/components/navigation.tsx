@@ -37,6 +37,7 @@ export function tenantMenu(tenant: string, workspace: string): Menu {
         [`${inside}/networks`, t.nav.networks, "network"],
         [`${inside}/groups`, t.nav.securityGroups, "shield"],
         [`${inside}/addresses`, t.nav.publicIps, "globe"],
+        [`${inside}/nat-gateways`, kindTitle("internet-nat-gateway-instance"), "exit"],
         [`${inside}/load-balancers`, t.nav.loadBalancers, "balancer"],
         [`${inside}/certificates`, kindTitle("certificate"), "lock"],
       ],

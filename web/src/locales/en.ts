@@ -247,6 +247,7 @@ export const en = {
     addresses: "NIC addresses",
     gpus: "GPUs",
     loadBalancers: "Load balancers",
+    natGateways: "NAT gateways",
     resources: "Resources",
   },
   workspaces: "Workspaces",

@@ -256,6 +256,7 @@ export const fr: typeof en = {
     addresses: "Adresses d’interface",
     gpus: "GPU",
     loadBalancers: "Répartiteurs de charge",
+    natGateways: "Passerelles NAT",
     resources: "Ressources",
   },
   workspaces: "Espaces de travail",

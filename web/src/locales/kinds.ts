@@ -25,6 +25,7 @@ const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: strin
   },
   certificate: { en: ["certificate", "Certificates"], fr: ["certificat", "Certificats"] },
   "internet-gateway": { en: ["internet gateway", "Internet gateways"], fr: ["passerelle Internet", "Passerelles Internet"] },
+  "internet-nat-gateway-instance": { en: ["NAT gateway", "NAT gateways"], fr: ["passerelle NAT", "Passerelles NAT"] },
   "security-group": { en: ["security group", "Security groups"], fr: ["groupe de sécurité", "Groupes de sécurité"] },
   "security-group-rule": {
     en: ["shared rule", "Shared security group rules"],

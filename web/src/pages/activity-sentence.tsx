@@ -7,7 +7,7 @@ import { kindLabel } from "../locales/kinds";
 import { describeRef, forPeople } from "../messages/present";
 
 /** The workflows whose effect is a creation. */
-const CREATIONS = ["launch", "create-network", "serve"];
+const CREATIONS = ["launch", "create-network", "create-nat-gateway", "serve"];
 
 /** Matches a ref at the end of a subject, which may begin with the purpose of a connection. */
 const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d\w*\/\S+)$/;

@@ -169,7 +169,7 @@ export function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<
 
 const SHOWN: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps"];
 /** The items that usage lists only if they are used or limited. */
-const OPTIONAL: Countable[] = ["gpus", "loadBalancers"];
+const OPTIONAL: Countable[] = ["gpus", "loadBalancers", "natGateways"];
 
 /** Shows quota usage. It has no events, so it is refetched periodically and when other resources change. */
 function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {

@@ -18,7 +18,7 @@ const VERBS = {
 type Level = keyof typeof VERBS;
 const LEVELS = Object.keys(VERBS) as Level[];
 
-/** The providers of SECA's foundation. Their permissions also cover extensions: `seca.network` covers load balancers. */
+/** The providers of SECA's foundation. Their permissions also cover extensions: `seca.network` covers load balancers and NAT gateways. */
 const AREAS = ["compute", "storage", "network"] as const;
 type Area = (typeof AREAS)[number];
 

@@ -70,7 +70,7 @@ export function Volumes({ params }: { params: Params }) {
 }
 
 /** Links to the instance that a resource is attached to. */
-export function AttachedInstance({ reference }: { reference: string | undefined }) {
+function AttachedInstance({ reference }: { reference: string | undefined }) {
   const found = reference && /tenants\/([^/]+)\/workspaces\/([^/]+)\/instances\/([^/]+)$/.exec(reference);
   if (!found) return <>{reference ? nameOf(reference) : "–"}</>;
   return <a href={`/t/${found[1]}/w/${found[2]}/instances/${found[3]}`}>{found[3]}</a>;

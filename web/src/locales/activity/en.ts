@@ -18,6 +18,7 @@ const verbs: Record<string, readonly [done: string, tried: string]> = {
   "attach-nic": ["attached a network interface to", "attach a network interface to"],
   "detach-nic": ["detached a network interface from", "detach a network interface from"],
   configure: ["configured", "configure"],
+  "edit-routes": ["changed the routes of", "change the routes of"],
   grow: ["enlarged", "enlarge"],
   label: ["changed the labels of", "change the labels of"],
   protect: ["protected", "protect"],

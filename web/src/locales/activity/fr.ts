@@ -19,6 +19,7 @@ const verbs: typeof en.verbs = {
   "attach-nic": ["ajouté une interface réseau sur", "ajouter une interface réseau sur"],
   "detach-nic": ["retiré une interface réseau de", "retirer une interface réseau de"],
   configure: ["configuré", "configurer"],
+  "edit-routes": ["modifié les routes de", "modifier les routes de"],
   grow: ["agrandi", "agrandir"],
   label: ["modifié les labels de", "modifier les labels de"],
   protect: ["protégé", "protéger"],

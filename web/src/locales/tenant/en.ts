@@ -60,6 +60,7 @@ export const tenant = {
   serial: "Serial number",
   devicePath: "Device path",
   attachedTo: "Attached to",
+  addressUser: "Attached to",
   sizeGB: "Size (GB)",
   attach: "Attach",
   attachTitle: (name: string) => `Attach a volume to ${name}`,

@@ -64,6 +64,7 @@ export const tenant: typeof en = {
   serial: "Numéro de série",
   devicePath: "Chemin du périphérique",
   attachedTo: "Instance associée",
+  addressUser: "Ressource associée",
   sizeGB: "Taille (Go)",
   attach: "Attacher",
   attachTitle: (name) => `Attacher un volume à ${name}`,

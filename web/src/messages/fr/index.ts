@@ -12,6 +12,7 @@ import networks from "./networks.json";
 import permissions from "./permissions.json";
 import progress from "./progress.json";
 import region from "./region.json";
+import routing from "./routing.json";
 import signIn from "./sign-in.json";
 import storage from "./storage.json";
 import uploads from "./uploads.json";
@@ -19,6 +20,7 @@ import uploads from "./uploads.json";
 export const messages = {
   ...errors,
   ...networks,
+  ...routing,
   ...balancers,
   ...certificates,
   ...permissions,

@@ -5,7 +5,7 @@ import { collection, metadataOf, nameOf, resolve, type Scope } from "../../api/p
 import type { NetworkLoadBalancer, Nic } from "../../api/resource";
 import { useResource, useWatch } from "../../api/watch";
 import { workflowRequest } from "../../api/workflow";
-import { ErrorNotice } from "../../components/button";
+import { AbsentResource } from "../../components/absent";
 import { CopyButton, command, scopeFlags } from "../../components/commands";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
@@ -27,17 +27,12 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
   const list = `/t/${tenant}/w/${workspace}/load-balancers`;
   if (!view) {
     return (
-      <>
-        <h1>{name}</h1>
-        <ErrorNotice>{problem?.message}</ErrorNotice>
-        {gone && !problem ? (
-          <p>
-            {t.balancerNotFound(name)} <a href={list}>{t.nav.loadBalancers}</a>
-          </p>
-        ) : (
-          !problem && <p class="waiting">{t.loading}</p>
-        )}
-      </>
+      <AbsentResource name={name} gone={gone} problem={problem}>
+        <p>{t.balancerNotFound(name)}</p>
+        <p>
+          <a href={list}>{t.nav.loadBalancers}</a>
+        </p>
+      </AbsentResource>
     );
   }
   const hasProxy = proxiedPorts(view).includes(true);

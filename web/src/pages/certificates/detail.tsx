@@ -3,7 +3,7 @@
 import { collection } from "../../api/path";
 import type { Certificate } from "../../api/resource";
 import { useResource } from "../../api/watch";
-import { ErrorNotice } from "../../components/button";
+import { AbsentResource } from "../../components/absent";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, formatList } from "../../components/format";
 import { DeleteButton, ResourceLink } from "../../components/resource";
@@ -23,17 +23,12 @@ export function CertificateDetail({ params: { tenant = "", workspace = "", name 
   const list = `/t/${tenant}/w/${workspace}/certificates`;
   if (!view) {
     return (
-      <>
-        <h1>{name}</h1>
-        <ErrorNotice>{problem?.message}</ErrorNotice>
-        {gone && !problem ? (
-          <p>
-            {t.certificateNotFound(name)} <a href={list}>{t.certificates}</a>
-          </p>
-        ) : (
-          !problem && <p class="waiting">{t.loading}</p>
-        )}
-      </>
+      <AbsentResource name={name} gone={gone} problem={problem}>
+        <p>{t.certificateNotFound(name)}</p>
+        <p>
+          <a href={list}>{t.certificates}</a>
+        </p>
+      </AbsentResource>
     );
   }
   const { metadata, spec, status } = view;

@@ -3,7 +3,8 @@
 import { collection, metadataOf, nameOf, resolve } from "../../api/path";
 import type { Model, ModelEndpoint } from "../../api/resource";
 import { useResource } from "../../api/watch";
-import { ErrorNotice, Link } from "../../components/button";
+import { AbsentResource } from "../../components/absent";
+import { Link } from "../../components/button";
 import { CopyButton } from "../../components/commands";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
@@ -27,17 +28,12 @@ export function EndpointDetail({ params: { tenant = "", workspace = "", name = "
   const list = `/t/${tenant}/w/${workspace}/endpoints`;
   if (!view) {
     return (
-      <>
-        <h1>{name}</h1>
-        <ErrorNotice>{problem?.message}</ErrorNotice>
-        {gone && !problem ? (
-          <p>
-            {t.endpointNotFound(name)} <a href={list}>{t.nav.modelEndpoints}</a>
-          </p>
-        ) : (
-          !problem && <p class="waiting">{t.loading}</p>
-        )}
-      </>
+      <AbsentResource name={name} gone={gone} problem={problem}>
+        <p>{t.endpointNotFound(name)}</p>
+        <p>
+          <a href={list}>{t.nav.modelEndpoints}</a>
+        </p>
+      </AbsentResource>
     );
   }
   return (

@@ -17,6 +17,9 @@ import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { networkFlags } from "./launch";
 
+/** The kinds whose NICs no instance can use. */
+const NETWORK_SERVICES = ["network-load-balancer", "internet-nat-gateway-instance"];
+
 export function Nics({ view, nics, scope }: { view: Instance; nics: Nic[]; scope: Scope }) {
   return (
     <section>
@@ -70,7 +73,7 @@ function AttachNic({ view, scope }: { view: Instance; scope: Scope }) {
       <ResourcePicker<Nic>
         label={t.existingNic}
         collection={collection("nics", scope)}
-        filter={({ status }) => metadataOf(status.owner ?? "").kind !== "network-load-balancer"}
+        filter={({ status }) => !NETWORK_SERVICES.includes(metadataOf(status.owner ?? "").kind)}
         value={nic}
         onValue={setNic}
         hint={t.existingNicHint}

@@ -1,8 +1,8 @@
-// Public IPs and the instances that they are attached to.
+// Public IPs and the instances or NAT gateways that they are attached to.
 
 import { useState } from "preact/hooks";
 import { createPermission } from "../../api/dry-run";
-import { collection } from "../../api/path";
+import { collection, metadataOf, resolve } from "../../api/path";
 import type { Instance, PublicIp } from "../../api/resource";
 import { runWorkflow, workflowRequest } from "../../api/workflow";
 import { DialogButton } from "../../components/dialog";
@@ -13,21 +13,31 @@ import { Select, NameField } from "../../components/field";
 import { ago } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
+import { KindAndLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
 import { State } from "../../components/state";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { ResourcePicker } from "../../components/resource-picker";
+import { t as routing } from "../../locales/routing";
 import { t } from "../../locales/tenant";
 import { ProtectionButton } from "../protection";
 import { RemainingQuota } from "../quota";
-import { AttachedInstance } from "../volumes";
+
+/** Returns the `ref` of the instance, NIC or NAT gateway that has a public IP. */
+const userOf = ({ metadata: { tenant = "", workspace }, status }: PublicIp) => resolve(status.attachedTo, { tenant, workspace });
+
+/** Returns the reason why a public IP cannot be moved, detached or deleted, if a NAT gateway has it. */
+function gatewayBlocker(view: PublicIp): string | undefined {
+  const { kind, name } = metadataOf(userOf(view) ?? "");
+  return kind === "internet-nat-gateway-instance" ? routing.usedByGateway(name) : undefined;
+}
 
 export function Addresses({ params }: { params: Params }) {
   const { tenant = "", workspace } = params;
   const columns: Column<PublicIp>[] = [
     { title: t.address, cell: (view) => <code>{view.status?.ipAddress}</code> },
     { title: t.name, cell: (view) => <ResourceLink view={view} /> },
-    { title: t.attachedTo, cell: ({ status }) => <AttachedInstance reference={status?.attachedTo?.resource} /> },
+    { title: t.addressUser, cell: (view) => <KindAndLink to={userOf(view)} /> },
     { title: t.state, cell: (view) => <State view={view} /> },
     { title: t.created, cell: ({ metadata }) => ago(metadata.createdAt), wide: true },
     {
@@ -97,13 +107,14 @@ function NewAddress({ tenant, workspace }: { tenant: string; workspace: string |
 }
 
 /** Returns the dialog props that move a public IP to an instance's primary NIC, or detach it. */
-function moveProps({ metadata }: PublicIp, instance?: string) {
+function moveProps(view: PublicIp, instance?: string) {
+  const { metadata } = view;
   const { tenant = "", workspace, ref, name, deletedAt } = metadata;
   const request = workflowRequest(ref, "move", instance === undefined ? {} : { instance });
   const action = instance === undefined ? ["detach", name] : ["move", name, "--instance", instance];
   return {
     kind: "quiet" as const,
-    blocked: Boolean(deletedAt) && t.errors.deleting,
+    blocked: deletedAt ? t.errors.deleting : gatewayBlocker(view),
     requires: createPermission(collection("nics", { tenant, workspace })),
     snippets: { rempart: command("rempart", "public-ip", ...action, ...scopeFlags(metadata)), requests: [request] },
     task: () => runWorkflow(request),
@@ -147,7 +158,7 @@ function Detach({ view }: { view: PublicIp }) {
 
 function Delete({ view }: { view: PublicIp }) {
   const { name } = view.metadata;
-  const blocked = view.status.attachedTo && t.errors.addressAttached;
+  const blocked = gatewayBlocker(view) ?? (view.status.attachedTo && t.errors.addressAttached);
   return (
     <DeleteButton view={view} kind="public-ip" blocked={blocked} title={t.deleteTitle(view.status?.ipAddress ?? name)}>
       {t.deletePublicIpHint}

@@ -13,7 +13,7 @@ import { Select, TextField } from "../../components/field";
 import { Listing, Table, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { State } from "../../components/state";
-import { ResourceLink } from "../../components/resource";
+import { PageLink } from "../../components/page-link";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
 import { NewNetwork, RemoveNetwork } from "./actions";
@@ -95,7 +95,7 @@ export function Networks({ params }: { params: Params }) {
 }
 
 const columns = (): Column<Network>[] => [
-  { title: t.name, cell: (view) => <ResourceLink view={view} /> },
+  { title: t.name, cell: ({ metadata }) => <PageLink to={metadata.ref} /> },
   { title: t.state, cell: (view) => <State view={view} /> },
   { title: "IPv4", cell: ({ status }) => <code>{status?.cidr.ipv4 ?? "–"}</code> },
   { title: "IPv6", cell: ({ status }) => <code>{status?.cidr.ipv6 ?? "–"}</code>, wide: true },

@@ -1,4 +1,4 @@
-// The name of an instance, volume or load balancer on an operator page, where resources of all tenants appear together.
+// The name of a tenant's resource on an operator page, where resources of all tenants appear together.
 
 import { metadataOf } from "../../api/path";
 import { kindLabel } from "../../locales/kinds";

@@ -23,6 +23,7 @@ export const COUNTED: Countable[] = [
   "storageGB",
   "publicIps",
   "loadBalancers",
+  "natGateways",
   "addresses",
   "resources",
 ];

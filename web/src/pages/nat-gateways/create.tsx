@@ -1,0 +1,82 @@
+// The form for a new NAT gateway.
+
+import { useState } from "preact/hooks";
+import { createPermission } from "../../api/dry-run";
+import { collection, type Scope } from "../../api/path";
+import type { CreateNatGateway, PublicIp } from "../../api/resource";
+import { DEFAULT_NETWORK, workflowRequest } from "../../api/workflow";
+import { NameChoices, NameSelect, useNames } from "../../components/choices";
+import { command, scopeFlags } from "../../components/commands";
+import { NameField, Select } from "../../components/field";
+import { pageUrl } from "../../components/page-link";
+import { ResourcePicker } from "../../components/resource-picker";
+import { navigate } from "../../components/router";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/routing";
+import { flag } from "../instances/launch";
+import { RemainingQuota } from "../quota";
+
+const flagsOf = ({ network, subnets, publicIp, securityGroup }: CreateNatGateway) => [
+  flag("--network", network),
+  ...(subnets ?? []).map((subnet) => flag("--subnet", subnet)),
+  subnets?.length === 0 && "--no-routes",
+  flag("--public-ip", publicIp),
+  flag("--security-group", securityGroup),
+];
+
+export function CreateGateway({ scope }: { scope: Scope }) {
+  const [name, setName] = useState("");
+  const [chosenNetwork, setNetwork] = useState<string>();
+  const [chosenSubnets, setSubnets] = useState<string[]>();
+  const [publicIp, setPublicIp] = useState("");
+  const [securityGroup, setSecurityGroup] = useState("");
+  const networks = useNames(collection("networks", scope));
+  const network = chosenNetwork ?? networks.find((other) => other === DEFAULT_NETWORK) ?? networks[0] ?? DEFAULT_NETWORK;
+  const subnetCollection = `${collection("networks", scope)}/${network}/subnets`;
+  const offered = useNames(subnetCollection);
+  // A single subnet is preselected. If none is known, the server chooses, because it may have to create the default network first.
+  const subnets = chosenSubnets ?? (offered.length > 1 ? [] : offered.length ? offered : undefined);
+  const gateways = collection("internet-nat-gateway-instances", scope);
+  const ref = `${gateways}/${encodeURIComponent(name)}`;
+  const body = { network, ...(subnets && { subnets }), ...(publicIp && { publicIp }), ...(securityGroup && { securityGroup }) };
+  return (
+    <WorkflowButton
+      label={t.createGateway}
+      kind="main"
+      title={t.createGateway}
+      confirm={t.create}
+      requires={createPermission(gateways)}
+      disabledReason={name ? undefined : t.enterName}
+      request={name ? workflowRequest(ref, "create-nat-gateway", body) : undefined}
+      equivalents={() => ({ rempart: command("rempart", "nat-gateway", "create", name, ...flagsOf(body), ...scopeFlags(scope)) })}
+      onDone={() => navigate(pageUrl(ref))}
+    >
+      <NameField label={t.name} value={name} onValue={setName} />
+      <Select
+        label={t.network}
+        options={networks.map((other) => [other, other])}
+        value={network}
+        onValue={(other) => (setNetwork(other), setSubnets(undefined))}
+      />
+      <NameChoices label={t.subnets} collection={subnetCollection} value={subnets ?? []} onValue={setSubnets} />
+      {subnets?.length === 0 ? <p class="note">{t.noReroutingNote}</p> : <p class="notice busy">{t.reroutingWarning}</p>}
+      <ResourcePicker<PublicIp>
+        label={t.existingPublicIp}
+        collection={collection("public-ips", scope)}
+        filter={({ metadata, status }) => !status.attachedTo && !metadata.deletedAt}
+        value={publicIp}
+        onValue={setPublicIp}
+        hint={t.existingPublicIpHint}
+      />
+      <NameSelect
+        label={t.securityGroup}
+        collection={collection("security-groups", scope)}
+        empty={t.noSecurityGroup}
+        value={securityGroup}
+        onValue={setSecurityGroup}
+        hint={t.securityGroupHint}
+      />
+      <RemainingQuota tenant={scope.tenant} wanted={{ natGateways: 1, publicIps: Number(!publicIp) }} />
+    </WorkflowButton>
+  );
+}

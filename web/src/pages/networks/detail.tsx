@@ -1,0 +1,128 @@
+// The page of a network: its CIDR blocks and its route tables.
+
+import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
+import type { Network, Route, RoutingTable, Status, Subnet } from "../../api/resource";
+import { useResource, useWatch } from "../../api/watch";
+import { AbsentResource } from "../../components/absent";
+import { ErrorNotice } from "../../components/button";
+import { Fact } from "../../components/fact";
+import { ago } from "../../components/format";
+import { Table, type Column } from "../../components/listing";
+import { KindAndLink } from "../../components/page-link";
+import { ResourceLink } from "../../components/resource";
+import type { Params } from "../../components/router";
+import { Explanation, State } from "../../components/state";
+import { t } from "../../locales/routing";
+import { ApiMessage } from "../../messages";
+import { AddRoute, ChangeTarget, RemoveRoute } from "./edit-routes";
+
+export function NetworkDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
+  const scope = { tenant, workspace };
+  const ref = `${collection("networks", scope)}/${name}`;
+  const { view, gone, problem } = useResource<Network>(ref);
+  if (!view) {
+    return (
+      <AbsentResource name={name} gone={gone} problem={problem}>
+        <p>{t.networkNotFound(name)}</p>
+        <p>
+          <a href={`/t/${tenant}/w/${workspace}/networks`}>{t.nav.networks}</a>
+        </p>
+      </AbsentResource>
+    );
+  }
+  const blocksOf = (version: "ipv4" | "ipv6") => {
+    const blocks = [view.status.cidr, ...(view.status.additionalCidrs ?? [])].flatMap((cidr) => cidr[version] ?? []);
+    return blocks.length > 0 && blocks.map((block) => <code key={block}>{block}</code>);
+  };
+  return (
+    <>
+      <div class="row title">
+        <h1>{name}</h1>
+        <State view={view} />
+      </div>
+      <Explanation view={view} />
+      <dl class="facts">
+        <Fact term="IPv4">{blocksOf("ipv4")}</Fact>
+        <Fact term="IPv6">{blocksOf("ipv6")}</Fact>
+        <Fact term={t.created}>{ago(view.metadata.createdAt)}</Fact>
+      </dl>
+      <RouteTables network={ref} scope={scope} />
+      <p>
+        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+      </p>
+    </>
+  );
+}
+
+function RouteTables({ network, scope }: { network: string; scope: Scope }) {
+  const { items, current, problem } = useWatch([`${network}/route-tables`, `${network}/subnets`]);
+  const all = [...items.values()].sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
+  const inside = <R,>(name: string) => all.filter(({ metadata }) => siblings(metadata.ref) === `${network}/${name}`) as R[];
+  const tables = inside<RoutingTable>("route-tables");
+  const subnetsOf = ({ metadata }: RoutingTable) =>
+    inside<Subnet>("subnets").filter(({ spec }) => nameOf(spec.routeTableRef.resource) === metadata.name);
+  return (
+    <>
+      <ErrorNotice>{problem?.message}</ErrorNotice>
+      {tables.map((table) => (
+        <RouteTable key={table.metadata.ref} table={table} subnets={subnetsOf(table)} scope={scope} />
+      ))}
+      {tables.length ? (
+        <p class="note">{t.routesNote}</p>
+      ) : (
+        !problem && <p class={current ? "empty" : "waiting"}>{current ? t.noRouteTables : t.loading}</p>
+      )}
+    </>
+  );
+}
+
+type Row = Route & { status: Status };
+
+function RouteTable({ table, subnets, scope }: { table: RoutingTable; subnets: Subnet[]; scope: Scope }) {
+  const title = t.routeTable(table.metadata.name);
+  const columns: Column<Row>[] = [
+    { title: t.destination, cell: (route) => <code>{route.destinationCidrBlock}</code> },
+    {
+      title: t.target,
+      cell: ({ targetRef }) =>
+        targetRef.resource.includes("/") ? <KindAndLink to={resolve(targetRef, scope)} /> : <code>{targetRef.resource}</code>,
+    },
+    { title: t.state, cell: ({ status }) => <State view={{ metadata: table.metadata, spec: {}, status }} /> },
+    {
+      title: "",
+      cell: (route) => (
+        <div class="row end">
+          <ChangeTarget table={table} route={route} scope={scope} />
+          <RemoveRoute table={table} route={route} />
+        </div>
+      ),
+    },
+  ];
+  return (
+    <>
+      <div class="row">
+        <div>
+          <h2>{title}</h2>
+          <small>{t.labelled(t.subnets, subnets.map(({ metadata }) => metadata.name).join(", ") || t.none)}</small>
+        </div>
+        <span class="end">
+          <AddRoute table={table} scope={scope} />
+        </span>
+      </div>
+      <Table
+        caption={title}
+        rows={table.spec.routes.map((route, position) => ({ ...route, status: table.status.routes?.[position] ?? table.status }))}
+        keyOf={(route) => route.destinationCidrBlock}
+        columns={columns}
+        remark={explainRoute}
+      />
+    </>
+  );
+}
+
+const explainRoute = ({ status: { state, conditions } }: Row) =>
+  conditions[0]?.message && (
+    <p class={`notice ${state === "error" ? "bad" : "busy"}`} role="status">
+      <ApiMessage>{conditions[0].message}</ApiMessage>
+    </p>
+  );

@@ -1,0 +1,160 @@
+// The dialogs that add, change and remove one route, through the workflow `edit-routes`.
+
+import type { ComponentProps } from "preact";
+import { useState } from "preact/hooks";
+import { writePermission } from "../../api/dry-run";
+import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
+import type { Route, RoutingTable } from "../../api/resource";
+import { workflowRequest } from "../../api/workflow";
+import { command, scopeFlags } from "../../components/commands";
+import { Select, TextField } from "../../components/field";
+import { ResourcePicker } from "../../components/resource-picker";
+import { WorkflowButton } from "../../components/workflow";
+import { t } from "../../locales/routing";
+import { flag } from "../instances/launch";
+
+/** Returns the label of each type of target. Resources are keyed by their collection. */
+const targetTypes = () => ({
+  instances: t.instance,
+  "internet-nat-gateway-instances": t.natGateway,
+  "internet-gateways": t.internetGateway,
+  address: t.address,
+});
+
+interface Target {
+  type: keyof ReturnType<typeof targetTypes>;
+  /** A name or an address. */
+  text: string;
+}
+
+const NO_TARGET: Target = { type: "instances", text: "" };
+
+/** Returns a target as the workflow takes it, or an empty string while it is incomplete. */
+const viaOf = ({ type, text }: Target) => text.trim() && (type === "address" ? "" : `${type}/`) + text.trim();
+
+function targetOf({ targetRef }: Route, scope: Scope): Target {
+  if (!targetRef.resource.includes("/")) return { type: "address", text: targetRef.resource };
+  const ref = resolve(targetRef, scope) ?? "";
+  const type = nameOf(siblings(ref)) as Exclude<Target["type"], "address">;
+  // The form cannot name a target in another workspace.
+  return { type, text: siblings(ref) === collection(type, scope) ? nameOf(ref) : "" };
+}
+
+function TargetFields({ scope, value, onValue }: { scope: Scope; value: Target; onValue: (value: Target) => void }) {
+  const { type, text } = value;
+  const field = { label: t.target, required: true, value: text, onValue: (text: string) => onValue({ type, text }) };
+  return (
+    <>
+      <Select
+        label={t.targetType}
+        options={Object.entries(targetTypes())}
+        value={type}
+        onValue={(type) => onValue({ type: type as Target["type"], text: "" })}
+      />
+      {type === "address" ? (
+        <TextField {...field} hint={t.addressTargetHint} autocomplete="off" spellcheck={false} />
+      ) : (
+        <ResourcePicker
+          {...field}
+          key={type}
+          collection={collection(type, scope)}
+          hint={type === "instances" ? t.instanceTargetHint : undefined}
+          none={t.noTargets}
+        />
+      )}
+    </>
+  );
+}
+
+type EditProps = Omit<ComponentProps<typeof WorkflowButton>, "request" | "requires" | "equivalents"> & {
+  table: RoutingTable;
+  destination: string;
+  /** Whether the existing route to the destination is removed first. */
+  removes?: boolean;
+  /** The target of the new route, if one is added. */
+  via?: string;
+};
+
+function EditButton({ table: { metadata }, destination, removes, via, ...props }: EditProps) {
+  const network = siblings(siblings(metadata.ref));
+  const body = { table: metadata.name, ...(removes && { remove: [destination] }), ...(via && { add: [{ destination, via }] }) };
+  const flags = [flag("--via", via), Boolean(via) && removes && "--replace", flag("--table", metadata.name), ...scopeFlags(metadata)];
+  const verb = via ? "add-route" : "remove-route";
+  return (
+    <WorkflowButton
+      {...props}
+      blocked={Boolean(metadata.deletedAt) && t.errors.deleting}
+      requires={writePermission(metadata.ref)}
+      request={props.disabledReason ? undefined : workflowRequest(network, "edit-routes", body)}
+      equivalents={() => ({ rempart: command("rempart", "network", verb, nameOf(network), destination, ...flags) })}
+    />
+  );
+}
+
+export function AddRoute({ table, scope }: { table: RoutingTable; scope: Scope }) {
+  const [destination, setDestination] = useState("");
+  const [target, setTarget] = useState(NO_TARGET);
+  const via = viaOf(target);
+  return (
+    <EditButton
+      table={table}
+      destination={destination.trim()}
+      via={via}
+      label={t.addRoute}
+      title={t.addRouteTitle(table.metadata.name)}
+      confirm={t.addRoute}
+      disabledReason={destination.trim() && via ? undefined : t.enterRoute}
+      onOpen={() => (setDestination(""), setTarget(NO_TARGET))}
+    >
+      <TextField
+        label={t.destination}
+        required
+        value={destination}
+        onValue={setDestination}
+        placeholder="192.168.0.0/16"
+        hint={t.destinationHint}
+        autocomplete="off"
+        spellcheck={false}
+      />
+      <TargetFields scope={scope} value={target} onValue={setTarget} />
+    </EditButton>
+  );
+}
+
+export function ChangeTarget({ table, route, scope }: { table: RoutingTable; route: Route; scope: Scope }) {
+  const stored = targetOf(route, scope);
+  const [target, setTarget] = useState(stored);
+  const via = viaOf(target);
+  return (
+    <EditButton
+      table={table}
+      destination={route.destinationCidrBlock}
+      removes
+      via={via}
+      label={t.changeTarget}
+      kind="quiet"
+      title={t.changeTargetTitle(route.destinationCidrBlock)}
+      confirm={t.save}
+      disabledReason={via && via !== viaOf(stored) ? undefined : t.chooseOtherTarget}
+      onOpen={() => setTarget(stored)}
+    >
+      <p>{t.changeTargetHint}</p>
+      <TargetFields scope={scope} value={target} onValue={setTarget} />
+    </EditButton>
+  );
+}
+
+export const RemoveRoute = ({ table, route }: { table: RoutingTable; route: Route }) => (
+  <EditButton
+    table={table}
+    destination={route.destinationCidrBlock}
+    removes
+    label={t.remove}
+    kind="quiet"
+    danger
+    title={t.removeRouteTitle(route.destinationCidrBlock)}
+    confirm={t.remove}
+  >
+    <p>{t.removeRouteHint}</p>
+  </EditButton>
+);
