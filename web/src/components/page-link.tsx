@@ -21,7 +21,8 @@ export const PageLink = ({ to }: { to: string | undefined }) => (to ? <a href={p
 
 /** A link for a column in which resources of several kinds appear. */
 export const KindAndLink = ({ to }: { to: string | undefined }) => (
-  <>
-    {to && kindLabel(metadataOf(to).kind)} <PageLink to={to} />
-  </>
+  <div>
+    <PageLink to={to} />
+    {to && <small class="caption">{kindLabel(metadataOf(to).kind)}</small>}
+  </div>
 );
