@@ -8,6 +8,7 @@ use crate::plumbing::argument::{self, Parsed};
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
+use crate::plumbing::wait;
 use crate::plumbing::workflow::{self, DryRunOption};
 
 /// Subcommands of `load-balancer`.
@@ -225,7 +226,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         return workflow::print_plan(session, format, &workflow::plan(session, &urn, &request).await?);
     }
     workflow::execute(session, &urn, &request).await?;
-    output::one(session.screen, format, Kind::LoadBalancer, &session.get(&urn).await?)
+    output::one(session.screen, format, Kind::LoadBalancer, &wait::for_service_host(session, &urn).await?)
 }
 
 fn port(text: &str) -> Parsed<u32> {

@@ -7,6 +7,7 @@ use crate::plumbing::argument;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
+use crate::plumbing::wait;
 use crate::plumbing::workflow::{self, DryRunOption};
 
 /// Subcommands of `nat-gateway`.
@@ -54,5 +55,5 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
         return workflow::print_plan(session, format, &workflow::plan(session, &urn, &request).await?);
     }
     workflow::execute(session, &urn, &request).await?;
-    output::one(session.screen, format, Kind::NatGateway, &session.get(&urn).await?)
+    output::one(session.screen, format, Kind::NatGateway, &wait::for_service_host(session, &urn).await?)
 }

@@ -51,6 +51,21 @@ pub(crate) async fn until(
     })
 }
 
+/// Reads a load balancer or NAT gateway, after up to a second in which the leader normally gives it a host.
+pub(crate) async fn for_service_host(session: &Session<'_>, urn: &Urn) -> Result<ResourceView> {
+    let start = Instant::now();
+    loop {
+        let view = session.get(urn).await?;
+        let reason = view.status.as_ref().and_then(|status| status["conditions"][0]["reason"].as_str());
+        if !matches!(reason, Some("AwaitingHost" | "PublicIpUnreachable"))
+            || start.elapsed() >= Duration::from_secs(1)
+        {
+            return Ok(view);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
 /// Repeats `check` until it has a result, and shows its progress under `label`. For conditions that are not a [`Goal`].
 ///
 /// Transient failures are retried until the timeout, which is in seconds, or for a minute if there is none.

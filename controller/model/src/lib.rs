@@ -111,7 +111,7 @@ pub use network::desired::{
     RemoteNic,
 };
 pub use network::policy::{CheckPeer, is_public};
-pub use network::trace::{trace, trace_to_public_address};
+pub use network::trace::{trace, trace_to_balancer, trace_to_public_address};
 pub use preview::{preview_drain, preview_migration};
 pub use standing::{Audience, limit_seconds, scaled, standing};
 pub use storage::backups::lineage::{GenerationRetention, base_of, inherited_verification, retention};

@@ -1,7 +1,7 @@
 //! Diagnostics: a resource's progress towards its desired state, and connection traces.
 
-use rempart_api::Urn;
 use rempart_api::trace::{Connection, address_in_path};
+use rempart_api::{Kind, Urn};
 use rempart_model::{Audience, State};
 
 use super::call::Reply;
@@ -20,12 +20,17 @@ pub(super) fn standing(
     Ok(Reply::Document(Json::of(&rempart_model::standing(state, object, urn, audience))?))
 }
 
-/// Traces a connection of an instance, or an inbound one to a public address given instead of the instance name.
+/// Traces a connection of an instance, or an inbound one to a public address or load balancer given instead of the instance name.
 pub(super) fn trace(state: &State, urn: &Urn, connection: &Connection) -> Result<Reply, ServiceError> {
     let trace = match (state.get(urn), address_in_path(urn.name()).filter(|_| connection.inbound)) {
         (Some(instance), _) => rempart_model::trace(state, instance, connection),
         (None, Some(public)) => rempart_model::trace_to_public_address(state, urn, public, connection),
-        (None, None) => return Err(ServiceError::not_found(urn)),
+        (None, None) => {
+            match state.get(&urn.sibling(Kind::LoadBalancer, urn.name())).filter(|_| connection.inbound) {
+                Some(balancer) => rempart_model::trace_to_balancer(state, balancer, connection),
+                None => return Err(ServiceError::not_found(urn)),
+            }
+        }
     };
     Ok(Reply::Document(Json::of(&trace.map_err(ServiceError::Refused)?)?))
 }

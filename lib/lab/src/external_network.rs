@@ -119,7 +119,9 @@ impl ExternalNetwork {
     /// # Errors
     /// If the port is in use.
     pub fn listen(&self, port: u16) -> std::io::Result<std::net::TcpListener> {
-        in_namespace(&self.namespace, || std::net::TcpListener::bind((ROUTER, port)))?
+        in_namespace(&self.namespace, || {
+            std::net::TcpListener::bind((std::net::Ipv4Addr::UNSPECIFIED, port))
+        })?
     }
 
     /// Forwards a loopback port in the external namespace to the same loopback port of this machine.

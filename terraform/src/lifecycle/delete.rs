@@ -24,6 +24,12 @@ const BOOT_VOLUME: &str = "\n\nTerraform deletes before it updates. To give an i
 const GROUP_GAP: &str = "A NIC without groups accepts no inbound traffic and allows all outbound traffic. To replace a group without a gap, \
                          set create_before_destroy on it.";
 
+const SERVICE_GROUP_GAP: &str = "A load balancer or NAT gateway without groups lets every connection pass. To replace a group without a gap, \
+                                 set create_before_destroy on it.";
+
+const GATEWAY_ADDRESS: &str = "\n\nA NAT gateway always needs a public IP. To replace it, give the public IP a new name and set \
+                               create_before_destroy on it.";
+
 impl Lifecycle<'_> {
     /// Deletes the resource and waits until it is gone.
     pub async fn delete(&self, prior: &Object, run: &Run) -> Outcome {
@@ -99,13 +105,20 @@ impl Lifecycle<'_> {
             let is_holder =
                 |user: &Urn| is_detachable(user.kind(), urn.kind()) && run.journal.is_managed(user);
             let mut advice = if users.is_empty() { String::new() } else { IN_USE.to_owned() };
+            if urn.kind() == Kind::PublicIp && users.iter().any(|user| user.kind() == Kind::NatGateway) {
+                advice = GATEWAY_ADDRESS.to_owned();
+            }
             // A guest must not lose a volume if a snapshot or a foreign user prevents the deletion anyway.
             for holder in users.iter().filter(|_| users.iter().all(is_holder)) {
                 match detach(self.client, holder, urn).await {
                     Ok(true) => {
+                        let gap = if matches!(holder.kind(), Kind::LoadBalancer | Kind::NatGateway) {
+                            SERVICE_GROUP_GAP
+                        } else {
+                            GROUP_GAP
+                        };
                         let summary = format!("Detached {} from {}", full_name(urn), full_name(holder));
-                        warnings
-                            .extend((urn.kind() == Kind::SecurityGroup).then(|| warning(summary, GROUP_GAP)));
+                        warnings.extend((urn.kind() == Kind::SecurityGroup).then(|| warning(summary, gap)));
                         retry.progressed();
                     }
                     Ok(false) if urn.kind() == Kind::BlockStorage => advice = BOOT_VOLUME.to_owned(),

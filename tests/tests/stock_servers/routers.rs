@@ -8,7 +8,8 @@ use crate::traffic::routers::serve_addresses;
 
 pub(super) async fn check(servers: &StockServers) {
     prepare(servers).await;
-    serve_addresses(std::net::TcpListener::bind(format!("{NETWORK}.254:80")).expect("a free port"));
+    let outside = super::uplink::add_router(servers);
+    serve_addresses(outside.listen(80).expect("a free port"));
     // The gateway starts apart from `web`, which then joins it and `peer`.
     servers.run("rempart host cordon server-1; rempart nat-gateway create out --security-group default");
     servers.run("rempart network add-route default 192.168.200.0/24 --via web");
@@ -35,6 +36,6 @@ async fn wait_for_paths(servers: &StockServers) {
 }
 
 async fn wait_for_source(servers: &StockServers, last: u8) {
-    let request = in_guest(&format!("echo | nc -w 20 {NETWORK}.254 80"));
+    let request = in_guest(&format!("echo | nc -w 20 {NETWORK}.253 80"));
     servers.wait_for(&format!("{request} | grep -Fx {NETWORK}.{last}")).await;
 }

@@ -7,13 +7,21 @@ use super::servers::{NETWORK, SERVERS, StockServers};
 
 const PUBLIC: &str = "198.51.100.8";
 
-pub(super) async fn check(servers: &StockServers) {
-    // The router has a namespace of its own, because the controller's addresses are closed to guests.
+/// Adds a router with the address `.253`. It has a namespace of its own, because the controller's addresses are closed to guests.
+pub(super) fn add_router(servers: &StockServers) -> ExternalNetwork {
     let outside = ExternalNetwork::connect(&servers.path(""), []).expect("a namespace");
     servers.run(&format!(
-        "ip link add router up master servers type veth peer name servers netns {}; rempart net policy --host-uplink on --underlay-mtu 1400", outside.namespace().display()));
+        "ip link add router up master servers type veth peer name servers netns {}",
+        outside.namespace().display()
+    ));
     outside.run("ip link set servers up master lan").expect("a link");
     outside.run(&format!("ip address add {NETWORK}.253/24 dev lan")).expect("an address");
+    outside
+}
+
+pub(super) async fn check(servers: &StockServers) {
+    let outside = add_router(servers);
+    servers.run("rempart net policy --host-uplink on --underlay-mtu 1400");
     let _internet = Internet::start(outside.namespace(), &servers.path(""));
     servers.wait_for("rempart status | grep 'no default route' || ! sleep 2").await;
     for server in SERVERS {

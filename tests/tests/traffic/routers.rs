@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use rempart_api::Kind;
 use rempart_tests::{WAIT_TIMEOUT, metrics, until, until_some};
-use serde_json::json;
 
 use super::balancers::{migrate, start, tenant_gauges};
 use super::fixture::{Fixture, Guest, Host};
@@ -33,12 +32,16 @@ pub(crate) fn serve_addresses(listener: std::net::TcpListener) {
     });
 }
 
+async fn act(fixture: &Fixture, hosts: &[usize], action: &str) {
+    for position in hosts {
+        fixture.operator.act(&host(*position), action).await.expect("accepted");
+    }
+}
+
 /// Creates the gateway `out` on the host at this index, and returns its address.
 async fn create_gateway(fixture: &Fixture, position: usize) -> String {
-    let others = Vec::from_iter((0..fixture.hosts.len()).filter(|other| *other != position).map(host));
-    for other in &others {
-        fixture.operator.act(other, "cordon").await.expect("accepted");
-    }
+    let others = Vec::from_iter((0..fixture.hosts.len()).filter(|other| *other != position));
+    act(fixture, &others, "cordon").await;
     let began = Instant::now();
     rempart(fixture, "nat-gateway create out");
     let status =
@@ -49,9 +52,7 @@ async fn create_gateway(fixture: &Fixture, position: usize) -> String {
         "the gateway answered {:.2} s after the command began",
         began.elapsed().as_secs_f64()
     ));
-    for other in &others {
-        fixture.operator.act(other, "uncordon").await.expect("accepted");
-    }
+    act(fixture, &others, "uncordon").await;
     address
 }
 
@@ -135,20 +136,17 @@ async fn requests_survive_restarts_migrations_and_the_loss_of_the_gateways_host(
 
     fixture.hosts.iter_mut().for_each(Host::restart_agent);
     fixture.wait_until_connected().await;
-    let act = async |positions: &[usize], action: &str| {
-        for position in positions {
-            fixture.operator.act(&host(*position), action).await.expect("accepted");
-        }
-    };
-    act(&[2, 3], "cordon").await;
+
+    act(&fixture, &[2, 3], "cordon").await;
     let (vpn, client) = (migrate(&fixture, &vpn).await, migrate(&fixture, &client).await);
     await_answers(&client, &address).await;
     client.command("echo failures=$(grep -c failed /run/answers).", "failures=0.").await;
     fixture.log_progress("no request has failed in the restart of the agents, or in the migrations");
 
-    act(&[0, 1], "cordon").await;
-    act(&[3], "uncordon").await;
-    act(&[2], "drain").await;
+    act(&fixture, &[0, 1], "cordon").await;
+    act(&fixture, &[3], "uncordon").await;
+    let keys = fixture.back_up_control_plane();
+    act(&fixture, &[2], "drain").await;
     until("the gateway to move", WAIT_TIMEOUT, || {
         fixture.hosts[3].answers_for(&address) && fixture.hosts[2].networks().is_empty()
     })
@@ -158,10 +156,20 @@ async fn requests_survive_restarts_migrations_and_the_loss_of_the_gateways_host(
     // Only a request that was waiting for its answer can be lost.
     client.command("echo lost=$(($(grep -c failed /run/answers)>1)).", "lost=0.").await;
 
+    // The backup has the gateway on its first host.
+    fixture.restore_control_plane(&keys).await;
+    until("the gateway to return", WAIT_TIMEOUT, || {
+        fixture.hosts[2].answers_for(&address) && fixture.hosts[3].networks().is_empty()
+    })
+    .await;
+    await_answers(&client, &address).await;
+    await_held_connection(&client).await;
+
     // The gateway then joins its client.
-    act(&[1], "uncordon").await;
-    fixture.external.set_links(4, &fixture.hosts[3].hypervisor.network(), false).expect("it is cut off");
-    fixture.hosts[3].daemon.take().expect("it runs").kill();
+    act(&fixture, &[3], "cordon").await;
+    act(&fixture, &[1], "uncordon").await;
+    fixture.external.set_links(3, &fixture.hosts[2].hypervisor.network(), false).expect("it is cut off");
+    fixture.hosts[2].daemon.take().expect("it runs").kill();
     let died = Instant::now();
     until("another host to answer", WAIT_TIMEOUT, || fixture.hosts[1].answers_for(&address)).await;
     fixture
@@ -174,9 +182,7 @@ async fn requests_survive_restarts_migrations_and_the_loss_of_the_gateways_host(
     let (table, boots) =
         (rempart_api::Urn::in_network(Kind::RouteTable, "acme", "w", "default", "rt"), vpn.boots());
     fixture
-        .wait_for_status(&table, "to lack its router", |status| {
-            status["routes"][2]["state"] == json!("pending")
-        })
+        .wait_for_status(&table, "to lack its router", |status| status["routes"][2]["state"] == "pending")
         .await;
     rempart(&fixture, "start vpn");
     until("the router to boot", WAIT_TIMEOUT, || vpn.boots() > boots).await;

@@ -36,6 +36,11 @@ pub(super) async fn explain(
             Failure { text: with_full_names(&failure.text), ..failure }
                 .next(format!("To list its subnets: rempart list subnets --network {}", subnet.network()))
         }
+        (Some(ErrorCode::NotFound), Some(table)) if table.kind() == Kind::RouteTable => {
+            let failure = Failure::of_resource(verb(workflow), urn, error);
+            Failure { text: with_full_names(&failure.text), ..failure }
+                .next(format!("To list its route tables: rempart network routes {}", table.network()))
+        }
         (Some(ErrorCode::NotFound | ErrorCode::ParentNotFound), Some(missing)) if missing.kind() != Kind::Model => {
             explain_missing(session, workflow, &urn.sibling(missing.kind(), missing.name()), failure).await
         }

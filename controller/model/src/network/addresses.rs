@@ -188,7 +188,17 @@ impl Tx {
             (None, Some(held)) => held,
             (Some(requested), Some(held)) if requested == held => held,
             (Some(_), Some(_)) if self.state.referrers(&object.urn).next().is_some() => {
-                return Err(Refusal::conflict_at("/spec/address", IMMUTABLE_WHILE_ATTACHED));
+                let why = match self
+                    .state
+                    .referrers(&object.urn)
+                    .any(|user| user.urn.kind() == Kind::NatGateway)
+                {
+                    true => {
+                        "cannot be changed while a NAT gateway uses it; give the gateway another public IP instead"
+                    }
+                    false => IMMUTABLE_WHILE_ATTACHED,
+                };
+                return Err(Refusal::conflict_at("/spec/address", why));
             }
             (Some(requested), _) => self.check_public(requested, object.urn.tenant())?,
             (None, None) if self.state.has_routed_blocks() => {

@@ -127,6 +127,27 @@ impl State {
         all.filter(|(_, address)| defaults.iter().any(|default| default.contains_address(*address))).collect()
     }
 
+    /// Returns the destinations that are routed through an instance.
+    pub(crate) fn destinations_through(&self, instance: &Object) -> BTreeSet<CidrBlock> {
+        let mut destinations = BTreeSet::new();
+        for network in self
+            .networks_with(instance)
+            .iter()
+            .filter(|network| self.tables_with_custom_routes(network).next().is_some())
+        {
+            let nics = self.members(network);
+            let routers = Routers::of(self, network, &nics);
+            let routes = self.tables_with_custom_routes(network).flat_map(|table| {
+                routes_of(table).iter().filter_map(|route| routers.resolve(&table.urn, route))
+            });
+            let own = routes.filter(
+                |(_, hop)| matches!(hop, NextHop::Instance(router) if router.instance.uid == instance.uid),
+            );
+            destinations.extend(own.map(|(destination, _)| destination));
+        }
+        destinations
+    }
+
     /// Returns why each of `routes` drops its packets, if it does.
     pub(crate) fn route_problems(&self, table: &Object, routes: &[Route]) -> Vec<Option<String>> {
         let Some(network) = table.urn.parent().filter(|_| has_custom_routes(table)) else {
@@ -163,6 +184,10 @@ impl State {
             Kind::Host => self
                 .of_kind(Kind::NatGateway)
                 .filter(|gateway| gateway.is_served_by(change.urn.name()))
+                .map(|gateway| gateway.urn.clone())
+                .collect(),
+            Kind::SecurityGroup | Kind::SecurityGroupRule => self
+                .of_tenant(Kind::NatGateway, change.urn.tenant())
                 .map(|gateway| gateway.urn.clone())
                 .collect(),
             Kind::Subnet | Kind::RouteTable => networks()

@@ -24,6 +24,7 @@ use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
+pub use balancer::trace_to_balancer;
 use filter::Traffic;
 
 /// Traces a connection from `instance`, or to it if the connection is inbound.

@@ -105,6 +105,9 @@ impl Planner<'_> {
         tables
             .iter()
             .try_for_each(|table| self.take_default_route(table, urn, number_of(gateway.public_address).0))?;
+        if !tables.is_empty() && !state.can_hand_over_gateway(&object) {
+            self.warn("no host can serve the NAT gateway at present, so its subnets have no internet access; contact your operator".to_owned());
+        }
         match self.closed_since(&gateway.network, &state.reachable_public_nics(&gateway.network)) {
             Some(nics) => Err(Refusal::conflict(format!(
                 "without a route to an internet gateway, the public IPs of these NICs would be unreachable: {nics}; detach them, or choose another subnet"
@@ -176,13 +179,18 @@ impl Planner<'_> {
             .collect();
         if !left.is_empty() {
             self.warn(format!(
-                "these subnets keep routes to the deleted NAT gateway, which drop their packets: {}",
+                "these subnets keep routes to the deleted NAT gateway, which drop their packets: {}; replace or remove those routes",
                 list_names(left.into_iter())
             ));
         }
         self.delete(urn)?;
         let parts = [Kind::Nic, Kind::PublicIp].into_iter().flat_map(|kind| state.linked(&object, kind));
-        self.release(&object, &Vec::from_iter(parts.cloned()))
+        // The address that was created for the gateway may have been replaced since.
+        let replaced = state
+            .parts_of(urn)
+            .map(|part| &**part)
+            .filter(|part| part.is_part_of(&object, false) && state.referrers(&part.urn).next().is_none());
+        self.release(&object, &Vec::from_iter(parts.chain(replaced).cloned()))
     }
 
     fn restore_default_route(

@@ -62,8 +62,8 @@ impl State {
         best.map(|host| host.urn.name()).or(current)
     }
 
-    /// Returns whether a gateway is about to get another host.
-    pub(in crate::network) fn can_hand_over_gateway(&self, object: &Object) -> bool {
+    /// Returns whether a gateway is about to get its first host, or another one.
+    pub(crate) fn can_hand_over_gateway(&self, object: &Object) -> bool {
         self.nat_gateway(object).is_some_and(|gateway| {
             let next = self.choose_gateway_host(
                 &gateway,

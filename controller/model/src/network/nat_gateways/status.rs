@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::network::Direction;
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::{Map, Value, json};
 
@@ -56,6 +57,9 @@ pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
 /// Explains why a gateway carries no traffic; `None` if all is well, and for any other object.
 pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     let gateway = state.nat_gateway(object)?;
+    let rules =
+        || gateway.groups.iter().filter_map(|group| state.get(group)).flat_map(|group| state.rules_of(group));
+    let has_rule = |direction: Direction| rules().any(|(_, rule)| rule.direction == direction);
     let (reason, message, advice) = match gateway.host {
         None => (
             "AwaitingHost",
@@ -72,6 +76,7 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
             "No subnet uses the NAT gateway. Add a route to it, in the IP version of its public IP.",
             String::new(),
         ),
+Some(_) if !gateway.groups.is_empty() && ![Direction::Ingress, Direction::Egress].into_iter().all(has_rule) => ("GatewayClosed", "The security groups of the NAT gateway let nothing pass. They need an inbound rule for the instances, and an outbound rule for the destinations.", String::new()),
         Some(_) => return None,
     };
     Some(Explanation::new(reason, message, format!("{message}{advice}")))

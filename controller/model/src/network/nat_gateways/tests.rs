@@ -187,9 +187,25 @@ fn a_route_follows_the_instance_of_its_name_and_drops_packets_without_one() {
             trace(&world, "9.9.9.9", port, inbound)
         );
     }
+    let balancer = in_workspace(Kind::LoadBalancer, "web");
+    world.workflow(&balancer, "configure", json!({"create": true, "addPorts": [{"port": 22}], "addMembers": ["app"], "healthCheck": {"off": true}})).unwrap();
+    for (source, end) in
+        [("9.9.9.9", "which must forward the traffic"), ("9.9.8.8", "web has no public IPv4 address")]
+    {
+        let (_, connection) = Connection::between(source, "web", None, Some(22));
+        let steps = crate::trace_to_balancer(&world.state, world.get(&balancer), &connection).unwrap().steps;
+        assert!(steps.last().unwrap().message.ends_with(end), "{steps:?}");
+    }
     world.stop(&instance("vpn")).unwrap();
     assert_eq!(state(&world), "pending");
-    world.workflow(&instance("vpn"), "delete", json!({})).unwrap();
+    assert!(
+        world
+            .workflow(&instance("vpn"), "delete", json!({}))
+            .unwrap()
+            .warnings
+            .concat()
+            .contains("route to 9.9.9.0/24")
+    );
     world.converge();
     assert_eq!((state(&world), router(&world)), (json!("pending"), None));
     assert!(trace(&world, "9.9.9.9", 80, false).ends_with("because instance vpn does not exist"));
@@ -233,4 +249,30 @@ fn the_routes_of_all_subnets_are_limited() {
     ] {
         assert!(outcome.unwrap_err().detail.contains("may have 10000 routes in all"));
     }
+}
+
+#[test]
+fn an_edited_gateway_explains_a_closed_group_and_releases_its_first_address() {
+    let (mut world, own) = (world(), in_workspace(Kind::PublicIp, "own"));
+    create(&mut world, json!({})).unwrap();
+    choose(&mut world, 0);
+    world.created(&own, json!({"version": "IPv4"}));
+    world.created(&in_workspace(Kind::SecurityGroup, "g"), json!({"rules": [{"direction": "egress"}]}));
+    world.updated(
+        &gateway(),
+        json!({"nicRef": "out-nat", "publicIpRef": "own", "zone": "a", "securityGroupRef": "g"}),
+    );
+    assert_eq!(world.explanation(&gateway()).unwrap().reason, "GatewayClosed");
+    world.workflow(&gateway(), "delete", json!({})).unwrap();
+    assert_eq!(Vec::from_iter(world.state.of_kind(Kind::PublicIp).map(|address| &address.urn)), [&own]);
+
+    world.host_action("h2", HostAction::Cordon).unwrap();
+    assert!(
+        world
+            .plan(&gateway(), "create-nat-gateway", json!({}))
+            .unwrap()
+            .warnings
+            .concat()
+            .contains("no host can serve")
+    );
 }

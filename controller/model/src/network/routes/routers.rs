@@ -68,19 +68,15 @@ impl<'a> Routers<'a> {
         routes_of(table).iter().filter_map(|route| self.resolve(&table.urn, route)).collect()
     }
 
-    /// Returns the route that a packet from `sender` to `to` takes; `None` if it has none, or needs none. A router ignores the routes to
+    /// Returns the route that a packet from the NIC `sender` to `to` takes; `None` if it has none, or needs none. A router ignores the routes to
     /// itself.
-    pub(in crate::network) fn lookup(
-        &self,
-        sender: &PlacedNic<'_>,
-        to: IpAddr,
-    ) -> Option<(CidrBlock, NextHop<'_>)> {
+    pub(in crate::network) fn lookup(&self, sender: &Object, to: IpAddr) -> Option<(CidrBlock, NextHop<'_>)> {
         let local = self.blocks.iter().find(|block| block.contains_address(to));
-        let routes = self.routes_of(self.state.get(&sender.detail.subnet)?).into_iter().filter(
+        let routes = self.routes_of(self.state.linked(sender, Kind::Subnet).next()?).into_iter().filter(
             |(destination, hop)| {
                 destination.contains_address(to)
                     && local.is_none_or(|block| block.length < destination.length)
-                    && !matches!(hop, NextHop::Instance(router) if router.nic.uid == sender.nic.uid)
+                    && !matches!(hop, NextHop::Instance(router) if router.nic.uid == sender.uid)
             },
         );
         routes.max_by_key(|(destination, _)| destination.length)

@@ -5,19 +5,53 @@ use std::net::IpAddr;
 
 use rempart_api::load_balancer::{Frontend, MemberState};
 use rempart_api::network::Direction;
+use rempart_api::trace::{Connection, Trace};
 
 use super::filter::Traffic;
 use super::{TraceResult, Tracer, blocked};
-use crate::core::cidr_block::number_of;
+use crate::core::cidr_block::{number_of, parse_address};
 use crate::core::object::{Detail, Object, ProxyState};
+use crate::core::refusal::{FieldError, Refusal};
 use crate::core::state::State;
 use crate::network::balancers::desired::protocol_numbers;
 use crate::network::balancers::members::{Balancer, port};
 use crate::network::desired::{GuestRoutes, PlacedNic};
-use crate::network::routes::routers::Routers;
+use crate::network::policy::is_public;
+use crate::network::routes::routers::{NextHop, Routers};
 
 /// The most combinations of groups and ports that are judged for a status. Each takes time in proportion to the network's size.
 const MAX_VERDICTS: usize = 20;
+
+/// Traces an inbound connection to a load balancer, from the external network or from behind an instance.
+///
+/// # Errors
+/// `object` is no load balancer, or the source is no address.
+pub fn trace_to_balancer(state: &State, object: &Object, connection: &Connection) -> Result<Trace, Refusal> {
+    let source =
+        parse_address(&connection.to).map_err(|why| Refusal::invalid(vec![FieldError::new("/to", why)]))?;
+    let (balancer, nic) = state
+        .balancer(object)
+        .zip(state.balancer_nic(object))
+        .ok_or_else(|| Refusal::not_found(&object.urn))?;
+    let nics = state.members(&balancer.network);
+    let routers = Routers::of(state, &balancer.network, &nics);
+    let public = state.public_addresses(nic).find(|public| public.is_ipv4() == source.is_ipv4());
+    let route = routers
+        .lookup(nic, source)
+        .filter(|_| public.is_none() || !(source.is_unspecified() || is_public(source)));
+    Ok(Tracer::follow(state, connection, |path| match (route, balancer.address_like(source), public) {
+        (Some((destination, NextHop::Instance(router))), Some(address), _) => {
+            path.pass_router(destination, router, address);
+            path.filter(router, &nics, Direction::Egress, address)?;
+            path.balance(&balancer, None, &nics, [source, address])
+        }
+        (_, _, Some(public)) => path.enter_balancer(&balancer, nic, &nics, [source, public]),
+        _ => Err(blocked(
+            Some(&object.urn),
+            format!("{} has no public {} address", object.urn.name(), number_of(source).0),
+        )),
+    }))
+}
 
 impl State {
     /// Returns the first member whose security groups drop the connections of a balancer's proxy, with their source and port.

@@ -30,7 +30,7 @@ pub(super) fn trace_from_behind(
     let (members, to) = (state.members(&nic.network), nic.source_for(source)?);
     let own = members.iter().find(|member| member.nic.uid == nic.nic.uid)?;
     let routers = Routers::of(state, &nic.network, &members);
-    let (destination, NextHop::Instance(router)) = routers.lookup(own, source)? else { return None };
+    let (destination, NextHop::Instance(router)) = routers.lookup(own.nic, source)? else { return None };
     Some(Tracer::follow(state, connection, |path| {
         path.pass_router(destination, router, to);
         path.filter(router, &members, Direction::Egress, to)?;
@@ -47,7 +47,8 @@ impl Tracer<'_> {
         members: &[PlacedNic<'_>],
         [source, to]: [IpAddr; 2],
     ) -> Option<TraceResult> {
-        let (destination, hop) = routers.lookup(sender, to).filter(|_| is_host_range(single_address(to)))?;
+        let (destination, hop) =
+            routers.lookup(sender.nic, to).filter(|_| is_host_range(single_address(to)))?;
         match hop {
             NextHop::InternetGateway => None,
             NextHop::Instance(router) if router.detail.addresses.contains(&to) => None,
@@ -77,7 +78,7 @@ impl Tracer<'_> {
         self.check_tunnel(sender.host, receiver.host)?;
         self.arrive(receiver, members, source, to)?;
         let subnet: Option<&Urn> = Some(&receiver.detail.subnet);
-        match routers.lookup(receiver, source) {
+        match routers.lookup(receiver.nic, source) {
             Some((destination, NextHop::Unreachable(why))) => {
                 Err(blocked(subnet, format!("the route to {destination} drops the replies, because {why}")))
             }
@@ -90,7 +91,7 @@ impl Tracer<'_> {
         }
     }
 
-    fn pass_router(&mut self, destination: CidrBlock, router: &PlacedNic<'_>, peer: IpAddr) {
+    pub(super) fn pass_router(&mut self, destination: CidrBlock, router: &PlacedNic<'_>, peer: IpAddr) {
         let (instance, name) = (router.instance, router.instance.urn.name());
         self.pass(Some(&router.nic.urn), format!("the route to {destination} leads through {name}"));
         self.obstacles.extend(liveness::obstacle(
