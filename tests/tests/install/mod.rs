@@ -1,7 +1,8 @@
 //! Follows `docs/operating/install.md`: runs each command in order, on the server that the page names.
 //!
 //! The servers are containers that boot Debian's systemd, so the packages' units run unmodified. Their root is a copy of this
-//! machine's, which has the Debian packages that ours depend on; nothing is downloaded.
+//! machine's, which has the Debian packages that ours depend on; nothing is downloaded. They are therefore an offline site,
+//! and upload their image instead of pulling it.
 
 mod servers;
 
@@ -17,6 +18,11 @@ const PAGE: &str = include_str!("../../../docs/operating/install.md");
 fn commands() -> Vec<(usize, &'static str)> {
     let numbered = PAGE.lines().filter_map(|line| line.strip_prefix("server-")?.split_once("# "));
     numbered.map(|(server, command)| (server.parse().expect("a number"), command)).collect()
+}
+
+/// Returns the command that the page gives offline sites in place of `rempart image pull`.
+fn offline_upload() -> &'static str {
+    PAGE.lines().find(|line| line.starts_with("rempart image upload ")).expect("the page has an upload")
 }
 
 /// Builds packages from the same binaries that the other tests run.
@@ -53,10 +59,11 @@ async fn install_guide_works_on_three_fresh_servers() {
             server.copy_in(package, package.file_name().expect("a name"));
         }
     }
-    site.servers[0].copy_in(&image, "debian-12-genericcloud-amd64.qcow2".as_ref());
+    site.servers[0].copy_in(&image, "debian-13-generic-amd64.qcow2".as_ref());
 
     let mut token = String::new();
     for (number, command) in commands() {
+        let command = if command == "rempart image pull debian-13" { offline_upload() } else { command };
         let input = match command {
             "rempart-controller join" => &token,
             "rempart ssh web-1" => "hostname; echo welcome\n",
