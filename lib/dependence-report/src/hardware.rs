@@ -1,8 +1,8 @@
 //! Charges for compute and networking that need something this version of Rempart does not offer.
 //!
-//! Rempart runs x86-64 guests, and its networks have no NAT gateways, load balancers, VPNs or private endpoints. Its GPU passthrough
-//! does not count until it has run with a real card. Bills name these features only in free text, so the text is reduced to one byte
-//! before it enters the key of a group.
+//! Rempart runs x86-64 guests, and its networks have no VPNs or private endpoints. The released methods count NAT gateways and load
+//! balancers with those, although Rempart has both. Its GPU passthrough does not count until it has run with a real card. Bills name
+//! these features only in free text, so the text is reduced to one byte before it enters the key of a group.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
