@@ -22,7 +22,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use futures_util::{SinkExt as _, StreamExt as _};
 use rempart_api::console::{CloseCode, MAX_LOG_BYTES, SUBPROTOCOL, SUBPROTOCOL_BINARY, TOKEN_PREFIX};
-use rempart_api::{Kind, ProblemType, Urn};
+use rempart_api::{ErrorCode, Kind, ProblemType, Urn};
 use rempart_model::canonical_tenant;
 use rempart_proto::console::close;
 use rempart_proto::console::v1::{Close, Reason};
@@ -216,7 +216,10 @@ impl From<ConsoleError> for ApiError {
         use StatusCode as S;
         let (status, class) = match &refused {
             ConsoleError::Token(why) => return ApiError::Unauthenticated(AuthError::invalid(why.clone())),
-            ConsoleError::Forbidden(_) => (S::FORBIDDEN, P::Forbidden),
+            ConsoleError::Forbidden(why) => {
+                let forbidden = ApiError::Custom(S::FORBIDDEN, P::Forbidden, why.clone());
+                return ApiError::Coded(ErrorCode::PermissionDenied, Box::new(forbidden));
+            }
             ConsoleError::NotFound(_) => (S::NOT_FOUND, P::ResourceNotFound),
             ConsoleError::Conflict(_) => (S::CONFLICT, P::ResourceConflict),
             ConsoleError::TooMany(_) => (S::TOO_MANY_REQUESTS, P::ResourceConflict),

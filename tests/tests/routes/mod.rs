@@ -34,13 +34,3 @@ async fn every_route_enforces_its_access_class() {
     assert_eq!(mismatches, Vec::<String>::new());
     assert!(fixture.is_intact().await, "a refused or invalid request changed the state");
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn outsiders_learn_nothing_from_responses_or_timing() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = Cluster::start(&dir.path().join("c"), 1).await.expect("a cluster");
-    let fixture = Fixture::open(&cluster).await;
-    let operations = operations(&fixture).await;
-    outsiders::assert_identical_responses(&fixture, &operations).await;
-    outsiders::assert_same_latency(&fixture, &operations).await;
-}

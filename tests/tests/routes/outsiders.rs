@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use rempart_tests::Cluster;
 use serde_json::{Value, json};
 
 use crate::routes::classes::Caller;
-use crate::routes::fixture::{EXISTING, Fixture, Operation, PathParams, fill_path};
+use crate::routes::fixture::{EXISTING, Fixture, Operation, PathParams, fill_path, operations};
 
 /// Parameters of nonexistent resources, from a missing tenant down to a missing item.
 const MISSING: [PathParams; 4] = [
@@ -15,8 +16,9 @@ const MISSING: [PathParams; 4] = [
     PathParams { item_exists: false, ..EXISTING },
 ];
 
-/// The number of timed pairs per operation, for each entry of [`MISSING`] that changes its path.
-const PAIRS: usize = 14;
+/// The number of timed pairs for each operation, shared among the entries of [`MISSING`] that change its path. With this many, an
+/// operation fails if existing resources are slower, or faster, in three pairs out of four.
+const PAIRS: usize = 156;
 
 /// Returns the operations restricted to tenants or operators. Watches are excluded because they name resources in the query
 /// (`tests/events.rs`), batches because they name them in the body, and sign-in because it is open to everyone.
@@ -55,25 +57,35 @@ fn bodies(operation: &Operation) -> Vec<Value> {
     }
 }
 
-/// Asserts that status, headers and body are identical for all resources, apart from the requested path.
-pub(crate) async fn assert_identical_responses(fixture: &Fixture, operations: &[Operation]) {
-    let token = Caller::Unprivileged.token(fixture);
+/// Status, headers and body are identical for all resources, apart from the requested path.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outsiders_get_the_same_refusal_on_every_route() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = Cluster::start(&dir.path().join("c"), 1).await.expect("a cluster");
+    let fixture = Fixture::open(&cluster).await;
+    let token = Caller::Unprivileged.token(&fixture);
     let mut requests = 0;
     let mut first = None;
-    for operation in restricted_operations(operations) {
+    let mut differences = Vec::new();
+    for operation in restricted_operations(&operations(&fixture).await) {
         for body in bodies(operation) {
             let existing = fixture.call(operation, &EXISTING, token, &body).await;
-            assert_eq!(existing.status, 403, "{operation:?}: {existing:?}");
+            // The response does not differ between routes either.
+            if existing.status != 403 || existing.body != *first.get_or_insert(existing.body.clone()) {
+                differences.push(format!("{operation:?} with {body}: {existing:?} instead of {first:?}"));
+            }
             for params in missing_variants(operation) {
                 let missing = fixture.call(operation, params, token, &body).await;
-                assert_eq!(missing, existing, "{operation:?} at {params:?} with {body}");
+                if missing != existing {
+                    differences.push(format!(
+                        "{operation:?} at {params:?} with {body}: {missing:?} instead of {existing:?}"
+                    ));
+                }
                 requests += 1;
             }
-            // The response does not differ between routes either.
-            let first = first.get_or_insert(existing.body.clone());
-            assert_eq!(existing.body, *first, "{operation:?}");
         }
     }
+    assert!(differences.is_empty(), "refusals differ:\n{}", differences.join("\n"));
     assert!(requests > 250, "{requests}");
 }
 
@@ -95,17 +107,35 @@ impl LatencyPairs {
 /// A fair coin exceeds this imbalance once in a billion runs.
 const MAX_IMBALANCE: f64 = 6.0;
 
-/// Compares latencies. The two requests of a pair are sent back to back, in alternating order.
-pub(crate) async fn assert_same_latency(fixture: &Fixture, operations: &[Operation]) {
-    let token = Caller::Unprivileged.token(fixture);
+#[test]
+fn pairs_of_one_operation_can_reveal_a_leak() {
+    let (short, long) = (Duration::from_micros(100), Duration::from_micros(101));
+    let imbalance = |slower: usize| {
+        let pair = |number| if number < slower { (long, short) } else { (short, long) };
+        LatencyPairs((0..PAIRS).map(pair).collect()).imbalance()
+    };
+    assert!(imbalance(PAIRS * 3 / 4) > MAX_IMBALANCE && imbalance(PAIRS / 4) < -MAX_IMBALANCE);
+    assert!(imbalance(PAIRS * 2 / 3) < MAX_IMBALANCE);
+}
+
+/// The two requests of a pair are sent back to back, in alternating order.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn outsiders_learn_nothing_from_response_times() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = Cluster::start(&dir.path().join("c"), 1).await.expect("a cluster");
+    let fixture = Fixture::open(&cluster).await;
+    let operations = operations(&fixture).await;
+    let token = Caller::Unprivileged.token(&fixture);
     let mut all = LatencyPairs::default();
     let mut groups = std::collections::BTreeMap::<String, LatencyPairs>::new();
     for round in 0..PAIRS {
-        for operation in restricted_operations(operations) {
+        for operation in restricted_operations(&operations) {
             let body = bodies(operation)[0].clone();
-            for (number, params) in missing_variants(operation).enumerate() {
+            // Each variant gets two rounds in a row, one for each order.
+            let variants: Vec<_> = missing_variants(operation).collect();
+            if let Some(&params) = variants.get(round / 2 % variants.len().max(1)) {
                 let time = async |params| fixture.timed_call(operation, params, token, &body).await.1;
-                let pair = if (round + number) % 2 == 0 {
+                let pair = if round % 2 == 0 {
                     let existing = time(&EXISTING).await;
                     (existing, time(params).await)
                 } else {
@@ -125,6 +155,8 @@ pub(crate) async fn assert_same_latency(fixture: &Fixture, operations: &[Operati
         }
     }
     groups.insert("all".to_owned(), all);
+    let largest = groups.iter().max_by(|a, b| a.1.imbalance().abs().total_cmp(&b.1.imbalance().abs()));
+    eprintln!("largest imbalance: {:?}", largest.map(|(group, pairs)| (group, pairs.imbalance())));
     let leaks = groups.iter().filter(|(_, pairs)| pairs.imbalance().abs() > MAX_IMBALANCE);
     let leaks: Vec<_> = leaks
         .map(|(group, pairs)| format!("{group}: {:.1} of {}", pairs.imbalance(), pairs.0.len()))
