@@ -5,6 +5,7 @@
 //!   lock                          held for as long as an agent runs
 //!   identity/                     0700  this host's key and certificate (see `identity`); files 0600
 //!   ledger/                       0700  the desired state (see `ledger`)
+//!   network-policy.json           the network policy that the controllers sent last
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)

@@ -82,6 +82,21 @@ fn point(at: Timestamp, values: Values) -> MetricsPoint {
     }
 }
 
+/// Returns the history that the controllers' `files` hold of the period that ends at the Unix time `now`.
+fn history_at(files: &[Vec<u8>], period: Period, now: u64) -> MetricsHistory {
+    let ring = Ring::of(period);
+    let start_of = |interval: u32| timestamp(u64::from(interval) * u64::from(ring.step_seconds));
+    MetricsHistory {
+        from: start_of(*ring.intervals(now).start()),
+        to: timestamp(now),
+        step_seconds: ring.step_seconds,
+        points: archive::merge(files, ring, now)
+            .into_iter()
+            .map(|(interval, values)| point(start_of(interval), values))
+            .collect(),
+    }
+}
+
 impl MetricsStore {
     pub(crate) fn new(dir: PathBuf, replica: Replica, peers: Peers) -> MetricsStore {
         MetricsStore { dir: Arc::new(dir), replica, peers, latest: Arc::default(), writing: Arc::default() }
@@ -124,17 +139,7 @@ impl MetricsStore {
         };
         let of_peers = futures::future::join_all(self.peers.others().into_iter().map(of_peer)).await;
         let files: Vec<Vec<u8>> = of_peers.into_iter().flatten().chain([self.read(uid).await]).collect();
-        let (ring, now) = (Ring::of(period), now_seconds());
-        let start_of = |interval: u32| timestamp(u64::from(interval) * u64::from(ring.step_seconds));
-        MetricsHistory {
-            from: start_of(*ring.intervals(now).start()),
-            to: timestamp(now),
-            step_seconds: ring.step_seconds,
-            points: archive::merge(&files, ring, now)
-                .into_iter()
-                .map(|(interval, values)| point(start_of(interval), values))
-                .collect(),
-        }
+        history_at(&files, period, now_seconds())
     }
 
     async fn read(&self, uid: Uuid) -> Vec<u8> {
@@ -215,6 +220,26 @@ impl MetricsRpc for MetricsStore {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_of_release_cbd8cd2c_keeps_its_history_when_a_sample_is_added() {
+        let released = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files");
+        let read = |name: &str| std::fs::read(format!("{released}/{name}")).unwrap();
+        let shown: [MetricsHistory; 4] = serde_json::from_slice(&read("metrics-history.json")).unwrap();
+        let end_of = |history: &MetricsHistory| history.to.unix_ms().unsigned_abs() / 1000;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, read("metrics")).unwrap();
+        // A day later, the sample closes the open slots of all four rings, and shares an interval with none of them.
+        archive::add(file.as_file(), end_of(&shown[0]) + 86_400, 1, [1.0; 6]).unwrap();
+        for bytes in [read("metrics"), std::fs::read(&file).unwrap()] {
+            for (period, history) in
+                [Period::Hour, Period::Day, Period::Week, Period::Month].into_iter().zip(&shown)
+            {
+                assert!(!history.points.is_empty());
+                assert_eq!(history_at(std::slice::from_ref(&bytes), period, end_of(history)), *history);
+            }
+        }
+    }
 
     #[test]
     fn a_sweep_removes_only_the_files_of_deleted_instances() {

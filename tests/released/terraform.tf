@@ -1,4 +1,4 @@
-# One resource of every managed type except rempart_backup, which needs a real disk.
+# One resource of every managed type except rempart_backup and rempart_model_endpoint, which need a real disk or guest.
 # Each release keeps a copy of this file, with the state that its provider wrote.
 
 terraform {
@@ -24,7 +24,7 @@ resource "rempart_tenant" "acme" {
   provider = rempart.operator
   name     = "acme"
   owners   = ["alice"]
-  quota    = { instances = 20, vcpu = 64 }
+  quota    = { instances = 20, vcpu = 64, gpus = 1, load_balancers = 2, nat_gateways = 2 }
 }
 
 resource "rempart_host" "h1" {
@@ -239,4 +239,47 @@ resource "rempart_block_storage" "unused" {
   name      = "unused"
   size_gb   = 1
   sku_ref   = "le500"
+}
+
+resource "rempart_nic" "services" {
+  for_each   = toset(["balancer", "nat"])
+  workspace  = local.workspace
+  name       = each.key
+  subnet_ref = rempart_subnet.web.id
+}
+
+resource "rempart_certificate" "shop" {
+  workspace = local.workspace
+  name      = "shop"
+  domains   = ["shop.example"]
+}
+
+resource "rempart_network_load_balancer" "shop" {
+  workspace = local.workspace
+  name      = "shop"
+  nic_ref   = rempart_nic.services["balancer"].id
+  frontends = [
+    { port = 53, protocol = "udp", target = { member_labels = { tier = "dns" } } },
+    {
+      port     = 443
+      protocol = "tcp"
+      http     = { certificate_refs = [rempart_certificate.shop.id], sticky_sessions = true }
+      target   = { port = 80, members = [rempart_nic.web.id], health_check = { interval = 5, timeout = 2, retry = 1 } }
+    },
+  ]
+}
+
+resource "rempart_public_ip" "nat" {
+  workspace  = local.workspace
+  name       = "nat"
+  version    = "IPv4"
+  depends_on = [rempart_address_pool.public]
+}
+
+resource "rempart_internet_nat_gateway_instance" "out" {
+  workspace     = local.workspace
+  name          = "out"
+  zone          = "a"
+  nic_ref       = rempart_nic.services["nat"].id
+  public_ip_ref = rempart_public_ip.nat.id
 }

@@ -83,6 +83,18 @@ async fn release_d22dd728_is_upgraded_under_a_running_guest() {
     upgrade_under_a_guest(&programs).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn release_cbd8cd2c_runs_beside_todays_controllers() {
+    let Some(programs) = released_programs("cbd8cd2c") else { return };
+    upgrade(Some(programs.join("rempart-controller")), &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn release_cbd8cd2c_is_upgraded_under_a_running_guest() {
+    let Some(programs) = released_programs("cbd8cd2c") else { return };
+    upgrade_under_a_guest(&programs).await;
+}
+
 /// Upgrades one controller after the other, with one rollback, and the agent in between.
 async fn upgrade_under_a_guest(programs: &Path) {
     let mut lab = Lab::open_released(3, 1, programs).await;

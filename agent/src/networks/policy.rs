@@ -98,3 +98,16 @@ fn message(survey: HostSurvey, check: Option<wire::CheckResult>) -> wire::HostSu
         routed_blocks: survey.routed_blocks.iter().map(ToString::to_string).collect(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_policy_file_of_release_cbd8cd2c_is_read() {
+        let file =
+            concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files/network-policy.json");
+        let servers = ["192.0.2.1".parse().unwrap()].into();
+        assert_eq!(load(Path::new(file)), HostPolicy { servers, ..HostPolicy::default() });
+    }
+}

@@ -44,3 +44,21 @@ pub struct ServingSettings {
     /// Tokens a minute, for each key.
     pub tokens_per_minute: Option<NonZeroU32>,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Today's gateway must understand the agents of that release, and its images must understand today's.
+    #[test]
+    fn the_configuration_of_release_cbd8cd2c_is_read_and_written_alike() {
+        let file = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../tests/released/cbd8cd2c/files/gateway-configuration.json"
+        );
+        let released: serde_json::Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        let configuration = GatewayConfiguration::deserialize(&released).unwrap();
+        assert!(configuration.tls.is_some());
+        assert_eq!(serde_json::json!(configuration), released);
+    }
+}

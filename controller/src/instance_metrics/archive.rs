@@ -18,7 +18,7 @@ use rempart_api::metrics::Period;
 pub(super) type Values = [f32; 6];
 
 const SLOT_BYTES: usize = 32;
-/// The first bytes of a file. A file that begins differently is started again.
+/// The first bytes of a file. A file that begins differently is started again. Layout 1 is released, so a new one must convert it.
 const LAYOUT: &[u8; SLOT_BYTES] = b"rempart instance metrics 1\0\0\0\0\0\0";
 const HEADER_BYTES: usize = SLOT_BYTES * (1 + RINGS.len());
 

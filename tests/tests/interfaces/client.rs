@@ -304,3 +304,82 @@ mod third_release {
         let _: fn(KeepReason) -> &'static str = KeepReason::describe;
     }
 }
+
+/// The additions of `cbd8cd2c`.
+mod fourth_release {
+    use rempart_api::failover::{FailoverItem, FailoverStatus};
+    use rempart_api::fleet_network::{FleetNetwork, NetworkPolicy, NetworkPolicyChange};
+    use rempart_api::gpu::GpuState;
+    use rempart_api::image::{self, DistributionList, ImageSource};
+    use rempart_api::inference::{self, ApiKey, SelectionError};
+    use rempart_api::load_balancer::{Frontend, FrontendProtocol, LoadBalancerSpec, MemberState, PortMode};
+    use rempart_api::metrics::{InstanceMetricsList, MetricsHistory, Period};
+    use rempart_api::migration::{MovePreview, MoveRequest};
+    use rempart_api::session::SignInLink;
+    use rempart_api::user::Invite;
+    use rempart_api::workflow::{self, Plan, Workflow};
+    use rempart_api::{StringMap, settings};
+
+    use super::*;
+
+    async fn resources(client: &Client, urn: &Urn, body: &Value) -> Called<()> {
+        let _: InstanceMetricsList = client.current_metrics("acme").await?;
+        let _: MetricsHistory = client.metrics_history(urn, Period::Hour).await?;
+        let _: DistributionList = client.distributions().await?;
+        let _: ConsoleAccess = client.gateway_console(urn).await?;
+        let _: Value = client.keeping_omitted(urn.kind(), None::<&ResourceView>, body);
+        let _: Plan = client.plan_put(urn, body).await?;
+        Ok(())
+    }
+
+    async fn operators(
+        client: &Client,
+        change: &NetworkPolicyChange,
+        moves: &MoveRequest,
+        invite: &Invite,
+    ) -> Called<()> {
+        let _: FleetNetwork = client.fleet_network().await?;
+        let () = client.change_network_policy(change).await?;
+        let () = client.start_network_check().await?;
+        let _: MovePreview = client.preview_moves(moves).await?;
+        let _: SignInLink = client.invite("alice", invite).await?;
+        Ok(())
+    }
+
+    #[test]
+    fn released_functions_keep_their_signatures() {
+        let _ = (resources, operators);
+        let _: fn(Provider) -> &'static str = Provider::version;
+        let _: fn(Provider) -> Option<Provider> = Provider::granted_with;
+        let _: fn(&FailoverStatus, &FailoverItem) -> bool = FailoverStatus::is_blocked;
+        let _: fn(bool) -> NetworkPolicy = NetworkPolicy::initial;
+        let _: fn(GpuState) -> bool = GpuState::is_usable;
+        let _: fn(GpuState) -> &'static str = GpuState::name;
+        let _: fn() -> Reference = image::no_volume;
+        let _: fn(&str) -> Option<String> = image::parse_digest;
+        let _: fn(&ImageSource) -> bool = ImageSource::has_checksum_file;
+        let _: fn(&str) -> (ApiKey, String) = ApiKey::generate;
+        let _: Result<&str, SelectionError> = inference::select_file(["a.gguf"], None::<&str>);
+        let _: fn(&Workflow) -> bool = Workflow::creates_workspace;
+        let _: Option<&str> = workflow::predecessors(&StringMap::new()).next();
+
+        let _: fn(&LoadBalancerSpec) -> bool = LoadBalancerSpec::has_proxy;
+        let _: fn(&LoadBalancerSpec) -> Option<u32> = LoadBalancerSpec::https_port;
+        let _: fn(&Frontend) -> u32 = Frontend::target_port;
+        let _: fn(&Frontend) -> PortMode = Frontend::mode;
+        let _: [fn(&Frontend) -> bool; 3] =
+            [Frontend::is_proxied, Frontend::sends_proxy_header, Frontend::redirects];
+        let _: fn(&Frontend) -> &[Reference] = Frontend::certificate_refs;
+        let _: fn(PortMode) -> FrontendProtocol = PortMode::transport;
+        let _: fn(PortMode) -> &'static str = PortMode::name;
+        let _: fn(FrontendProtocol, FrontendProtocol) -> bool = FrontendProtocol::overlaps;
+        let _: fn(FrontendProtocol) -> &'static str = FrontendProtocol::name;
+        let _: fn(MemberState) -> bool = MemberState::is_in_service;
+        let _: fn(MemberState) -> String = MemberState::name;
+        let _: fn(MemberState) -> &'static str = MemberState::describe;
+
+        let _: fn(&str) -> bool = settings::is_creation_only;
+        let _: fn(Kind, &Value, &Value) -> Value = settings::merge;
+        let _: [fn(Kind, &Value, &mut Value); 2] = [settings::clear_removed, settings::omit_unchanged];
+    }
+}

@@ -116,7 +116,16 @@ async fn an_agent_of_7a0139e_is_named_until_it_is_upgraded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_of_d22dd728_sends_and_receives_an_unconfined_guest() {
-    let Some(programs) = released_programs("d22dd728") else { return };
+    migrate_to_and_from_release("d22dd728").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_of_cbd8cd2c_sends_and_receives_a_guest() {
+    migrate_to_and_from_release("cbd8cd2c").await;
+}
+
+async fn migrate_to_and_from_release(commit: &str) {
+    let Some(programs) = released_programs(commit) else { return };
     let released = |agent: &mut rempart_tests::Agent, _: &std::path::Path| {
         agent.program = (agent.host == "h1").then(|| programs.join("rempart-agent"))
     };

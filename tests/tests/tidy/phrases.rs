@@ -10,6 +10,7 @@ type PinnedPhrase = (&'static str, &'static str, &'static str);
 
 const CLI: &str = "the released CLI matches it";
 const PROVIDER: &str = "the released Terraform provider matches it";
+const GATEWAY: &str = "the model gateway in released images uses it on its channel to the agent";
 const STORED: &str = "apply stores it, so it can change only with the cluster version";
 
 const PINS: &[PinnedPhrase] = &[
@@ -27,6 +28,17 @@ const PINS: &[PinnedPhrase] = &[
     (" has not released ", "controller/model/src/", PROVIDER),
     (" is being copied to ", "controller/model/src/", PROVIDER),
     ("was revoked", "controller/src/", "released agents match it"),
+    ("rempart-configure", "agent/src/services.rs", GATEWAY),
+    ("document", "agent/src/services.rs", GATEWAY),
+    ("return", "agent/src/services.rs", GATEWAY),
+    ("starting", "agent/src/services.rs", GATEWAY),
+    ("ready", "agent/src/services.rs", GATEWAY),
+    ("failed", "agent/src/services.rs", GATEWAY),
+    (
+        "guest-{uid}",
+        "agent/src/disk/saved_variables.rs",
+        "released agents keep a guest's UEFI variables in this file",
+    ),
     ("The host rebooted, which interrupted the guest.", "controller/model/src/fleet/hosts.rs", STORED),
     (
         "{} is bound to host {bound}, and {host} has it",

@@ -108,3 +108,19 @@ fn addresses_outlive_the_agent_and_count_until_the_next_boot() {
     assert_eq!((load("second").since_boot(), load("second").unreported()), ([old].into(), Some(old)));
     assert!(load("second").contains(new));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_history_of_release_cbd8cd2c_is_read() {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/released/cbd8cd2c/files");
+        let history = AddressHistory::load(Path::new(directory), "a later boot");
+        assert!(history.since_boot().is_empty());
+        assert!(
+            !history.uses.is_empty() && history.uses.values().all(|last| last.is_reported),
+            "{history:?}"
+        );
+    }
+}
