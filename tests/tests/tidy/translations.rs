@@ -3,61 +3,65 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Finding;
 use crate::rust;
 use crate::tree::{SourceFile, SourceTree};
+use crate::{Exceptions, Finding, stale};
 
 const ENGLISH: &str = "web/src/messages/en/";
 const FRENCH: &str = "web/src/messages/fr/";
 
-/// Sources in which all messages are shown to users of the web console. Other files have only some such messages.
+/// Sources in which all messages are shown to users of the web console, apart from [`UNTRANSLATED`]. The whole model is listed, so that
+/// a new feature is covered from its first message on. Other files have only some such messages.
 const USER_FACING: &[&str] = &[
+    "api/src/certificate",
+    "api/src/inference",
     "api/src/json.rs",
+    "api/src/load_balancer",
     "api/src/name.rs",
+    "api/src/nat_gateway",
     "api/src/reference.rs",
     "api/src/ssh_key.rs",
-    "controller/model/src/apply/check.rs",
-    "controller/model/src/apply/delete.rs",
-    "controller/model/src/apply/put.rs",
-    "controller/model/src/apply/wind_down.rs",
-    "controller/model/src/compute/actions.rs",
-    "controller/model/src/compute/devices.rs",
-    "controller/model/src/compute/power.rs",
-    "controller/model/src/compute/rules.rs",
-    "controller/model/src/compute/ssh_keys.rs",
-    "controller/model/src/core/cidr_block.rs",
-    "controller/model/src/core/conflicts/wording.rs",
-    "controller/model/src/core/spec",
-    "controller/model/src/core/state/usage.rs",
-    "controller/model/src/fleet/hosts/rules.rs",
-    "controller/model/src/fleet/migration/rules.rs",
-    "controller/model/src/iam/accounts.rs",
-    "controller/model/src/iam/escalation.rs",
-    "controller/model/src/iam/roles.rs",
-    "controller/model/src/iam/tenants.rs",
-    "controller/model/src/iam/workspaces.rs",
-    "controller/model/src/network/address_pools.rs",
-    "controller/model/src/network/addresses.rs",
-    "controller/model/src/network/blocks.rs",
-    "controller/model/src/network/nics.rs",
-    "controller/model/src/network/routes.rs",
-    "controller/model/src/network/rules.rs",
-    "controller/model/src/network/security_groups.rs",
-    "controller/model/src/network/trace",
-    "controller/model/src/network/vni.rs",
-    "controller/model/src/storage/backups/apply.rs",
-    "controller/model/src/storage/backups/explain.rs",
-    "controller/model/src/storage/backups/rules.rs",
-    "controller/model/src/storage/images.rs",
-    "controller/model/src/storage/images/capture.rs",
-    "controller/model/src/storage/snapshots.rs",
-    "controller/model/src/storage/snapshots/",
-    "controller/model/src/storage/volumes.rs",
-    "controller/model/src/storage/volumes/apply.rs",
-    "controller/model/src/storage/volumes/unlock.rs",
+    "controller/model/src/",
     "controller/src/http/problem.rs",
     "controller/src/http/query.rs",
     "controller/src/service/list/",
+];
+
+/// Files of [`USER_FACING`], or prefixes of their paths, that have messages without a translation, and what those messages are.
+const UNTRANSLATED: Exceptions = &[
+    (
+        "controller/model/src/apply/batch.rs",
+        "the prefix of a refusal in a client's batch, which the web console does not send",
+    ),
+    ("controller/model/src/apply/mod.rs", "refusals of the leader's and the hosts' entries"),
+    ("controller/model/src/apply/report.rs", "refusals of the hosts' entries"),
+    ("controller/model/src/cluster/", "operations on the control plane, which only the CLI offers"),
+    ("controller/model/src/core/conflicts.rs", "titles in the manual"),
+    ("controller/model/src/core/conflicts/activity.rs", "titles in the manual"),
+    ("controller/model/src/core/envelope.rs", "errors for the log"),
+    ("controller/model/src/core/explanation.rs", "details for operators"),
+    ("controller/model/src/core/object", "errors in stored data, for the log"),
+    ("controller/model/src/core/stored_failures.rs", "details for operators, and the wording of 0.2.0"),
+    ("controller/model/src/core/transition.rs", "descriptions of steps, for the manual and for operators"),
+    ("controller/model/src/core/version.rs", "errors at startup, and during an upgrade"),
+    ("controller/model/src/fixture", "test data"),
+    ("controller/model/src/fleet/failover/evacuate.rs", "refusals of the leader's entries"),
+    ("controller/model/src/fleet/failover/fence.rs", "refusals of the leader's entries"),
+    ("controller/model/src/fleet/failover/undo.rs", "the adoption of orphans, which only the CLI offers"),
+    ("controller/model/src/fleet/hosts.rs", "details for operators"),
+    ("controller/model/src/fleet/hosts/enrolment.rs", "refusals for a joining agent"),
+    ("controller/model/src/fleet/hosts/explain.rs", "details for operators"),
+    ("controller/model/src/fleet/migration/drain_status.rs", "details for operators"),
+    ("controller/model/src/fleet/migration/guests.rs", "refusals of the leader's entries"),
+    ("controller/model/src/fleet/migration/obstacle.rs", "details for operators"),
+    ("controller/model/src/fleet/orphans", "orphans, which only the CLI shows"),
+    ("controller/model/src/fleet/placement/apply.rs", "refusals of the leader's entries"),
+    ("controller/model/src/invariants", "violations, which only tests report"),
+    ("controller/model/src/network/explain.rs", "details for operators"),
+    ("controller/model/src/network/host_addresses.rs", "refusals for a joining agent"),
+    ("controller/model/src/network/policy/", "the network policy, which only the CLI changes"),
+    ("controller/model/src/storage/backups/target_reports.rs", "refusals of the hosts' entries"),
+    ("controller/model/src/storage/images/download.rs", "refusals of the leader's entries"),
 ];
 
 /// Code that precedes literals not meant for users: log messages, text for other programs, OpenAPI descriptions and panics.
@@ -88,8 +92,11 @@ const SOURCES: &[&str] = &[
     "model-gateway/src/",
 ];
 
-/// The placeholder for a leading subject or a preceding sentence.
-const LEADING_PLACEHOLDER: &str = "{} ";
+/// Removes the placeholder for a leading subject or for the preceding text, which a source may add elsewhere.
+fn without_subject(template: &str) -> &str {
+    let rest = template.trim_start_matches("{} ");
+    rest.strip_prefix("{}").filter(|rest| rest.starts_with("; and ")).unwrap_or(rest)
+}
 
 /// Normalises `{name}` and `{0}` to `{}`, and `{name:?}` to `{:?}`, so that renaming a variable does not change the template.
 fn without_names(text: &str) -> String {
@@ -200,26 +207,40 @@ fn compare_catalogues(english: &[CatalogueEntry], french: &[CatalogueEntry]) -> 
 }
 
 pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
+    check_messages(tree, UNTRANSLATED)
+}
+
+fn check_messages(tree: &SourceTree, exceptions: Exceptions) -> Vec<Finding> {
+    let mut needed = Vec::new();
     let english = catalogue(tree, ENGLISH);
     let mut findings = compare_catalogues(&english, &catalogue(tree, FRENCH));
     let templates: BTreeMap<&str, &CatalogueEntry> =
-        english.iter().map(|entry| (entry.text.trim_start_matches(LEADING_PLACEHOLDER), entry)).collect();
+        english.iter().map(|entry| (without_subject(&entry.text), entry)).collect();
     for file in tree.rust().filter(|file| !file.is_test()) {
         if !USER_FACING.iter().any(|prefix| file.path.starts_with(prefix)) {
             continue;
         }
         for (at, text) in messages(file) {
-            let text = without_names(text.trim()).trim_start_matches(LEADING_PLACEHOLDER).to_owned();
-            if is_sentence(&text) && !templates.contains_key(text.as_str()) {
+            let text = without_subject(&without_names(text.trim())).to_owned();
+            if !is_sentence(&text) || templates.contains_key(text.as_str()) {
+                continue;
+            }
+            if let Some((prefix, _)) = exceptions.iter().find(|(prefix, _)| file.path.starts_with(prefix)) {
+                needed.push(*prefix);
+            } else {
                 findings.push(Finding::new(
                     file.line(at),
                     format!("has the message {text:?}, which is not in the web console's catalogue"),
                     "the web console shows a message entirely in English if any part of it has no translation",
-                    format!("add it to {ENGLISH}, and its translation to {FRENCH} under the same id"),
+                    format!(
+                        "add it to {ENGLISH}, and its translation to {FRENCH} under the same id; if the web console never shows \
+                         it, list the file in UNTRANSLATED in tests/tests/tidy/translations.rs"
+                    ),
                 ));
             }
         }
     }
+    findings.extend(stale("UNTRANSLATED", exceptions, &needed));
     let sources = tree.rust().filter(|file| SOURCES.iter().any(|source| file.path.starts_with(source)));
     let literals: Vec<String> = sources.flat_map(messages).map(|(_, text)| without_names(&text)).collect();
     for (text, entry) in templates {
@@ -239,11 +260,11 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
 fn mismatches_between_sources_and_catalogues_are_found() {
     let check = |source: &str, english: &str, french: &str, expected: usize| {
         let tree = SourceTree::from_files(&[
-            ("controller/model/src/core/state/usage.rs", source),
+            ("controller/model/src/new_feature.rs", source),
             ("web/src/messages/en/a.json", english),
             ("web/src/messages/fr/a.json", french),
         ]);
-        assert_eq!(rule(&tree).len(), expected, "{source} {english} {french}");
+        assert_eq!(check_messages(&tree, &[]).len(), expected, "{source} {english} {french}");
     };
     let source = "format!(\"{urn} is used \\\n   by {user:?}\")";
     let english = "{\n  \"in-use\": \"{} is used by {:?}\"\n}";

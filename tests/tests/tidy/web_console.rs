@@ -16,8 +16,9 @@ const MARKUP: &[&str] = &[
     "new Function",
 ];
 
-/// XML namespace identifiers, which are never fetched.
-const NAMESPACES: &[&str] = &["http://www.w3.org/2000/svg", "http://www.w3.org/1999/xhtml"];
+/// URLs that are never fetched: XML namespace identifiers, and an example in a message of the API.
+const NEVER_FETCHED: &[&str] =
+    &["http://www.w3.org/2000/svg", "http://www.w3.org/1999/xhtml", "https://hub.example\""];
 
 const MAX_LINES: usize = 500;
 
@@ -42,7 +43,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
             // Allow `https://...`, `http://` and `s3://BUCKET` in user-facing text.
             let names_host = address[at - start + 3..]
                 .starts_with(|one: char| one.is_ascii_lowercase() || one == '[' || one.is_ascii_digit());
-            if names_host && !NAMESPACES.iter().any(|known| address.starts_with(known)) {
+            if names_host && !NEVER_FETCHED.iter().any(|known| address.starts_with(known)) {
                 findings.push(Finding::new(
                     file.line(at),
                     "contains an external URL",

@@ -16,6 +16,7 @@ import routing from "./routing.json";
 import signIn from "./sign-in.json";
 import storage from "./storage.json";
 import uploads from "./uploads.json";
+import workflows from "./workflows.json";
 
 export const messages = {
   ...errors,
@@ -34,4 +35,5 @@ export const messages = {
   ...failover,
   ...endpoints,
   ...gateway,
+  ...workflows,
 };
