@@ -140,6 +140,7 @@ impl AppliedEntry<'_> {
             Command::Power(power) => Some(&power.urn),
             Command::Instance(command) => Some(&command.urn),
             Command::Fill(fill) => Some(&fill.urn),
+            Command::Revert(revert) => Some(&revert.urn),
             Command::Host(host) => Some(&host.urn),
             _ => None,
         };

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::migration::protocol::{MigratingHost, MigrationRecords, offers};
 
 /// The hypervisor's state of a guest.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Guest {
     running: bool,
     /// Newest power generation executed.
@@ -28,7 +28,7 @@ struct Guest {
 }
 
 /// The state of a simulated host.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct SimulatedHost {
     /// The last desired state of each object by uid, and whether the host has processed it.
     ledger: BTreeMap<Uuid, (DesiredObject, bool)>,
@@ -369,7 +369,7 @@ impl SimulatedHost {
         let taken = present.map(|snapshot| TakenSnapshot { uid: snapshot.uid, at }).collect();
         (is_healthy && !desired.snapshots.is_empty()).then_some(SnapshotsReport {
             taken,
-            restored: None,
+            restored: desired.restore.map(|(id, _)| id),
             failure: None,
         })
     }

@@ -59,6 +59,7 @@ impl Projection {
 }
 
 /// The parts of a `State` that Postgres stores, as text.
+#[derive(Clone)]
 struct Snapshot {
     entries: usize,
     core: String,
@@ -71,7 +72,7 @@ struct Snapshot {
 type Entry = Option<Vec<u8>>;
 
 /// A log with its state, which checks the invariants as entries are applied.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(crate) struct Log {
     pub(crate) state: State,
     /// The initial state: empty, or restored from a backup.

@@ -14,6 +14,8 @@ mod liveness;
 mod log;
 mod migration;
 mod operation;
+#[cfg(feature = "planted")]
+mod overlaps;
 mod restore;
 mod spec;
 mod workflow;
@@ -25,7 +27,7 @@ use std::iter::once;
 
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy};
-use proptest::test_runner::{FileFailurePersistence, TestRunner};
+use proptest::test_runner::{FileFailurePersistence, RngSeed, TestRunner};
 
 use crate::failover::{FailoverOperation, failover_operation};
 use crate::migration::{MigrationOperation, migration_operation};
@@ -49,9 +51,15 @@ fn is_soak() -> bool {
     std::env::var_os("PROPTEST_CASES").is_some()
 }
 
-fn config(cases: u32) -> ProptestConfig {
+/// Returns the settings of one `round` of a test. The seed is fixed, unless `PROPTEST_RNG_SEED` gives another.
+fn config(cases: u32, round: u64) -> ProptestConfig {
+    let seed = match ProptestConfig::default().rng_seed {
+        RngSeed::Fixed(seed) => seed,
+        RngSeed::Random => 1,
+    };
     ProptestConfig {
         cases,
+        rng_seed: RngSeed::Fixed(seed + round),
         max_shrink_iters: 4_000,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct("tests/random/regressions.txt"))),
         ..ProptestConfig::default()
@@ -85,28 +93,13 @@ fn run<L: std::fmt::Debug>(
     live: impl Fn(L) -> BTreeMap<&'static str, usize>,
     expected: &[&str],
 ) {
-    run_from(None, cases, lives, live, expected);
-}
-
-/// Like [`run`], with a fixed `seed` unless this is a soak.
-fn run_from<L: std::fmt::Debug>(
-    seed: Option<u64>,
-    cases: u32,
-    lives: impl Strategy<Value = L>,
-    live: impl Fn(L) -> BTreeMap<&'static str, usize>,
-    expected: &[&str],
-) {
     let accepted = RefCell::new(BTreeMap::<&'static str, usize>::new());
     let mut missed = Vec::new();
     let first = if is_soak() { ProptestConfig::default().cases } else { cases };
     for (round, count) in
         (0..).zip(once(first).chain((0..cases * EXTRA_FACTOR / EXTRA_CASES).map(|_| EXTRA_CASES)))
     {
-        let mut config = config(count);
-        if let Some(seed) = seed.filter(|_| !is_soak()) {
-            config.rng_seed = proptest::test_runner::RngSeed::Fixed(seed + round);
-        }
-        let result = TestRunner::new(config).run(&lives, |one| {
+        let result = TestRunner::new(config(count, round)).run(&lives, |one| {
             for (label, count) in live(one) {
                 *accepted.borrow_mut().entry(label).or_default() += count;
             }
@@ -159,19 +152,13 @@ fn random_migration_logs_keep_invariants() {
 #[test]
 fn random_failover_logs_keep_invariants() {
     let logs = vec(failover_operation(), 1..=LENGTH_WITH_WORKFLOWS);
-    run_from(
-        Some(1),
-        CASES / 10,
-        logs,
-        |log| count_events(World::with_failovers(), &log),
-        &failover::EXERCISED,
-    );
+    run(CASES / 10, logs, |log| count_events(World::with_failovers(), &log), &failover::EXERCISED);
 }
 
 #[test]
 fn random_logs_with_gpus_keep_invariants() {
     let logs = vec(failover_operation(), 1..=LENGTH_WITH_WORKFLOWS);
-    run_from(Some(1), CASES / 16, logs, |log| count_events(World::with_gpus(), &log), &["cold handover"]);
+    run(CASES / 16, logs, |log| count_events(World::with_gpus(), &log), &["cold handover"]);
 }
 
 #[test]
@@ -238,7 +225,7 @@ fn random_restores_survive_failovers() {
     let scenario = |(operations, backup, restore): (Vec<Operation>, usize, usize)| {
         restore::run_scenario(World::with_failovers(), &operations, backup, restore)
     };
-    run_from(Some(1), CASES / 20, lives, scenario, &failover::EXERCISED_OF_RESTORES);
+    run(CASES / 20, lives, scenario, &failover::EXERCISED_OF_RESTORES);
 }
 
 #[test]

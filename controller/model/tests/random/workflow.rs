@@ -11,8 +11,8 @@ use rempart_api::workflow::ChangeAction;
 use rempart_api::{ErrorCode, Kind, Urn};
 use rempart_model::workflow::{PlanContext, Planned, Secrets, plan};
 use rempart_model::{
-    BatchCommand, BatchOrigin, BatchStep, ClusterVersion, Command, DeleteCommand, Envelope, ModelCommand,
-    ModelDetail, Object, PutCommand, Refusal, Spec, State, UpgradeCommand,
+    BatchCommand, BatchOrigin, BatchStep, ClusterVersion, Command, DeleteCommand, Envelope, FillCommand,
+    ModelCommand, ModelDetail, Object, PutCommand, Refusal, Spec, State, UpgradeCommand,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -23,7 +23,7 @@ use request::{IMAGE, MODELS, WorkflowRequest, request};
 
 use crate::changes::{is_meant_to_run, pending};
 use crate::operation::ResourceId;
-use crate::spec::{name_of_host, spec, urn};
+use crate::spec::{blob, name_of_host, spec, urn};
 use crate::world::World;
 
 /// Events that the scenarios with workflows must cover.
@@ -63,7 +63,7 @@ pub(crate) const EXERCISED: [&str; 32] = [
 ];
 
 /// A workflow that was planned, but not proposed yet.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct PlannedWorkflow {
     request: WorkflowRequest,
     planned: Planned,
@@ -82,7 +82,7 @@ impl Secrets for Unsealed {
     }
 }
 
-fn in_w1(kind: Kind, name: &str) -> Urn {
+pub(crate) fn in_w1(kind: Kind, name: &str) -> Urn {
     Urn::in_workspace(kind, "t1", "w1", name)
 }
 
@@ -109,6 +109,8 @@ impl World {
         let mut world = World::upgraded();
         world.put(Urn::in_tenant(Kind::InstanceSku, "public", "s2"), json!({"vCPU": 2, "ram": 64}));
         world.put(Urn::global(Kind::BackupTarget, "main"), json!({"place": "/backups"}));
+        let upload = FillCommand { urn: in_w1(Kind::BlockStorage, "v3"), content: blob(1), encrypted: None };
+        world.propose(Command::Fill(upload)).unwrap();
         let image = json!({"blockStorageRef": "workspaces/w1/block-storages/v3", "cpuArchitecture": "amd64"});
         world.put(Urn::in_tenant(Kind::Image, "t1", IMAGE), image);
         for name in MODELS {
@@ -196,6 +198,14 @@ impl World {
                 let _ = self.propose(Command::Put(Box::new(suspend)));
                 let _ = self.propose(Command::Delete(deletion(tenant)));
             }
+        }
+    }
+
+    /// Plans a workflow and, unless that is refused, proposes it at once.
+    #[cfg(feature = "planted")]
+    pub(crate) fn run_workflow(&mut self, urn: Urn, name: &'static str, body: Value) {
+        if let Ok(planned) = self.plan(WorkflowRequest::new(urn, name, body)) {
+            self.propose_plan(planned);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rempart_api::action::{InstanceAction, Resize};
-use rempart_api::fleet::{HostReport, HypervisorHealth, Leftover, LeftoverPart, Virtualization};
+use rempart_api::fleet::{HostPool, HostReport, HypervisorHealth, Leftover, LeftoverPart, Virtualization};
 use rempart_api::migration::MigrationSupport;
 use rempart_api::{Kind, Reference, StringMap, Timestamp, Urn};
 use rempart_model::{
@@ -26,7 +26,11 @@ use crate::operation::Operation;
 use crate::spec::{blob, name_of_host, spec, storage_sku, urn};
 use crate::workflow::PlannedWorkflow;
 
+/// The name of a storage pool of files.
+pub(crate) const SHARED_DIRECTORY: &str = "nas";
+
 /// The log and the simulated hosts of one scenario.
+#[derive(Clone)]
 pub(crate) struct World {
     pub(crate) log: Log,
     pub(crate) hosts: BTreeMap<String, SimulatedHost>,
@@ -39,6 +43,8 @@ pub(crate) struct World {
     pub(crate) due: Vec<DueMigration>,
     /// Whether the hosts have a Ceph pool, and can lose their sessions.
     pub(crate) has_failovers: bool,
+    /// Whether the hosts also have the storage pool [`SHARED_DIRECTORY`].
+    pub(crate) has_shared_directory: bool,
     /// Whether the hosts have GPUs.
     pub(crate) has_gpus: bool,
     /// The messages of failovers that are under way, each with the host that it concerns.
@@ -60,6 +66,7 @@ impl World {
             has_migrations: false,
             due: Vec::new(),
             has_failovers: false,
+            has_shared_directory: false,
             has_gpus: false,
             delayed: Vec::new(),
             tokens: BTreeMap::new(),
@@ -509,6 +516,14 @@ impl World {
         foreign: Option<String>,
     ) {
         let own = self.log.state.host_identity(host).map(|identity| identity.key_sha256.clone());
+        let ceph = self.has_failovers.then(|| ceph_pool(host));
+        let directory = self.has_shared_directory.then(|| HostPool {
+            name: SHARED_DIRECTORY.into(),
+            id: Some(Uuid::from_u128(12 << 100)),
+            ceph: None,
+            client_addresses: Vec::new(),
+            ..ceph_pool(host)
+        });
         let report = HostReport {
             vcpus: size,
             memory_mib: u64::from(size) << 10,
@@ -517,7 +532,7 @@ impl World {
             hypervisor: HypervisorHealth { available: healthy, ..HypervisorHealth::default() },
             leftovers: leftovers(size),
             migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
-            pools: self.has_failovers.then(|| ceph_pool(host)).into_iter().collect(),
+            pools: ceph.into_iter().chain(directory).collect(),
             gpus: if self.has_gpus { crate::gpus::of_host(size) } else { Vec::new() },
             ..HostReport::default()
         };

@@ -68,7 +68,7 @@ enum Progress {
 }
 
 /// A host's durable records of its migrations.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct MigrationRecords {
     records: BTreeMap<Uuid, (MigrationOffer, Progress)>,
     /// The migrations in which this host has ever proven its copy as the target.

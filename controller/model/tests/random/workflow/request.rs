@@ -15,7 +15,7 @@ pub(super) const MODELS: [&str; 2] = ["a", "b"];
 const SKUS: [&str; 4] = ["s0", "s1", "s0", "s2"];
 
 /// A workflow on a resource.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct WorkflowRequest {
     pub(super) urn: Urn,
     pub(super) workflow: Workflow,
