@@ -1,9 +1,10 @@
 //! Tests on two stock Debian servers with the agent's package, KVM, AppArmor and a QEMU that is not root. The hosts of the other tests
 //! have none of these, so every feature that touches QEMU, libvirt or the host adds its case here.
 //!
-//! The servers are emulated and take minutes to start, so cases share a test where they can.
+//! The servers are emulated and take minutes to start, so they boot once, and each test resumes a copy of them.
 
 mod balancer;
+mod booted;
 mod ceph;
 pub(crate) mod emulator;
 mod endpoint;
@@ -35,7 +36,7 @@ async fn guest_moves_between_debian_12_and_13() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-nfs"]
+#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-servers"]
 async fn guest_moves_on_nfs_with_root_squash() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     nfs::check(&servers).await;
@@ -52,7 +53,7 @@ async fn guest_fails_over_on_ceph() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-uplink"]
+#[ignore = "two emulated servers with a guest, for 10 minutes: make soak PART=stock-networks"]
 async fn guest_uses_the_only_nic_of_its_server() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     uplink::check(&servers).await;
@@ -77,7 +78,7 @@ async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with two guests, for 15 minutes: make soak PART=stock-balancer"]
+#[ignore = "two emulated servers with two guests, for 15 minutes: make soak PART=stock-networks"]
 async fn balancer_works_on_stock_kernels() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     balancer::check(&servers).await;
@@ -85,7 +86,7 @@ async fn balancer_works_on_stock_kernels() {
 }
 
 #[tokio::test]
-#[ignore = "two emulated servers with two guests, for 12 minutes: make soak PART=stock-routers"]
+#[ignore = "two emulated servers with two guests, for 12 minutes: make soak PART=stock-networks"]
 async fn routers_work_on_stock_kernels() {
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     routers::check(&servers).await;

@@ -3,15 +3,17 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use rempart_tests::{
     Ceph, Daemon, binary, built_image, cached_image, has_own_network, run, stdout_of, tiny_image, until,
     until_some,
 };
 
+use super::booted::BootedServers;
 use super::emulator::emulator;
 
 /// The numbers of the hosts `server-1` and `server-2`.
@@ -58,22 +60,21 @@ impl StockServers {
         let dir = tempfile::tempdir().expect("a directory");
         let mut servers = StockServers { daemons: Vec::new(), ceph: None, dir, started: Instant::now() };
         servers.run(&format!(
-            "ssh-keygen -q -t ed25519 -N '' -f key; ip link set lo up; ip link add servers up type bridge
-             ip address add {NETWORK}.254/24 dev servers"
+            "ip link set lo up; ip link add servers up type bridge; ip address add {NETWORK}.254/24 dev servers"
         ));
-        for (server, image) in SERVERS.into_iter().zip(images) {
-            servers.boot(server, &cached_image(image), devices);
+        for name in SERVERS.map(server_name) {
+            servers.run(&format!("ip tuntap add {name} mode tap; ip link set {name} master servers up"));
         }
+        // QEMU cannot save the state of every device.
+        if devices.is_empty() {
+            servers.resume(images).await;
+        } else {
+            servers.boot(images, devices).await;
+        }
+        servers.log_progress("both servers run");
         servers.start_controller().await;
         let packages = crate::install::packages(&servers.dir.path().join("packages"));
         let package = packages.iter().find(|path| path.to_string_lossy().contains("/rempart-agent_"));
-        for server in SERVERS {
-            let console = servers.dir.path().join(format!("server-{server}/console"));
-            until("cloud-init to finish", TIMEOUT, || {
-                String::from_utf8_lossy(&fs::read(&console).unwrap_or_default()).contains(" finished at ")
-            })
-            .await;
-        }
         std::thread::scope(|scope| {
             let servers = &servers;
             for server in SERVERS {
@@ -84,22 +85,72 @@ impl StockServers {
         Some(servers)
     }
 
-    fn boot(&mut self, server: usize, image: &Path, devices: &[&str]) {
-        let name = format!("server-{server}");
-        self.run(&format!(
-            "mkdir {name}; ip tuntap add {name} mode tap; ip link set {name} master servers up"
-        ));
-        let key = self.run("cat key.pub");
+    /// Boots both servers, and waits until cloud-init has configured them.
+    async fn boot(&mut self, images: [&str; 2], devices: &[&str]) {
+        self.run("ssh-keygen -q -t ed25519 -N '' -f key");
+        for (server, image) in SERVERS.into_iter().zip(images) {
+            let mut command = self.emulator(server, &cached_image(image));
+            command.args(devices.iter().flat_map(|device| ["-device", device]));
+            self.spawn(&server_name(server), command);
+        }
+        for console in SERVERS.map(|server| self.path(&server_name(server)).join("console")) {
+            until("cloud-init to finish", TIMEOUT, || {
+                String::from_utf8_lossy(&fs::read(&console).unwrap_or_default()).contains(" finished at ")
+            })
+            .await;
+        }
+    }
+
+    /// Resumes both servers from their shared state, after booting and saving them if no earlier test has.
+    async fn resume(&mut self, images: [&str; 2]) {
+        let booted = BootedServers::of(images);
+        if !booted.is_saved() {
+            self.boot(images, &[]).await;
+            booted.save(self.dir.path(), &SERVERS.map(server_name));
+            self.daemons.clear();
+            self.log_progress("both servers have booted, and are saved");
+        }
+        for name in ["key", "key.pub"] {
+            fs::copy(booted.path(name), self.path(name)).expect("the key of the saved servers");
+        }
+        for server in SERVERS {
+            let saved = booted.path(&server_name(server));
+            let mut command = self.emulator(server, &saved.join("disk.qcow2"));
+            command
+                .arg("-incoming")
+                .arg(format!("exec:cat {}", quoted(&saved.join("memory").to_string_lossy())));
+            self.spawn(&server_name(server), command);
+        }
+        for server in SERVERS {
+            until("a resumed server to answer", TIMEOUT, || run(&mut self.ssh(server, "true")).is_ok()).await;
+            // The clock has stood still since the save, so the controller's certificates would not be valid yet. The time is sent
+            // only when the server asks for it, because a login takes seconds.
+            self.set_clock(server);
+        }
+    }
+
+    fn set_clock(&self, server: usize) {
+        let mut ssh = self.ssh(server, "echo; read now; date -s @$now >/dev/null");
+        let mut ssh = ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("ssh starts");
+        ssh.stdout.as_mut().expect("a pipe").read_exact(&mut [0]).expect("the server asks");
+        let now = UNIX_EPOCH.elapsed().expect("a clock").as_secs_f64();
+        writeln!(ssh.stdin.take().expect("a pipe"), "{now}").expect("the time is sent");
+        assert!(ssh.wait().expect("ssh ends").success(), "the clock of server-{server} is not set");
+    }
+
+    /// Returns the QEMU command of a server whose disk is an overlay of `image`.
+    fn emulator(&self, server: usize, image: &Path) -> Command {
+        let name = server_name(server);
+        let key = self.run(&format!("mkdir {name}; cat key.pub"));
         let user_data = format!("#cloud-config\nssh_authorized_keys: [{key}]\nssh_genkeytypes: [ed25519]\n");
         let network =
             format!("{{version: 2, ethernets: {{enp0s2: {{addresses: [{NETWORK}.{server}/24]}}}}}}");
         let seed = [("user-data", user_data.as_str()), ("network-config", &network)];
-        let mut command = emulator(&self.dir.path().join(&name), image, &name, &seed);
-        command.args(["-m", "3072", "-nic"]).arg(format!(
+        let mut command = emulator(&self.path(&name), image, &name, &seed);
+        command.args(["-m", "3072", "-monitor", "unix:monitor,server=on,wait=off", "-nic"]).arg(format!(
             "tap,ifname={name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:00:00:0{server}"
         ));
-        command.args(devices.iter().flat_map(|device| ["-device", device]));
-        self.spawn(&name, command);
+        command
     }
 
     async fn start_controller(&mut self) {
@@ -191,6 +242,10 @@ impl StockServers {
     pub(super) fn log_progress(&self, step: &str) {
         eprintln!("{:>5} s  {step}", self.started.elapsed().as_secs());
     }
+}
+
+fn server_name(server: usize) -> String {
+    format!("server-{server}")
 }
 
 /// Returns `text` as one word of a shell.
