@@ -5,16 +5,23 @@ MAKEFLAGS += --no-print-directory
 .DEFAULT_GOAL := help
 
 CARGO ?= cargo
-DENY := $(CARGO) deny --locked
 # Cargo's target directory.
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 RUNNER := $(TARGET)/debug/rempart-test-runner
 # Selecting an example makes cargo enable the dependency features of the tests, so the demo and the tests share one build.
 BUILD := $(CARGO) build --locked --workspace --example append_latency
-# Runs end-to-end tests that are marked #[ignore], on that same build.
-IGNORED_E2E := $(CARGO) test --locked --workspace --test e2e -- --ignored --nocapture --test-threads=1
 # Populated by scripts/test-tools.
 export PATH := $(PATH):$(abspath $(TARGET))/test-tools/bin
+# Prebuilt programs of the releases, as COMMIT/programs.tar.xz; see scripts/released.
+export RELEASE_ARCHIVES ?= $(abspath ../shared/released)
+
+# CI lints each crate as it builds it. Developers keep `cargo clippy`, which answers sooner and shares its build with plain cargo.
+ifeq ($(CI),true)
+export RUSTC_WORKSPACE_WRAPPER := $(abspath scripts/rustc-with-clippy)
+CLIPPY := $(CARGO) build --workspace --all-targets --locked
+else
+CLIPPY := $(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+endif
 
 # Targets share the build directory and its lock, so running them in parallel gains nothing.
 .NOTPARALLEL:
@@ -28,21 +35,30 @@ check: setup $(if $(ONLY),,lint) test-runner ## Run format checks, lints, unit a
 	@$(RUNNER) check $(ONLY)
 
 .PHONY: test
-test: as-root setup $(if $(ONLY),,lint deny-if-present) test-runner ## Run format checks, lints, licence checks and the tests of CI (ONLY=e2e::volumes:: builds and runs just those tests)
+test: as-root setup $(if $(ONLY),,test-tools lint) test-runner ## Run format checks, lints, licence checks and the tests of CI (ONLY=e2e::volumes:: builds and runs just those tests)
 	@$(RUNNER) test $(ONLY)
 
-# The parts are defined in tests/suites.toml. A part named release-COMMIT first builds that release.
+.PHONY: budget
+budget: as-root setup test-tools test-runner ## Time the tests of CI, and write their seconds to tests/budget.tsv (ONLY=NAME adds or updates those tests)
+	@$(RUNNER) --record-times test $(ONLY)
+
+# The parts are defined in tests/suites.toml, and their latest results are in tests/soak-results.tsv.
 .PHONY: soak
 soak: as-root setup test-runner ## Run one part of the slow tests, in about 30 minutes or less: PART=NAME; lists the parts without it
-	$(if $(filter terraform high-availability model-endpoints stock-endpoint,$(PART)),scripts/test-tools)
-	$(if $(filter stock-servers networks,$(PART)),scripts/released d22dd728)
-	$(if $(filter release-%,$(PART)),scripts/released $(PART:release-%=%))
 	@$(RUNNER) $(if $(PART),soak.$(PART) $(ONLY))
+
+.PHONY: soak-next
+soak-next: as-root setup test-runner ## Run the soak part that has just failed, or else the one that has waited longest
+	@$(RUNNER) soak-next
 
 # The runner builds the test programs that it needs.
 .PHONY: test-runner
 test-runner: web
 	$(BUILD) --bin rempart-test-runner
+
+.PHONY: test-tools
+test-tools: setup
+	@scripts/stage "test tools" scripts/test-tools
 
 .PHONY: release
 release: ## Build with PGO and BOLT, and print the directory of the binaries (an hour the first time; PROFILE=DIRECTORY: see scripts/release)
@@ -52,8 +68,7 @@ release: ## Build with PGO and BOLT, and print the directory of the binaries (an
 # Downloads the build tools on first use.
 .PHONY: web
 web: setup ## Build the web console into target/web
-	scripts/web
-	scripts/manual
+	@scripts/stage "web console and manual" sh -c 'scripts/web && scripts/manual'
 
 # PROGRAMS=DIRECTORY: use prebuilt binaries.
 .PHONY: packages
@@ -82,41 +97,36 @@ bench: ## Benchmark release builds: requests, simulated hosts, memory, guest sta
 
 .PHONY: bench-gateway
 bench-gateway: ## Measure the model gateway beside the bare engine (five minutes once built)
-	scripts/test-tools
+	scripts/test-tools models
 	$(CARGO) test --release --locked -p rempart-model-gateway --test model_gateway overhead -- --ignored --nocapture
 
-# A failing seed prints the command that reproduces it. `make test` runs a fixed set and a few random seeds.
+# A failing seed prints the command that reproduces it. `make test` runs only fixed seeds.
 SEEDS ?= 50
 .PHONY: sim
 sim: ## Simulate controllers, disks, databases, clients and hosts under faults: SEEDS=n random seeds, and every injected bug
 	REMPART_SIM_SEEDS=$(SEEDS) $(CARGO) test --locked --profile sim -p rempart-controller --lib simulation:: -- --include-ignored --nocapture
 
-# Not part of `make test`: it is downloaded from the Python package index, and is slow.
-SCHEMATHESIS_SECONDS ?= 300
 .PHONY: schemathesis
-schemathesis: setup build ## Fuzz a live server with schemathesis for SCHEMATHESIS_SECONDS (downloads it on first use)
-	@[[ -x $(TARGET)/schemathesis/bin/schemathesis ]] || { \
-	    python3 -m venv $(TARGET)/schemathesis && $(TARGET)/schemathesis/bin/pip install -q schemathesis==4.32.5; \
-	}
-	SCHEMATHESIS=$(abspath $(TARGET)/schemathesis/bin/schemathesis) SCHEMATHESIS_SECONDS=$(SCHEMATHESIS_SECONDS) \
-	    $(IGNORED_E2E) schemathesis::
+schemathesis: ## Fuzz a live server with schemathesis for SCHEMATHESIS_SECONDS (300); a soak part
+	@$(MAKE) soak PART=schemathesis
 
-# Not part of `make test`: Debian 12's Go is too old, and the client is downloaded as a Go module.
-GO ?= $(or $(shell command -v go),$(wildcard /usr/local/go/bin/go),go)
-GO_MINIMUM = $(shell sed -n 's/^go //p' tests/go-client/go.mod)
 .PHONY: go-client
-go-client: new-enough-go as-root setup build ## Test SECA's released Go client against a live server with a guest (needs Go; downloads the client on first use)
+go-client: new-enough-go ## Test SECA's released Go client against a live server with a guest (needs Go); a soak part
+	@$(MAKE) soak PART=go-client
+
+.PHONY: installed
+installed: ## Install the packages on emulated stock Debian 12 and 13 servers, and start a guest there (an hour); two soak parts
+	@$(MAKE) soak PART=installed-debian-12
+	@$(MAKE) soak PART=installed-debian-13
+
+# Debian 12's Go is too old for the client, which is downloaded as a Go module.
+export GO ?= $(or $(shell command -v go),$(wildcard /usr/local/go/bin/go),go)
+GO_MINIMUM = $(shell sed -n 's/^go //p' tests/go-client/go.mod)
+.PHONY: lint-go-client
+lint-go-client: new-enough-go
 	cd tests/go-client && GOTOOLCHAIN=local $(GO) vet ./...
 	@cd tests/go-client && others=$$("$$($(GO) env GOROOT)/bin/gofmt" -l .) && [[ -z $$others ]] || { \
 	    echo "tests/go-client: these files need gofmt:" $$others >&2; exit 1; }
-	GO=$(GO) GOTOOLCHAIN=local $(IGNORED_E2E) go_client::
-
-# Not part of `make test`: guests in emulated servers take half an hour.
-.PHONY: installed
-installed: as-root setup build ## Install the packages on emulated stock Debian servers, and start a guest there (half an hour)
-	scripts/packages $(TARGET)/debug $(TARGET)/packages-debug
-	REMPART_PACKAGES=$(abspath $(TARGET)/packages-debug) \
-	    $(IGNORED_E2E) installed::
 
 .PHONY: new-enough-go
 new-enough-go:
@@ -166,7 +176,7 @@ demo-down: as-root ## Stop the demo and remove its files
 
 .PHONY: setup
 setup:
-	@scripts/setup
+	@scripts/stage "Debian packages" scripts/setup
 
 # The tests and the demo need root to start libvirt daemons in their own mount namespaces.
 .PHONY: as-root
@@ -175,27 +185,14 @@ as-root:
 
 .PHONY: lint
 lint: ## Check formatting, lints and the web console's types; warnings are errors
-	$(CARGO) fmt --all --check
-	scripts/web check
-	if command -v ruff >/dev/null; then ruff check --no-cache model-gateway; ruff format --no-cache --check model-gateway; fi
-	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+	@scripts/stage "format and types" sh -c '$(CARGO) fmt --all --check && scripts/web check'
+	@scripts/stage "lints and build" $(CLIPPY)
 
 .PHONY: fmt
 fmt: ## Format all code
 	$(CARGO) fmt --all
 
 .PHONY: deny
-deny: ## Check licences, banned crates and sources of all dependencies (needs cargo-deny)
-	@$(CARGO) deny --version >/dev/null 2>&1 || { \
-	    echo "cargo-deny is not installed. Install it (a few minutes): cargo install cargo-deny --locked --version '^0.20'" >&2; \
-	    exit 1; }
-	$(DENY) check --hide-inclusion-graph licenses bans sources
-
-# Part of `make test` if cargo-deny is installed. Duplicate versions only warn, and are left to `make deny`.
-.PHONY: deny-if-present
-deny-if-present:
-	@if $(CARGO) deny --version >/dev/null 2>&1; then \
-	    $(DENY) --log-level error check --hide-inclusion-graph licenses bans sources; \
-	else \
-	    echo "cargo-deny is not installed: licences and sources are not checked (see make deny)"; \
-	fi
+deny: ## Check licences, banned crates and sources of all dependencies, and list duplicate versions
+	@scripts/test-tools cargo-deny
+	$(CARGO) deny --locked check --hide-inclusion-graph licenses bans sources

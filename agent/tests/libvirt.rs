@@ -439,7 +439,7 @@ fn wait_until<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = poll() {
             return found;
         }
-        assert!(Instant::now() < deadline, "{description}: not within {timeout:?}");
+        assert!(Instant::now() < deadline, "timed out waiting {timeout:?} for: {description}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

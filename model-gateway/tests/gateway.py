@@ -20,7 +20,7 @@ MODELS = Path(sys.prefix)
 def until(condition):
     deadline = time.monotonic() + 120
     while not (result := condition()):
-        assert time.monotonic() < deadline, "the condition never held"
+        assert time.monotonic() < deadline, "timed out waiting for a condition"
         time.sleep(0.02)
     return result
 

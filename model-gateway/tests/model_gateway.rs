@@ -2,21 +2,23 @@
 
 use std::io::Write as _;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 fn python(arguments: &[&str]) {
     let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/openai");
-    if !tools.join("smol.gguf").exists() || Command::new("llama-server").arg("--version").output().is_err() {
+    let has_engine = Command::new("llama-server").arg("--version").output().is_ok();
+    if !has_engine || !tools.join("smol.gguf").exists() {
         // The test runner reads this line. `eprintln!` would be captured.
-        let _ = writeln!(
-            std::io::stderr(),
-            "\nSKIPPED: llama.cpp or a test model is not installed; see scripts/test-tools"
-        );
+        let missing = if has_engine { "test-models" } else { "llama-server" };
+        let _ = writeln!(std::io::stderr(), "\nSKIPPED: {missing} is not installed; see scripts/test-tools");
         return;
     }
     let mut python = Command::new(tools.join("bin/python"));
     python.arg("-B").args(arguments).env("GATEWAY", env!("CARGO_BIN_EXE_rempart-model-gateway"));
-    assert!(python.status().expect("Python starts").success());
+    let output = python.stdout(Stdio::inherit()).output().expect("Python starts");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    // The test runner looks for a timeout in the message's first line, and Python prints its exception last.
+    assert!(output.status.success(), "{}\n{errors}", errors.lines().last().unwrap_or_default());
 }
 
 macro_rules! scenarios {

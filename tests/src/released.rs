@@ -13,6 +13,6 @@ pub fn released_programs(commit: &str) -> Option<PathBuf> {
     if directory.is_dir() {
         return Some(directory);
     }
-    skip(&format!("the programs of release {commit} are not built: make soak PART=release-{commit}"));
+    skip(&format!("release-{commit} is not installed; see scripts/released"));
     None
 }

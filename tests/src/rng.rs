@@ -50,3 +50,15 @@ impl SeededRng {
         unreachable!("the roll is below the sum of the weights")
     }
 }
+
+/// Returns the seed of a randomised test, and prints it. It is 1 unless `REMPART_SEED` is set, as it is in soak parts, so that a
+/// retry or a rerun meets the same case.
+///
+/// # Panics
+/// If `REMPART_SEED` is not a number.
+pub fn test_seed() -> u64 {
+    let seed =
+        std::env::var("REMPART_SEED").map_or(1, |text| text.parse().expect("REMPART_SEED is a number"));
+    eprintln!("REMPART_SEED={seed}");
+    seed
+}

@@ -1,13 +1,12 @@
 //! Tests that a controller with diverged or lost state serves no requests.
 
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use rempart_api::client::Client;
 use rempart_api::cluster::{ReplicaRole, StateDigest};
 use rempart_api::{Kind, Urn};
-use rempart_tests::database::query;
+use rempart_tests::database::{query, wipe};
 use rempart_tests::{Cluster, Layout, WAIT_TIMEOUT, until_some};
 use rustix::process::Signal;
 use serde_json::json;
@@ -137,14 +136,6 @@ async fn write(alice: &Client, names: std::ops::Range<usize>) {
         let urn = Urn::in_tenant(Kind::Workspace, "acme", &format!("w{number}"));
         alice.put(&urn, &json!({})).await.expect("accepted");
     }
-}
-
-/// Removes a data directory. Retries, because Postgres writes until it notices that the controller is gone.
-async fn wipe(dir: &Path) {
-    until_some("its directory to be wiped", WAIT_TIMEOUT, || async {
-        std::fs::remove_dir_all(dir).map_err(|error| error.to_string())
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

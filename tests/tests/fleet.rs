@@ -65,7 +65,7 @@ async fn wait_for_hosts(fleet: &mut SimulatedFleet, condition: impl Fn(&Inventor
         if condition(&totals) {
             return;
         }
-        assert!(begin.elapsed() < WAIT_TIMEOUT, "{totals:?}");
+        assert!(begin.elapsed() < WAIT_TIMEOUT, "timed out waiting for the hosts: {totals:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Kills one of three replicas at a random point between a real guest's PUT and its start.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use rempart_api::client::{Client, ClientError};
 use rempart_tests::{Lab, WAIT_TIMEOUT, console, instance, until_some, volume};
@@ -62,16 +62,15 @@ impl FailoverClient {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn instance_lifecycle_survives_any_process_kill() {
-    let seed = SystemTime::now().duration_since(UNIX_EPOCH).expect("it is after 1970").subsec_nanos();
-    eprintln!("seed {seed}");
+    let seed = rempart_tests::test_seed();
     let mut lab = Lab::open(3).await;
     let clients = (1..=3).map(|id| lab.cluster.client(id, "alice").expect("a client")).collect();
     let tenant = FailoverClient { clients };
     identical_puts_create_one_instance(&lab, &tenant).await;
     // A flow takes about two seconds: one kill in each part of it, from the first PUT to the guest coming on.
     for round in 0..4_u64 {
-        let victim = usize::try_from((u64::from(seed) + round) % 3).expect("it is small") + 1;
-        let after = Duration::from_millis(round * 500 + u64::from(seed) / 7 * (round + 1) % 500);
+        let victim = usize::try_from((seed + round) % 3).expect("it is small") + 1;
+        let after = Duration::from_millis(round * 500 + seed / 7 * (round + 1) % 500);
         eprintln!("round {round}: replica {victim} dies after {after:?}");
         run_lifecycle(&mut lab, &tenant, &format!("flow-{round}"), victim, after).await;
     }

@@ -31,19 +31,18 @@ const TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 const PACKAGES: [&str; 3] = ["rempart_", "rempart-controller_", "rempart-agent_"];
 
 #[tokio::test]
-#[ignore = "an emulated server with a guest, for half an hour: make installed"]
+#[ignore = "an emulated server with a guest, for half an hour: make soak PART=installed-debian-12"]
 async fn stock_debian_12_runs_a_guest() {
     install_and_run_guest("host").await;
 }
 
 #[tokio::test]
-#[ignore = "an emulated server with a guest, for half an hour: make installed"]
+#[ignore = "an emulated server with a guest, for half an hour: make soak PART=installed-debian-13"]
 async fn stock_debian_13_runs_a_guest() {
     install_and_run_guest("host-13").await;
 }
 
 async fn install_and_run_guest(server: &str) {
-    let packages = std::env::var_os("REMPART_PACKAGES").expect("a directory with packages: make installed");
     let dir = tempfile::tempdir().expect("a directory");
     let path = |name: &str| dir.path().join(name);
     let server = built_image(server).expect("the image of the server");
@@ -51,10 +50,10 @@ async fn install_and_run_guest(server: &str) {
 
     let fixture = path("stage");
     fs::create_dir(&fixture).expect("made");
-    for package in fs::read_dir(packages).expect("packages").map(|entry| entry.expect("an entry")) {
-        let name = package.file_name().into_string().expect("UTF-8");
-        if name.ends_with(".deb") && PACKAGES.iter().any(|wanted| name.starts_with(wanted)) {
-            fs::copy(package.path(), fixture.join(name)).expect("copied");
+    for package in crate::install::packages(&path("packages")) {
+        let name = package.file_name().and_then(|name| name.to_str()).expect("UTF-8");
+        if PACKAGES.iter().any(|wanted| name.starts_with(wanted)) {
+            fs::copy(&package, fixture.join(name)).expect("copied");
         }
     }
     fs::copy(&tiny.file, fixture.join("tiny.qcow2")).expect("copied");

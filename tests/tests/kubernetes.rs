@@ -241,7 +241,7 @@ async fn pods_bootstrap_roll_and_replace_a_lost_volume() {
 
     // The volume of the second pod is lost.
     running.remove(1).kill();
-    fs::remove_dir_all(pods.volume(1)).expect("lost");
+    rempart_tests::database::wipe(&pods.volume(1)).await;
     fs::create_dir_all(pods.volume(1)).expect("a new one");
     let why = pods.identify(1).expect_err("the pod has no identity");
     assert!(why.contains("rempart cluster replace"), "{why}");

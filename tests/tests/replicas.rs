@@ -131,11 +131,7 @@ async fn controllers_come_and_go() {
     for removal in <[_; 2]>::from(removals) {
         assert_refused(removal, 409, &format!("[{dead}] are not"));
     }
-    // Postgres keeps writing until it notices that the controller is gone.
-    until_some("its directory to be wiped", WAIT_TIMEOUT, || async {
-        std::fs::remove_dir_all(cluster.layout.data_dir(dead)).map_err(|error| error.to_string())
-    })
-    .await;
+    rempart_tests::database::wipe(&cluster.layout.data_dir(dead)).await;
     assert_refused(operator.join_replica(dead as u64, "127.0.0.1:1").await, 409, "is already a member");
     let used_address = cluster.layout.internal_address(alive[0]);
     assert_refused(operator.join_replica(4, &used_address).await, 409, "is the address of controller");

@@ -27,7 +27,9 @@ negative_data_rejection.expected-statuses = ["400", "401", "403", "404", "405", 
 #[tokio::test]
 #[ignore = "needs schemathesis: make schemathesis"]
 async fn generated_requests_conform_to_the_openapi_document() {
-    let program = std::env::var("SCHEMATHESIS").expect("SCHEMATHESIS names the program");
+    if !rempart_tests::require_program("schemathesis") {
+        return;
+    }
     let seconds = std::env::var("SCHEMATHESIS_SECONDS").unwrap_or_else(|_| "300".to_owned());
     let dir = tempfile::tempdir().expect("a temporary directory");
     let settings = [("REMPART_STATUS_TABLE", "spec")];
@@ -43,7 +45,7 @@ async fn generated_requests_conform_to_the_openapi_document() {
     std::fs::write(&config, CONFIG).expect("a file");
     let token = cluster.layout.token("operator").expect("a token");
     let report = Path::new(env!("CARGO_TARGET_TMPDIR")).join("schemathesis");
-    let status = Command::new(program)
+    let status = Command::new("schemathesis")
         .current_dir(dir.path())
         .arg("--config-file")
         .arg(&config)

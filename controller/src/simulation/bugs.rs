@@ -1,7 +1,7 @@
 //! The bugs that the simulator must find. Each is planted in production code, or in the simulated Postgres.
 //! `docs/design/0009-simulation.md` lists the location of each and the check that finds it.
 
-/// Bugs that are found within seconds, which every ordinary test run verifies. The names are those passed to `planted`.
+/// Bugs that are found within seconds, which `make soak PART=simulation` verifies. The names are those passed to `planted`.
 pub(super) const QUICK: [&str; 13] = [
     "fsync-skipped",
     "vote-not-durable",
@@ -18,15 +18,15 @@ pub(super) const QUICK: [&str; 13] = [
     "epoch-runs-back",
 ];
 
-/// Bugs of migrations, which only some seeds have. Every ordinary test run verifies the first two.
+/// Bugs of migrations, which only some seeds have. `make soak PART=simulation` verifies the first two.
 pub(super) const OF_MIGRATIONS: [&str; 3] =
     ["target-runs-before-the-handover", "aborted-without-the-source", "copy-deleted-before-the-proof"];
 
-/// Bugs of failovers, each with a seed that finds it. Every ordinary test run verifies them.
+/// Bugs of failovers, each with a seed that finds it. `make soak PART=simulation` verifies them.
 pub(super) const OF_FAILOVERS: [(&str, u64); 2] =
     [("restart-before-the-proof", 5), ("lifted-under-a-stale-guest", 5)];
 
-/// Bugs that take several seeds to find.
+/// Bugs that take several seeds to find. Only `make soak PART=planted-bugs` verifies them.
 pub(super) const SLOW: [&str; 18] = [
     "log-answers-before-the-fsync",
     "durable-when-written",

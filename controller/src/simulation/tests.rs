@@ -13,8 +13,6 @@ use super::{RunResult, Scenario, run, workflows};
 const FIXED: [u64; 5] = [2, 7, 9, 12, 14];
 /// Extra seeds that are tried while coverage is incomplete, before that counts as a failure.
 const MORE: Range<u64> = 100..112;
-/// Number of fresh random seeds in an ordinary run. `REMPART_SIM_SEEDS` overrides it.
-const FRESH: u64 = 2;
 /// Seeds that found the bugs of ordinary runs last time: tried first, for the others may take minutes.
 const FOUND_BY: [u64; 3] = [1, 2, 10];
 const MIGRATION_BUGS_FOUND_BY: [u64; 3] = [9, 12, 6];
@@ -88,6 +86,11 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
+/// Returns the number of random seeds to run beside the fixed ones. Ordinary runs have none, so that their result is reproducible.
+fn fresh_seed_count() -> u64 {
+    number("REMPART_SIM_SEEDS").unwrap_or(0)
+}
+
 /// Runs a seed that must not violate any invariant.
 fn must_hold(seed: u64, counts: &mut BTreeMap<&'static str, u64>) -> Result<u64, String> {
     let started_at = Instant::now();
@@ -120,8 +123,7 @@ fn must_hold(seed: u64, counts: &mut BTreeMap<&'static str, u64>) -> Result<u64,
 fn seeds_uphold_all_invariants() {
     let mut counts = BTreeMap::new();
     let only = number("REMPART_SIM_SEED");
-    let fresh = number("REMPART_SIM_SEEDS").unwrap_or(FRESH);
-    let fresh = (0..fresh).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
+    let fresh = (0..fresh_seed_count()).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
     let seeds: Vec<u64> = match only {
         Some(seed) => vec![seed],
         None => FIXED.into_iter().chain(fresh).collect(),
@@ -147,7 +149,7 @@ fn seeds_uphold_all_invariants() {
 /// Runs a fixed seed. For every four of `REMPART_SIM_SEEDS`, it runs a fresh one; then also the fixed one again, to compare the traces.
 #[test]
 fn failovers_never_have_two_writers() {
-    let count = number("REMPART_SIM_SEEDS").unwrap_or(FRESH) / 4;
+    let count = fresh_seed_count() / 4;
     let fresh = (0..count).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
     let seeds: Vec<u64> = match number("REMPART_SIM_SEED") {
         Some(seed) => vec![seed],

@@ -135,3 +135,14 @@ pub async fn audit_trail(layout: &Layout, last: Uuid) -> Vec<AuditRow> {
         })
         .collect()
 }
+
+/// Removes a directory of a killed controller. Retries, because its Postgres writes until it notices that the controller is gone.
+///
+/// # Panics
+/// If the directory cannot be removed in time.
+pub async fn wipe(dir: &Path) {
+    until_some(&format!("{} to be removed", dir.display()), WAIT_TIMEOUT, || async {
+        fs::remove_dir_all(dir).map_err(|error| error.to_string())
+    })
+    .await;
+}

@@ -1,4 +1,6 @@
 //! Polling for conditions. This is the only module that sleeps.
+//!
+//! The test runner recognises a timeout by the words "timed out waiting", and retries no other failure.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -30,7 +32,9 @@ where
         match fact().await {
             Ok(value) => return Ok(value),
             Err(last_error) if start.elapsed() > timeout => {
-                return Err(format!("waited {timeout:?} for {description}; last seen: {last_error}"));
+                return Err(format!(
+                    "timed out waiting {timeout:?} for {description}; last seen: {last_error}"
+                ));
             }
             Err(_) => {
                 tokio::time::sleep((start.elapsed() / 10).clamp(POLL_INTERVAL, MAX_POLL_INTERVAL)).await

@@ -20,18 +20,43 @@ const TIME_LIMIT: &str = "25m";
 /// The same for soak parts with ignored tests, which build images and emulate whole servers.
 const LONG_TIME_LIMIT: &str = "50m";
 
-/// Largest number of failures that are retried. More than these are not caused by a busy machine.
+/// Texts in a panic's message which show that the test gave up waiting for a process: that of the tests' polling functions, tokio's
+/// and reqwest's.
+const TIMEOUT_MARKERS: [&str; 3] = ["timed out waiting", "Elapsed(())", "source: TimedOut"];
+
+/// Largest number of failures among which timeouts are retried. More than these are not caused by a busy server.
 const MAX_RETRIES: usize = 5;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Passed,
-    /// Failed beside other tests, and passed when retried alone.
+    /// Timed out beside other tests, and passed when retried alone.
     Flaky,
-    Failed,
+    Failed {
+        /// Whether the test gave up waiting, rather than observing something wrong.
+        has_timed_out: bool,
+    },
     Skipped {
         reason: String,
     },
+    /// Skipped because a tool could not be installed.
+    Unavailable {
+        cause: String,
+    },
+    /// Skipped in CI without being listed, which counts as a failure.
+    UnexpectedSkip {
+        reason: String,
+    },
+}
+
+impl Outcome {
+    pub(crate) fn is_failure(&self) -> bool {
+        matches!(self, Outcome::Failed { .. } | Outcome::UnexpectedSkip { .. })
+    }
+
+    pub(crate) fn is_skip(&self) -> bool {
+        matches!(self, Outcome::Skipped { .. } | Outcome::Unavailable { .. })
+    }
 }
 
 pub(crate) struct TestResult<'a> {
@@ -62,9 +87,12 @@ pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<
         results.into_iter().flat_map(|results| results.expect("a worker does not panic")).collect()
     });
 
-    let failed: Vec<_> = results.iter_mut().filter(|result| result.outcome == Outcome::Failed).collect();
-    if suite.retry && failed.len() <= MAX_RETRIES {
-        for result in failed {
+    // A violated property is never retried: it may depend on timing, and would then pass. The retry has the same seeds.
+    let failed: Vec<_> = results.iter_mut().filter(|result| result.outcome.is_failure()).collect();
+    if suite.retry_timeouts && failed.len() <= MAX_RETRIES {
+        for result in
+            failed.into_iter().filter(|result| result.outcome == Outcome::Failed { has_timed_out: true })
+        {
             println!("Retrying {} alone", result.test.id);
             if run_one(result.test, suite).outcome == Outcome::Passed {
                 result.outcome = Outcome::Flaky;
@@ -76,13 +104,14 @@ pub(crate) fn run_all<'a>(tests: &'a [Test], suite: &Suite, jobs: usize) -> Vec<
 
 fn run_one<'a>(test: &'a Test, suite: &Suite) -> TestResult<'a> {
     let start = Instant::now();
-    let (outcome, output) =
-        execute(test, suite).unwrap_or_else(|error| (Outcome::Failed, format!("cannot run it: {error}\n")));
+    let (outcome, output) = execute(test, suite).unwrap_or_else(|error| {
+        (Outcome::Failed { has_timed_out: false }, format!("cannot run it: {error}\n"))
+    });
     let duration = start.elapsed();
-    let (label, details) = match outcome {
-        Outcome::Passed | Outcome::Flaky => ("pass", ""),
-        Outcome::Skipped { .. } => ("skip", ""),
-        Outcome::Failed => ("FAIL", output.as_str()),
+    let (label, details) = match &outcome {
+        outcome if outcome.is_failure() => ("FAIL", output.as_str()),
+        outcome if outcome.is_skip() => ("skip", ""),
+        _ => ("pass", ""),
     };
     print!("{label} {:>7.2} s  {}\n{details}", duration.as_secs_f64(), test.id);
     TestResult { test, outcome, duration }
@@ -104,7 +133,19 @@ fn execute(test: &Test, suite: &Suite) -> std::io::Result<(Outcome, String)> {
     log.rewind()?;
     log.read_to_end(&mut output)?;
     let output = String::from_utf8_lossy(&output).into_owned();
-    Ok((if status.success() { classify(&output) } else { Outcome::Failed }, output))
+    let outcome = if status.success() {
+        classify(&output)
+    } else {
+        Outcome::Failed { has_timed_out: has_timed_out(&output) }
+    };
+    Ok((outcome, output))
+}
+
+/// Returns whether a test's first panic was a timeout. Only the first line of its message counts, because the history or the logs
+/// that follow a violation may mention timeouts too.
+fn has_timed_out(output: &str) -> bool {
+    let mut from_panic = output.lines().skip_while(|line| !line.contains(" panicked at "));
+    from_panic.nth(1).is_some_and(|message| TIMEOUT_MARKERS.iter().any(|marker| message.contains(marker)))
 }
 
 /// Classifies a run whose exit status was zero.
@@ -115,7 +156,7 @@ fn classify(output: &str) -> Outcome {
     if result.contains(" 1 ignored") {
         Outcome::Skipped { reason: after(" ... ignored, ").unwrap_or("marked #[ignore]").to_owned() }
     } else if !result.contains(" 1 passed") {
-        Outcome::Failed
+        Outcome::Failed { has_timed_out: false }
     } else if let Some(reason) = after(SKIP_MARKER) {
         Outcome::Skipped { reason: reason.to_owned() }
     } else {
@@ -136,7 +177,29 @@ mod tests {
         assert_eq!(classify(&format!("test a ... {SKIP_MARKER}no helm\n{PASSED}")), skipped("no helm"));
         let ignored = "test a ... ignored, needs Go\n\ntest result: ok. 0 passed; 0 failed; 1 ignored;";
         assert_eq!(classify(ignored), skipped("needs Go"));
-        assert_eq!(classify("test result: ok. 0 passed; 0 failed; 0 ignored;"), Outcome::Failed);
-        assert_eq!(classify("running 1 test\n"), Outcome::Failed, "it called exit(0)");
+        assert!(classify("test result: ok. 0 passed; 0 failed; 0 ignored;").is_failure());
+        assert!(classify("running 1 test\n").is_failure(), "it called exit(0)");
+    }
+
+    /// Runs a script that panics with `message` the first time, and passes from then on.
+    fn outcome_after_one_panic(message: &str) -> Outcome {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("test");
+        let script = format!(
+            "#!/bin/sh\n[ -e ran ] && echo '{PASSED}' && exit\ntouch ran\necho 'thread a panicked at a.rs:1:1:\n{message}'\nexit 101"
+        );
+        std::fs::write(&program, script).unwrap();
+        std::fs::set_permissions(&program, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+        let tests = [Test { program, directory: dir.path().to_owned(), ..Test::default() }];
+        let mut suite = Suite::default();
+        suite.retry_timeouts = true;
+        run_all(&tests, &suite, 1).remove(0).outcome
+    }
+
+    #[test]
+    fn a_timeout_is_retried_but_a_violation_is_not() {
+        assert_eq!(outcome_after_one_panic("timed out waiting 120s for a leader"), Outcome::Flaky);
+        assert!(outcome_after_one_panic("the history is not linearizable").is_failure());
+        assert!(outcome_after_one_panic("a write was lost:\n  timed out waiting for a quorum").is_failure());
     }
 }

@@ -5,30 +5,39 @@
 
 #![allow(clippy::print_stdout)] // The report is this program's output.
 
+mod budget;
 mod cargo;
 mod discovery;
 mod execution;
 mod report;
+mod rotation;
+mod skips;
 mod suite;
+mod table;
 
 use std::fs::{self, Permissions};
 use std::hash::{BuildHasher as _, RandomState};
 use std::num::NonZero;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::process::ExitCode;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
 use std::thread;
 use std::time::Instant;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Parser;
 
-use crate::suite::Suites;
+use crate::discovery::Test;
+use crate::execution::TestResult;
+use crate::rotation::{Rotation, SoakRun};
+use crate::skips::SkipPolicy;
+use crate::suite::{Suite, Suites};
+use crate::table::Table;
 
 /// Runs a test suite, and ends with `N passed, N failed, N skipped`.
 #[derive(Parser)]
 struct Arguments {
-    /// Name of a suite in tests/suites.toml; lists the soak parts if omitted
+    /// Name of a suite in tests/suites.toml, or soak-next; lists the soak parts if omitted
     suite: Option<String>,
     /// Build and run only the suite's tests whose names start with one of these, such as e2e::volumes::. A prefix that
     /// matches none of them selects tests of other suites
@@ -36,6 +45,9 @@ struct Arguments {
     /// Number of tests that run at once [default: two per core, since tests spend half their time waiting]
     #[arg(long, env = "TEST_JOBS")]
     jobs: Option<NonZero<usize>>,
+    /// Write the times of the tests to tests/budget.tsv
+    #[arg(long)]
+    record_times: bool,
 }
 
 fn main() -> ExitCode {
@@ -51,39 +63,90 @@ fn main() -> ExitCode {
 
 /// Returns whether the suite succeeded.
 fn run(arguments: &Arguments) -> anyhow::Result<bool> {
-    let suites = Suites::built_in()?;
-    let Some(name) = &arguments.suite else {
-        print!("{}", suites.soak_parts());
-        return Ok(true);
+    let mut suites = Suites::built_in()?;
+    let mut rotation = Rotation::from_table(&Table::read(rotation::PATH)?, &suites.part_names())?;
+    let name = match arguments.suite.as_deref() {
+        None => {
+            print!("{}", suites.describe_parts(|part| rotation.latest(part)));
+            return Ok(true);
+        }
+        Some("soak-next") => {
+            format!("soak.{}", rotation.next(&suites.part_names()).context("there is no soak part")?)
+        }
+        Some(name) => name.to_owned(),
     };
-    let mut suite = suites.get(name)?.clone();
+    let is_whole = arguments.prefixes.is_empty();
+    let mut suite = suites.get(&name)?.clone();
+
+    let building = Instant::now();
     let tests = suites.select(&suite, discovery::tests(&arguments.prefixes)?, &arguments.prefixes)?;
+    println!("{}", report::stage("discovery of the tests", building.elapsed()));
+
+    // A selection leaves cores idle, so it would take less time than in the whole suite.
+    suite.cpu_load |= arguments.record_times && !is_whole;
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    let jobs = arguments.jobs.map_or(2 * cores, NonZero::get);
+    let jobs = arguments.jobs.or(suite.jobs).map_or(2 * cores, NonZero::get);
     println!("{name}: {} tests, {jobs} at a time", tests.len());
 
-    for (name, value) in suite.env.iter_mut().filter(|(_, value)| *value == "random") {
-        *value = std::env::var(name).unwrap_or_else(|_| (RandomState::new().hash_one(()) >> 32).to_string());
-        println!("{name}={value}");
-    }
-    // For lib/lab/src/shared_fixture.rs. The account of Postgres has to pass through it.
-    let fixtures = tempfile::Builder::new().permissions(Permissions::from_mode(0o711)).tempdir()?;
-    suite.env.insert("REMPART_TEST_FIXTURES".to_owned(), fixtures.path().display().to_string());
-
+    let soak = name.strip_prefix("soak.").filter(|_| is_whole);
+    let soak = soak.map(|part| SoakRun::start().map(|run| (part, run))).transpose()?;
     let start = Instant::now();
-    let results = execution::run_all(&tests, &suite, jobs);
-    let run = if arguments.prefixes.is_empty() { name.replace('.', "-") } else { "selection".to_owned() };
-    let times = std::env::current_exe()?.with_file_name(format!("times-{run}.tsv"));
-    write(&times, &report::times(&results))?;
-    println!(
-        "\nFinished in {} s. The time of each test is in {}",
-        start.elapsed().as_secs(),
-        times.display()
-    );
+    let results = execute(&suites, suite, &tests, jobs);
+    println!("\n{}", report::stage("tests", start.elapsed()));
+    if let Some((part, run)) = soak {
+        println!("{}", rotation.record(part, run.finish(start.elapsed(), results.as_deref())));
+        Table::write_rows(rotation::PATH, &rotation.rows())?;
+    }
+    let results = results?;
+
+    let run = if is_whole { name.replace('.', "-") } else { "selection".to_owned() };
+    let times = build_directory()?.join(format!("times-{run}.tsv"));
+    fs::write(&times, report::times(&results).join("\n") + "\n")
+        .with_context(|| format!("writing {}", times.display()))?;
+    println!("The time of each test is in {}", times.display());
+    if arguments.record_times {
+        suites.budget.record(&results, &arguments.prefixes);
+        Table::write_rows(budget::PATH, &suites.budget.rows())?;
+        println!("Recorded in {}. Check its sum with: make check ONLY=tidy::", budget::PATH);
+    } else if name == "test" && is_whole {
+        print!("{}", suites.budget.compare(&results));
+    }
     print!("{}", report::summary(&results));
     Ok(report::succeeded(&results))
 }
 
-fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    fs::write(path, text).with_context(|| format!("writing {}", path.display()))
+/// Prepares what the suite needs, and runs `tests`.
+fn execute<'a>(
+    suites: &Suites,
+    mut suite: Suite,
+    tests: &'a [Test],
+    jobs: usize,
+) -> anyhow::Result<Vec<TestResult<'a>>> {
+    for line in &suite.prepare {
+        let status = Command::new("sh").args(["-c", line]).current_dir(table::repository()).status()?;
+        ensure!(status.success(), "the preparation `{line}` failed: {status}");
+    }
+    for (name, value) in suite.env.iter_mut().filter(|(_, value)| *value == "random") {
+        *value = std::env::var(name).unwrap_or_else(|_| (RandomState::new().hash_one(()) >> 32).to_string());
+        println!("{name}={value}");
+    }
+    // Without a seed, proptest draws a new one in every run.
+    suite.env.entry("PROPTEST_RNG_SEED".to_owned()).or_insert_with(|| "1".to_owned());
+    // For lib/lab/src/shared_fixture.rs. The account of Postgres has to pass through it.
+    let fixtures = tempfile::Builder::new().permissions(Permissions::from_mode(0o711)).tempdir()?;
+    suite.env.insert("REMPART_TEST_FIXTURES".to_owned(), fixtures.path().display().to_string());
+
+    let mut results = execution::run_all(tests, &suite, jobs);
+    let policy = SkipPolicy {
+        expected: &suites.expected_skips,
+        unavailable_tools: build_directory()?.with_file_name("test-tools/unavailable"),
+        is_strict: std::env::var_os("CI").is_some_and(|value| value == "true"),
+    };
+    policy.apply(&mut results);
+    Ok(results)
+}
+
+/// Returns the directory of this program, such as `target/debug`.
+fn build_directory() -> anyhow::Result<PathBuf> {
+    Ok(std::env::current_exe()?.parent().context("the runner's path has no directory")?.to_owned())
 }

@@ -16,8 +16,12 @@ use serde_json::{Value, json};
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A script that finds a button or field by its text. It picks the last visible match, because dialogs come last.
+///
+/// A dialog opens one frame after it is added to the page. Meanwhile the script finds nothing, since the page behind the dialog may
+/// have a button with the same text.
 const FIND_SCRIPT: &str = "
     const [kind, text] = arguments;
+    if (document.querySelector('dialog:not([open], .palette)')) return null;
     const shown = (one) => one.checkVisibility() && !one.closest('[inert]');
     const within = [...document.querySelectorAll('dialog[open]')].at(-1) ?? document;
     const said = (one) => (one.getAttribute('aria-label') ?? one.textContent).trim();

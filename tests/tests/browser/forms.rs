@@ -14,7 +14,9 @@ impl Fixture {
     pub(super) async fn click_in_row(&self, name: &str, button: &str) {
         let script = format!(
             "const row = [...document.querySelectorAll('tr')].find((row) => row.cells[0].textContent === '{name}');
-            [...row.querySelectorAll('button')].find((one) => one.textContent === '{button}').click(); return true"
+            const button = [...row.querySelectorAll('button')].find((one) => one.textContent === '{button}');
+            if (button.getAttribute('aria-disabled') === 'true') return button.parentElement.textContent;
+            button.click(); return true"
         );
         self.browser.wait_until(&format!("{button} of {name}"), &script).await;
     }

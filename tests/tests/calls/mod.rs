@@ -11,7 +11,6 @@ mod spec;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use rempart_api::client::Client;
 use rempart_api::{Kind, StringMap, Urn, Verbs};
@@ -26,7 +25,7 @@ use crate::calls::plan::{Call, Operation};
 use crate::calls::wire::HttpDriver;
 use rempart_tests::SeededRng;
 
-/// The fixed seeds of a normal run, which are followed by a random one.
+/// The seeds of every run. `REMPART_SEED` adds one.
 const SEEDS: [u64; 3] = [1, 2, 3];
 /// Calls per run.
 const CALLS_PER_RUN: usize = 1500;
@@ -43,8 +42,7 @@ async fn responses_match_the_model() {
         Some(text.split(',').map(|number| number.trim().parse().expect("numbers")).collect())
     };
     let requested = numbers("CALLS_SEEDS");
-    let fresh = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").subsec_nanos();
-    let ordinary = || SEEDS.into_iter().chain([u64::from(fresh) + 1000]).collect();
+    let ordinary = || SEEDS.into_iter().chain(numbers("REMPART_SEED").unwrap_or_default()).collect();
     let seeds = requested.clone().unwrap_or_else(ordinary);
     let length = numbers("CALLS_LENGTH")
         .map_or(CALLS_PER_RUN, |requested| usize::try_from(requested[0]).expect("a number"));

@@ -596,7 +596,7 @@ fn console(alice: &CliUser) {
     let line = "console web --log";
     let start = Instant::now();
     while !alice.succeeds(line).contains("tiny: ready") {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the guest is never ready: {}", alice.succeeds(line));
+        assert!(start.elapsed() < WAIT_TIMEOUT, "timed out waiting for the guest: {}", alice.succeeds(line));
     }
     // The reads below block, so a missing line must end in a closed pipe.
     let mut command = Command::new("timeout");

@@ -197,7 +197,7 @@ fn ctrl_c_interrupts_reading_stdin() {
     };
     let start = std::time::Instant::now();
     while !catches() {
-        assert!(start.elapsed() < rempart_tests::WAIT_TIMEOUT, "it never takes the signal over");
+        assert!(start.elapsed() < rempart_tests::WAIT_TIMEOUT, "timed out waiting for the signal handler");
         std::thread::yield_now();
     }
     rustix::process::kill_process(pid, rustix::process::Signal::INT).expect("it is there");

@@ -40,7 +40,7 @@ pub(crate) async fn postgres_is_restarted(bench: &Fixture) {
             _ => {}
         }
         back = back.or_else(|| postmaster().filter(|pid| *pid != before).map(|_| began.elapsed()));
-        assert!(began.elapsed() < WAIT_TIMEOUT, "Postgres did not restart; {messages:?}");
+        assert!(began.elapsed() < WAIT_TIMEOUT, "timed out waiting for Postgres to restart; {messages:?}");
     }
     eprintln!(
         "Postgres of replica {victim}, killed, ran again after {back:?}; readiness meanwhile: {messages:?}"

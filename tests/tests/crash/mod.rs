@@ -1,7 +1,7 @@
 //! Kills, pauses and terminates three controllers and their Postgres while clients read and write. The history must be linearizable
 //! (`tests/src/history.rs`), and no acknowledged write may be lost.
 //!
-//! `CRASH_SEED` determines the faults, victims and requests, but not the timing. `CRASH_ROUNDS` is the number of faults; each kind
+//! `REMPART_SEED` determines the faults, victims and requests, but not the timing. `CRASH_ROUNDS` is the number of faults; each kind
 //! occurs once in eight. `docs/design/0010-crash-harness.md` describes the harness's coverage and limits.
 
 mod clients;
@@ -9,7 +9,7 @@ mod faults;
 mod invariants;
 
 use std::collections::BTreeMap;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 use clients::{CLIENTS, Workload, urn};
 use faults::{FAULTS, InjectedFault, inject};
@@ -17,7 +17,7 @@ use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
 use rempart_tests::database::audit_trail;
 use rempart_tests::history::{Action, Operation, Outcome};
-use rempart_tests::{Cluster, SeededRng, WAIT_TIMEOUT, until_some};
+use rempart_tests::{Cluster, SeededRng, WAIT_TIMEOUT, test_seed, until_some};
 use serde_json::json;
 
 fn env_number(variable: &str) -> Option<u64> {
@@ -27,11 +27,10 @@ fn env_number(variable: &str) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_under_crashes_are_linearizable() {
-    let any = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").subsec_nanos();
-    let seed = env_number("CRASH_SEED").unwrap_or_else(|| any.into());
+    let seed = test_seed();
     let rounds =
         env_number("CRASH_ROUNDS").map_or(FAULTS.len(), |rounds| usize::try_from(rounds).expect("few"));
-    eprintln!("CRASH_SEED={seed} CRASH_ROUNDS={rounds}");
+    eprintln!("CRASH_ROUNDS={rounds}");
     let mut rng = SeededRng::new(seed);
     let began = Instant::now();
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -60,7 +60,7 @@ pub(super) fn wait_for(scenario: &Scenario, phase: Phase) {
         Phase::Handover => source.pid().is_none(),
         Phase::Arrival => target.is_running(),
     } {
-        assert!(start.elapsed() < WAIT_TIMEOUT, "the migration did not reach {phase:?}");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "timed out waiting for the migration to reach {phase:?}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }

@@ -197,11 +197,7 @@ async fn cluster_is_restored_under_running_guests() {
     agent.signal(Signal::STOP);
     (1..=3).for_each(|id| lab.cluster.kill(id));
     for dir in [layout.data_dir(1), layout.identity_dir(1)] {
-        // Postgres keeps writing until it notices that the controller is gone.
-        until_some("the directory to go", WAIT_TIMEOUT, || async {
-            std::fs::remove_dir_all(&dir).map_err(|error| error.to_string())
-        })
-        .await;
+        rempart_tests::database::wipe(&dir).await;
     }
 
     let restored = tokio::task::block_in_place(|| keys.restore(&layout, 4, &[]));

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Command, Output};
 
 use rempart_api::{Kind, Urn};
-use rempart_tests::database::postmaster;
+use rempart_tests::database::{postmaster, query, wipe};
 use rempart_tests::{Cluster, Layout, WAIT_TIMEOUT, binary, process_tree, until_some};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
@@ -64,6 +64,14 @@ async fn cluster_is_restored_from_one_surviving_controller() {
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("accepted");
 
+    // Postgres follows the log with a delay, and a database that has no cluster yet cannot be backed up.
+    until_some("the tenant to reach the survivor's database", WAIT_TIMEOUT, || async {
+        let rows =
+            query(&layout, 1, "SELECT count(*) FROM audit WHERE action = 'put' AND actor = 'operator'")?;
+        if rows.trim() == "1" { Ok(()) } else { Err(rows) }
+    })
+    .await;
+
     // Pause the survivor's database.
     let postgres = postmaster(&layout, 1).expect("it runs").as_raw_nonzero().get().unsigned_abs();
     let signal = |signal| {
@@ -86,10 +94,7 @@ async fn cluster_is_restored_from_one_surviving_controller() {
 
     (2..=3).for_each(|id| cluster.kill(id));
     for id in 2..=3 {
-        until_some("the directories to go", WAIT_TIMEOUT, || async {
-            fs::remove_dir_all(layout.data_dir(id)).map_err(|error| error.to_string())
-        })
-        .await;
+        wipe(&layout.data_dir(id)).await;
     }
     cluster.kill(1);
     signal(Signal::CONT);

@@ -157,9 +157,7 @@ async fn killed_apply_is_resumed() {
     let fixture = fixture_with(3).await;
     let dir = tempfile::tempdir().expect("a directory");
     let cli = terraform_cli(&fixture, dir.path(), volumes_wanted);
-    let seed = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("a time").as_secs();
-    eprintln!("seed {seed}");
-    let mut rng = SeededRng::new(seed);
+    let mut rng = SeededRng::new(rempart_tests::test_seed());
     let state = cli.dir.join("terraform.tfstate");
     for number in 0..kills {
         let count = rng.below(volumes_wanted);

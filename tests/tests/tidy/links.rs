@@ -1,11 +1,9 @@
-//! Checks that Markdown links, heading anchors and paths in code spans resolve. Design records are historical, and may mention paths
-//! that no longer exist.
+//! Checks that Markdown links, heading anchors and paths in code spans resolve.
 
 use crate::Finding;
 use crate::tree::{SourceFile, SourceTree};
 
 const WHY: &str = "broken links mislead readers";
-const RECORDS: &str = "docs/design/";
 
 pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
     let pages = || tree.files.iter().filter(|file| file.path.ends_with(".md"));
@@ -29,7 +27,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
                 find(at, format!("links to #{heading} of {target}, which has no such heading"));
             }
         }
-        for (at, path) in paths(&page.text).filter(|_| !page.path.starts_with(RECORDS)) {
+        for (at, path) in paths(&page.text) {
             let top = path.split('/').next().unwrap_or(path);
             if path.contains('/') && path_exists(tree, &format!("{top}/")) && !path_exists(tree, path) {
                 find(at, format!("mentions {path}, which does not exist"));

@@ -16,10 +16,14 @@
 //! | `links.rs` | links in the documentation |
 //! | `web_console.rs` | constructs forbidden in the web console |
 //! | `translations.rs` | French translations of API messages in the web console |
+//! | `budget.rs` | the time of CI |
+//! | `external.rs` | licences of dependencies (cargo-deny), and Python (ruff) |
 //!
 //! These tests depend only on std, so they run even when everything else is broken.
 
+mod budget;
 mod dependencies;
+mod external;
 mod forbidden;
 mod guarantees;
 mod links;
@@ -193,4 +197,9 @@ fn web_console_never_renders_text_as_markup() {
 #[test]
 fn api_messages_have_french_translations() {
     enforce(translations::rule);
+}
+
+#[test]
+fn ci_fits_its_time_budget() {
+    enforce(budget::rule);
 }

@@ -1,5 +1,5 @@
 //! A guest continuously writes and verifies one volume, while random operations run on it and its volumes, it moves between two
-//! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `VOLUME_SEED` select a different run, and
+//! hosts, and the agent and libvirtd are killed. `VOLUME_STEPS` and `REMPART_SEED` select a different run, and
 //! `VOLUME_STORAGE=ceph` puts the volumes in Ceph.
 
 pub(super) mod migration;
@@ -141,7 +141,7 @@ fn setting(name: &str, usual: u64) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_volume_operations_lose_no_data() {
     use Step::*;
-    let seed = setting("VOLUME_SEED", 1);
+    let seed = rempart_tests::test_seed();
     // Volumes count at their full size, though the guest writes a few MB. A long run must not need that much disk.
     let environment = [("REMPART_AGENT_DISK_MIB", "1000000")];
     let mut lab = Lab::open_with(1, &environment).await;

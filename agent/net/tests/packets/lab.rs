@@ -330,7 +330,7 @@ pub fn wait<T>(description: &str, fact: impl Fn() -> Option<T>) -> T {
         if let Some(value) = fact() {
             return value;
         }
-        assert!(Instant::now() < deadline, "{description}");
+        assert!(Instant::now() < deadline, "timed out waiting for: {description}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -272,7 +272,7 @@ impl Cluster {
                 Err(ProposeError::NotLeader { .. } | ProposeError::Unknown) => {}
                 Err(error) => panic!("{error}"),
             }
-            assert!(Instant::now() < deadline, "no replica accepts {text}");
+            assert!(Instant::now() < deadline, "timed out waiting for a replica to accept {text}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }

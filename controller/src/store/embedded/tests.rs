@@ -112,12 +112,16 @@ async fn an_interrupted_initdb_starts_over() {
     assert!(!unfinished.exists());
 }
 
-/// Returns the directory in `REMPART_NEWER_POSTGRES`, which holds binaries newer than those that create new data.
+/// Returns a directory with binaries that are newer than those that create new data: the one in `REMPART_NEWER_POSTGRES`, or else that
+/// of the `pg_upgrade` in `PATH`, where Debian puts none.
 fn newer_postgres() -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let tool = std::env::split_paths(&path).find_map(|dir| dir.join("pg_upgrade").canonicalize().ok());
     let found = std::env::var_os("REMPART_NEWER_POSTGRES").map(PathBuf::from);
+    let found = found.or_else(|| Some(tool?.parent()?.to_owned()));
     if found.is_none() {
         // Not eprintln!, whose output is hidden for a passing test.
-        let message = "SKIPPED: moving data to a newer Postgres: name the directory of its programs in REMPART_NEWER_POSTGRES";
+        let message = "SKIPPED: pg_upgrade is not installed; see scripts/test-tools";
         writeln!(std::io::stderr(), "\n{message}").unwrap();
     }
     found

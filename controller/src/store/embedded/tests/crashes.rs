@@ -28,7 +28,7 @@ fn kill(pid: u32, signal: Signal) {
 fn eventually(description: &str, mut holds: impl FnMut() -> bool) {
     let started_at = Instant::now();
     while !holds() {
-        assert!(started_at.elapsed() < TIMEOUT, "{description}: timed out after {TIMEOUT:?}");
+        assert!(started_at.elapsed() < TIMEOUT, "timed out waiting {TIMEOUT:?} for: {description}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

@@ -1,0 +1,211 @@
+//! The rotation of the soak parts, and their latest results: `tests/soak-results.tsv`, whose header documents the format.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::bail;
+
+use crate::cargo::stdout;
+use crate::execution::{Outcome, TestResult};
+use crate::table::{Table, repository};
+
+/// The path of the table in the repository.
+pub(crate) const PATH: &str = "tests/soak-results.tsv";
+
+/// The result of a whole part.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Passed,
+    /// No test failed, but some were skipped.
+    Incomplete,
+    Failed,
+    /// Failed twice in a row. The part no longer goes first, so that it cannot hold the others up.
+    FailedAgain,
+}
+
+impl Verdict {
+    const ALL: [Verdict; 4] = [Verdict::Passed, Verdict::Incomplete, Verdict::Failed, Verdict::FailedAgain];
+
+    fn name(self) -> &'static str {
+        match self {
+            Verdict::Passed => "passed",
+            Verdict::Incomplete => "incomplete",
+            Verdict::Failed => "failed",
+            Verdict::FailedAgain => "failed again",
+        }
+    }
+}
+
+/// The latest run of a part.
+#[derive(Debug, Clone)]
+pub(crate) struct SoakRun {
+    /// The start in UTC, as `2026-12-31T17:00Z`, so that texts sort by time.
+    started: String,
+    commit: String,
+    minutes: String,
+    verdict: Verdict,
+    note: String,
+}
+
+impl SoakRun {
+    /// Returns a run that starts now, and counts as failed until it is finished.
+    pub(crate) fn start() -> anyhow::Result<SoakRun> {
+        let mut git = Command::new("git");
+        git.args([
+            "-c",
+            "safe.directory=*",
+            "describe",
+            "--always",
+            "--abbrev=8",
+            "--exclude=*",
+            "--dirty=+",
+        ]);
+        Ok(SoakRun {
+            started: stdout(Command::new("date").args(["--utc", "+%FT%RZ"]))?.trim().to_owned(),
+            commit: stdout(git.current_dir(repository()))?.trim().to_owned(),
+            minutes: String::new(),
+            verdict: Verdict::Failed,
+            note: String::new(),
+        })
+    }
+
+    /// Completes the run with the results of its tests, or with the error that kept them from starting.
+    pub(crate) fn finish(
+        self,
+        took: Duration,
+        results: Result<&[TestResult<'_>], &anyhow::Error>,
+    ) -> SoakRun {
+        let (verdict, note) = results.map_or_else(|error| (Verdict::Failed, error.to_string()), judge);
+        let note = note.split_whitespace().collect::<Vec<_>>().join(" ");
+        SoakRun { minutes: took.as_secs().div_ceil(60).to_string(), verdict, note, ..self }
+    }
+}
+
+/// Returns the verdict, and the names of the tests that did not pass.
+fn judge(results: &[TestResult<'_>]) -> (Verdict, String) {
+    let names = |is_wanted: fn(&Outcome) -> bool| {
+        let wanted = results.iter().filter(|result| is_wanted(&result.outcome));
+        wanted.map(|result| result.test.id.as_str()).collect::<Vec<_>>().join(" ")
+    };
+    let (failed, skipped) = (names(Outcome::is_failure), names(Outcome::is_skip));
+    match (failed.is_empty(), skipped.is_empty()) {
+        (false, _) => (Verdict::Failed, failed),
+        (true, false) => (Verdict::Incomplete, format!("skipped: {skipped}")),
+        (true, true) => (Verdict::Passed, String::new()),
+    }
+}
+
+/// The latest run of each part that has had one.
+pub(crate) struct Rotation(BTreeMap<String, SoakRun>);
+
+impl Rotation {
+    /// Parses the table, whose rows must belong to `parts`.
+    pub(crate) fn from_table(table: &Table, parts: &[&str]) -> anyhow::Result<Rotation> {
+        let mut runs = BTreeMap::new();
+        for row in &table.rows {
+            let [part, started, commit, minutes, verdict, note @ ..] = row.as_slice() else {
+                bail!("{PATH}: {row:?} has too few columns; separate them with tabs");
+            };
+            let Some(verdict) = Verdict::ALL.into_iter().find(|known| known.name() == verdict) else {
+                bail!("{PATH}: the result {verdict:?} is not one of {:?}", Verdict::ALL.map(Verdict::name));
+            };
+            if !parts.contains(&part.as_str()) {
+                bail!(
+                    "{PATH} has a row for {part}, which is not a part in tests/suites.toml: remove the row"
+                );
+            }
+            let [started, commit, minutes] = [started, commit, minutes].map(String::clone);
+            runs.insert(part.clone(), SoakRun { started, commit, minutes, verdict, note: note.join(" ") });
+        }
+        Ok(Rotation(runs))
+    }
+
+    pub(crate) fn rows(&self) -> Vec<Vec<String>> {
+        let row = |(part, run): (&String, &SoakRun)| {
+            [part, &run.started, &run.commit, &run.minutes, run.verdict.name(), &run.note]
+                .map(str::to_owned)
+                .to_vec()
+        };
+        self.0.iter().map(row).collect()
+    }
+
+    /// Returns the part to run next: one that has just failed, or else one that has never run, or else the stalest.
+    pub(crate) fn next<'a>(&self, parts: &[&'a str]) -> Option<&'a str> {
+        parts.iter().copied().min_by_key(|part| {
+            let run = self.0.get(*part);
+            (run.is_none_or(|run| run.verdict != Verdict::Failed), run.map(|run| &run.started))
+        })
+    }
+
+    /// Returns the result and date of a part's latest run.
+    pub(crate) fn latest(&self, part: &str) -> String {
+        let describe =
+            |run: &SoakRun| format!("{} {}", run.started.get(..10).unwrap_or_default(), run.verdict.name());
+        self.0.get(part).map_or_else(|| "not run yet".to_owned(), describe)
+    }
+
+    /// Replaces the latest run of `part`, and returns the next step for the developer.
+    pub(crate) fn record(&mut self, part: &str, mut run: SoakRun) -> String {
+        let had_failed = self.0.get(part).is_some_and(|earlier| earlier.verdict == Verdict::Failed);
+        if had_failed && run.verdict == Verdict::Failed {
+            run.verdict = Verdict::FailedAgain;
+        }
+        let advice = match run.verdict {
+            Verdict::Passed => "Commit that file.",
+            Verdict::Incomplete => "Install what the skipped tests need, and run the part again.",
+            Verdict::Failed => "Fix the cause; `make soak-next` repeats this part once.",
+            Verdict::FailedAgain => {
+                "Fix the cause. If only this server is at fault, write why into the row's note."
+            }
+        };
+        let message = format!("Recorded in {PATH}: {part} {}. {advice}", run.verdict.name());
+        self.0.insert(part.to_owned(), run);
+        message
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::discovery::Test;
+
+    const PARTS: [&str; 3] = ["a", "b", "c"];
+    const TABLE: &str =
+        "a\t2020-01-02T10:00Z\tabc\t5\tpassed\nb\t2020-01-01T10:00Z\tabc\t7\tincomplete\tno Go\n";
+
+    fn run_with(outcome: Outcome) -> SoakRun {
+        let test = Test { id: "e2e::x".to_owned(), ..Test::default() };
+        let results = [TestResult { test: &test, outcome, duration: Duration::ZERO }];
+        SoakRun::start().unwrap().finish(Duration::from_secs(61), Ok(&results))
+    }
+
+    #[test]
+    fn a_failed_part_goes_first_once_and_then_the_stalest() {
+        let mut rotation = Rotation::from_table(&Table::parse(TABLE), &PARTS).unwrap();
+        let mut order = Vec::new();
+        for has_failed in [true, true, false, false] {
+            let part = rotation.next(&PARTS).unwrap();
+            let outcome = if has_failed { Outcome::Failed { has_timed_out: false } } else { Outcome::Passed };
+            rotation.record(part, run_with(outcome));
+            order.push(part);
+        }
+        assert_eq!(order, ["c", "c", "b", "a"]);
+        assert_eq!(rotation.rows()[2][3..], ["2", "failed again", "e2e::x"]);
+    }
+
+    #[test]
+    fn a_part_with_a_skip_or_without_its_prerequisites_has_not_passed() {
+        assert_eq!(run_with(Outcome::Skipped { reason: "no helm".to_owned() }).verdict, Verdict::Incomplete);
+        let run = SoakRun::start().unwrap().finish(Duration::ZERO, Err(&anyhow::anyhow!("no\tGo\n")));
+        assert_eq!((run.verdict, run.note.as_str()), (Verdict::Failed, "no Go"));
+    }
+
+    #[test]
+    fn a_damaged_or_stale_row_is_an_error() {
+        let error = |text: &str| Rotation::from_table(&Table::parse(text), &PARTS).err().unwrap().to_string();
+        assert!(error(&TABLE.replace('\t', " ")).contains("separate them with tabs"));
+        assert!(error(&TABLE.replace("passed", "fine")).contains("\"fine\" is not one of"));
+        assert!(error(&TABLE.replace("b\t", "gone\t")).contains("a row for gone"));
+    }
+}
