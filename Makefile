@@ -16,11 +16,10 @@ export PATH := $(PATH):$(abspath $(TARGET))/test-tools/bin
 export RELEASE_ARCHIVES ?= $(abspath ../shared/released)
 
 # CI lints each crate as it builds it. Developers keep `cargo clippy`, which answers sooner and shares its build with plain cargo.
-ifeq ($(CI),true)
-export RUSTC_WORKSPACE_WRAPPER := $(abspath scripts/rustc-with-clippy)
-CLIPPY := $(CARGO) build --workspace --all-targets --locked
-else
 CLIPPY := $(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+ifeq ($(CI),true)
+test: export RUSTC_WORKSPACE_WRAPPER := $(abspath scripts/rustc-with-clippy)
+test: CLIPPY := $(CARGO) build --workspace --all-targets --locked
 endif
 
 # Targets share the build directory and its lock, so running them in parallel gains nothing.

@@ -31,7 +31,9 @@ fn is_unshared(flags: &[&str]) -> bool {
     }
     let thread = std::thread::current();
     let name = thread.name().expect("libtest names the thread after the test");
-    let mut command = Command::new("unshare");
+    // The inner run must end with this one, also if the test runner kills it.
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "unshare"]);
     command.args(flags);
     command.arg(std::env::current_exe().expect("the path of this program"));
     command.args(["--exact", name, "--nocapture", "--include-ignored"]).stderr(Stdio::inherit());

@@ -8,6 +8,9 @@ use anyhow::bail;
 
 use rempart_lab::{Layout, run};
 
+/// The commit of the newest release.
+const NEWEST_RELEASE: &str = "cbd8cd2c";
+
 /// A controller's directories, an agent's, a backup, and a listing of it all, as `tests/released/make` packed them.
 pub struct ReleaseData {
     /// `RELEASE/NAME`.
@@ -16,7 +19,8 @@ pub struct ReleaseData {
 }
 
 impl ReleaseData {
-    /// Returns the names of all archives of all releases.
+    /// Returns the names of the archives to test: those that are tested in depth, and the one at the newest cluster version of every
+    /// other release.
     ///
     /// # Errors
     /// If there are none.
@@ -34,11 +38,17 @@ impl ReleaseData {
                 }
             }
         }
+        names.retain(|name| Self::is_tested_in_depth(name) || name.ends_with("/newest-version"));
         if names.is_empty() {
             bail!("{} has nothing that a release stored", released_dir().display());
         }
         names.sort();
         Ok(names)
+    }
+
+    /// Returns whether an archive belongs to the newest release. With `ALL_RELEASE_DATA` set, as in a soak part, every archive counts.
+    pub fn is_tested_in_depth(name: &str) -> bool {
+        name.starts_with(NEWEST_RELEASE) || std::env::var_os("ALL_RELEASE_DATA").is_some()
     }
 
     /// Unpacks an archive. Requires root, because the Postgres files belong to another user.

@@ -138,6 +138,20 @@ fn shell(script: &str) -> String {
     text(&output.stdout)
 }
 
+fn assert_guest_ran_and_migrated(screen: &str) {
+    assert!(screen.contains("tiny: user-data | message: bonjour"), "{screen}");
+    assert!(screen.contains("the SSH session stayed open"), "{screen}");
+    assert!(screen.lines().any(|line| line.contains(" live ") && line.contains(" succeeded ")), "{screen}");
+}
+
+#[test]
+fn demo_runs_guests_migrates_one_and_leaves_nothing() {
+    let demo = Demo::new();
+    assert_guest_ran_and_migrated(&demo.spawn_up(&[]).finish());
+    assert!(text(&demo.run(&["down"]).stdout).contains("Removed the demo's processes"));
+    assert_eq!(demo.leftovers(), Vec::<String>::new(), "processes and mounts");
+}
+
 #[tokio::test]
 async fn demo_survives_interruption_and_cleans_up() {
     let demo = Demo::new();
@@ -165,9 +179,8 @@ async fn demo_survives_interruption_and_cleans_up() {
     assert!(second.read_until("$ rempart run web-2").contains("removing it first"));
     second.kill();
     let screen = demo.spawn_up(&[]).finish();
-    assert!(screen.contains("removing it first") && screen.contains("tiny: user-data | message: bonjour"));
-    assert!(screen.contains("the SSH session stayed open"), "{screen}");
-    assert!(screen.lines().any(|line| line.contains(" live ") && line.contains(" succeeded ")), "{screen}");
+    assert!(screen.contains("removing it first"), "{screen}");
+    assert_guest_ran_and_migrated(&screen);
 
     let address = screen.split("as alice: ").nth(1).and_then(|after| after.lines().next());
     let (controller, link) = address.and_then(|link| link.split_once("/sign-in#link=")).expect("an address");

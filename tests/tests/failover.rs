@@ -49,7 +49,10 @@ async fn failover_does_not_wait_for_the_election_timeout() {
         write(&others, &format!("after-{round}")).await;
         let took = began.elapsed();
         eprintln!("leader {leader} killed: the next write was accepted after {took:?}");
-        assert!(took < Duration::from_millis(ELECTION_TIMEOUT_MS.0), "it took a timeout: {took:?}");
+        assert!(
+            took < Duration::from_millis(ELECTION_TIMEOUT_MS.0),
+            "timed out waiting for a failover without an election timeout: {took:?}"
+        );
         cluster.start_controller(leader).expect("it starts");
         cluster.ready(leader).await.expect("an address");
     }

@@ -69,7 +69,7 @@ async fn run_power_cycle(lab: &mut Lab, uid: &str, moment: KillPoint) -> String 
             if is_reached {
                 return;
             }
-            assert!(Instant::now() < deadline, "{moment:?} did not come: {step:?}, {recorded:?}");
+            assert!(Instant::now() < deadline, "timed out waiting for {moment:?}: {step:?}, {recorded:?}");
             // Poll tightly, because the state lasts only milliseconds.
             std::thread::sleep(Duration::from_micros(200));
         }

@@ -69,6 +69,7 @@ async fn compare(stored: &ReleaseData, layout: &Layout, id: usize, passed_over: 
         let items = actual["items"].as_array().unwrap_or_else(|| panic!("{}: {path}: {answer}", stored.name));
         for expected in expected.as_array().expect("a list") {
             let actual = items.iter().find(|item| name(item) == name(expected)).unwrap_or(&Value::Null);
+            let expected = &without_effects_of_absent_host(expected, actual);
             collect_differences(&format!("{path}/{}", name(expected)), actual, expected, &mut differences);
         }
     }
@@ -77,6 +78,22 @@ async fn compare(stored: &ReleaseData, layout: &Layout, id: usize, passed_over: 
         !REWORDED.iter().any(|(old, new)| line.ends_with(&format!("was {old:?} and is {new:?}")))
     });
     assert!(differences.is_empty(), "{} has changed:\n{}", stored.name, differences.join("\n"));
+}
+
+/// Removes the state and conditions from `expected` if `actual` reports an unreachable host and `expected` does not. No agent runs
+/// during a listing, so that depends only on how long the controller has been running.
+fn without_effects_of_absent_host(expected: &Value, actual: &Value) -> Value {
+    let is_unreachable = |item: &Value| {
+        item["status"]["conditions"][0]["reason"]
+            .as_str()
+            .is_some_and(|reason| ["Unreachable", "HostUnreachable"].contains(&reason))
+    };
+    let is_affected = is_unreachable(actual) && !is_unreachable(expected);
+    let mut expected = expected.clone();
+    if let Some(status) = expected.get_mut("status").and_then(Value::as_object_mut).filter(|_| is_affected) {
+        status.retain(|field, _| field != "state" && field != "conditions");
+    }
+    expected
 }
 
 fn name(item: &Value) -> &str {

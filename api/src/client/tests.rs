@@ -165,7 +165,7 @@ async fn unreachable_server_is_retried_only_briefly() {
     let start = Instant::now();
     let client = Client::new("http://127.0.0.1:1", "secret").unwrap().patient(Duration::from_secs(600));
     assert!(matches!(client.get(&tenant()).await, Err(ClientError::Transport { .. })));
-    assert!(start.elapsed() < Duration::from_secs(10));
+    assert!(start.elapsed() < Duration::from_secs(10), "timed out waiting for the client to give up");
 }
 
 #[tokio::test]

@@ -86,9 +86,11 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Returns the number of random seeds to run beside the fixed ones. Ordinary runs have none, so that their result is reproducible.
-fn fresh_seed_count() -> u64 {
-    number("REMPART_SIM_SEEDS").unwrap_or(0)
+/// Returns the `REMPART_SIM_SEEDS` seeds to run beside the fixed ones. They begin at `REMPART_SEED`, or else at a random number.
+/// Ordinary runs have none, so that their result is reproducible.
+fn fresh_seeds() -> Range<u64> {
+    let first = number("REMPART_SEED").unwrap_or_else(|| Uuid::new_v4().as_u64_pair().0 >> 24);
+    first..first + number("REMPART_SIM_SEEDS").unwrap_or(0)
 }
 
 /// Runs a seed that must not violate any invariant.
@@ -123,7 +125,7 @@ fn must_hold(seed: u64, counts: &mut BTreeMap<&'static str, u64>) -> Result<u64,
 fn seeds_uphold_all_invariants() {
     let mut counts = BTreeMap::new();
     let only = number("REMPART_SIM_SEED");
-    let fresh = (0..fresh_seed_count()).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
+    let fresh = fresh_seeds();
     let seeds: Vec<u64> = match only {
         Some(seed) => vec![seed],
         None => FIXED.into_iter().chain(fresh).collect(),
@@ -149,13 +151,14 @@ fn seeds_uphold_all_invariants() {
 /// Runs a fixed seed. For every four of `REMPART_SIM_SEEDS`, it runs a fresh one; then also the fixed one again, to compare the traces.
 #[test]
 fn failovers_never_have_two_writers() {
-    let count = fresh_seed_count() / 4;
-    let fresh = (0..count).map(|_| Uuid::new_v4().as_u64_pair().0 >> 24);
+    let fresh: Vec<u64> = fresh_seeds().skip(3).step_by(4).collect();
     let seeds: Vec<u64> = match number("REMPART_SIM_SEED") {
         Some(seed) => vec![seed],
-        None => {
-            [FAILOVER_SEED].into_iter().chain((count > 0).then_some(FAILOVER_SEED)).chain(fresh).collect()
-        }
+        None => [FAILOVER_SEED]
+            .into_iter()
+            .chain((!fresh.is_empty()).then_some(FAILOVER_SEED))
+            .chain(fresh)
+            .collect(),
     };
     let mut traces = BTreeMap::new();
     for seed in seeds {

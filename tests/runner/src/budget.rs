@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, bail};
 
 use crate::discovery::Test;
-use crate::execution::{Outcome, TestResult};
+use crate::execution::TestResult;
 use crate::table::Table;
 
 /// The path of the table in the repository.
@@ -77,16 +77,19 @@ impl Budget {
         }
     }
 
-    /// Replaces the figures of the tests that passed, and of the programs that `prefixes` select as a whole.
-    pub(crate) fn record(&mut self, results: &[TestResult<'_>], prefixes: &[String]) {
-        for (name, seconds) in measured(results) {
-            let is_whole = prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(prefix));
-            let is_cut_short =
-                |result: &TestResult<'_>| result.test.id == name && result.outcome != Outcome::Passed;
-            if is_whole && !results.iter().any(is_cut_short) {
-                self.0.insert(name.to_owned(), seconds);
+    /// Replaces the figure of each row whose tests have all run and passed, and returns the number of those rows.
+    pub(crate) fn record(&mut self, results: &[TestResult<'_>], prefixes: &[String]) -> usize {
+        let mut measured = measured(results);
+        measured
+            .retain(|name, _| prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(prefix)));
+        // A failure cuts a row's time short. So does a skip, unless the row has many other tests.
+        for TestResult { test, outcome, .. } in results {
+            if outcome.is_failure() || outcome.is_skip() && is_itemised(&test.id) {
+                measured.remove(row_name(&test.id));
             }
         }
+        self.0.extend(measured.iter().map(|(name, seconds)| ((*name).to_owned(), *seconds)));
+        measured.len()
     }
 
     /// Compares a whole run with the table, and names the rows that took far longer than the server's speed explains.
@@ -111,6 +114,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::execution::Outcome;
 
     fn budget() -> Budget {
         Budget::from_table(&Table::parse("# s\tname\n100\te2e::a\n10\te2e::b\n50\tunit::\n")).unwrap()

@@ -20,9 +20,13 @@ const TIME_LIMIT: &str = "25m";
 /// The same for soak parts with ignored tests, which build images and emulate whole servers.
 const LONG_TIME_LIMIT: &str = "50m";
 
-/// Texts in a panic's message which show that the test gave up waiting for a process: that of the tests' polling functions, tokio's
-/// and reqwest's.
-const TIMEOUT_MARKERS: [&str; 3] = ["timed out waiting", "Elapsed(())", "source: TimedOut"];
+/// Texts in a panic's message which show that the test gave up waiting for a process: that of the tests' polling functions, tokio's,
+/// that of a client or a connection attempt, and that of a socket's read timeout.
+const TIMEOUT_MARKERS: [&str; 4] = ["timed out waiting", "Elapsed(())", "TimedOut", "kind: WouldBlock"];
+
+/// Texts in the message of a panic that only passes on that of another process, thread or task.
+const RELAY_MARKERS: [&str; 4] =
+    [" in its namespace: ", "a scoped thread panicked", "JoinError::Panic", "Any { .. }"];
 
 /// Largest number of failures among which timeouts are retried. More than these are not caused by a busy server.
 const MAX_RETRIES: usize = 5;
@@ -141,11 +145,15 @@ fn execute(test: &Test, suite: &Suite) -> std::io::Result<(Outcome, String)> {
     Ok((outcome, output))
 }
 
-/// Returns whether a test's first panic was a timeout. Only the first line of its message counts, because the history or the logs
-/// that follow a violation may mention timeouts too.
+/// Returns whether a test panicked only because of timeouts. A daemon's panic, which the test prints with its log, is a real failure
+/// even though the test merely waited in vain. Only the first line of a message counts, because the history that follows a violation
+/// may mention timeouts too.
 fn has_timed_out(output: &str) -> bool {
-    let mut from_panic = output.lines().skip_while(|line| !line.contains(" panicked at "));
-    from_panic.nth(1).is_some_and(|message| TIMEOUT_MARKERS.iter().any(|marker| message.contains(marker)))
+    let has_any = |message: &str, markers: &[&str]| markers.iter().any(|marker| message.contains(marker));
+    let lines = output.lines().zip(output.lines().skip(1).chain([""]));
+    let messages = lines.filter(|(line, _)| line.contains("panicked at ")).map(|(_, message)| message);
+    let mut causes = messages.filter(|message| !has_any(message, &RELAY_MARKERS)).peekable();
+    causes.peek().is_some() && causes.all(|message| has_any(message, &TIMEOUT_MARKERS))
 }
 
 /// Classifies a run whose exit status was zero.
@@ -200,6 +208,10 @@ mod tests {
     fn a_timeout_is_retried_but_a_violation_is_not() {
         assert_eq!(outcome_after_one_panic("timed out waiting 120s for a leader"), Outcome::Flaky);
         assert!(outcome_after_one_panic("the history is not linearizable").is_failure());
+        let followed_by =
+            |message| format!("timed out waiting for a host\nthread b panicked at b.rs:1:1:\n{message}");
+        assert!(outcome_after_one_panic(&followed_by("index out of bounds")).is_failure());
+        assert_eq!(outcome_after_one_panic(&followed_by("a in its namespace: failed")), Outcome::Flaky);
         assert!(outcome_after_one_panic("a write was lost:\n  timed out waiting for a quorum").is_failure());
     }
 }

@@ -82,14 +82,22 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     let tests = suites.select(&suite, discovery::tests(&arguments.prefixes)?, &arguments.prefixes)?;
     println!("{}", report::stage("discovery of the tests", building.elapsed()));
 
-    // A selection leaves cores idle, so it would take less time than in the whole suite.
-    suite.cpu_load |= arguments.record_times && !is_whole;
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let jobs = arguments.jobs.or(suite.jobs).map_or(2 * cores, NonZero::get);
+    // A small selection leaves cores idle, so it would take less time than in the whole suite.
+    suite.cpu_load |= arguments.record_times && tests.len() < jobs;
     println!("{name}: {} tests, {jobs} at a time", tests.len());
 
-    let soak = name.strip_prefix("soak.").filter(|_| is_whole);
-    let soak = soak.map(|part| SoakRun::start().map(|run| (part, run))).transpose()?;
+    let part = name.strip_prefix("soak.");
+    let seeds = draw_seeds(&mut suite, |variable| rotation.failing_seed(part?, variable));
+    let soak =
+        part.filter(|_| is_whole).map(|part| SoakRun::start(seeds).map(|run| (part, run))).transpose()?;
+    if let Some((part, run)) = &soak {
+        // A part that is killed, for example for lack of memory, must not stay next for ever.
+        let mut interrupted = rotation.clone();
+        interrupted.record(part, run.clone());
+        Table::write_rows(rotation::PATH, &interrupted.rows())?;
+    }
     let start = Instant::now();
     let results = execute(&suites, suite, &tests, jobs);
     println!("\n{}", report::stage("tests", start.elapsed()));
@@ -105,14 +113,30 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         .with_context(|| format!("writing {}", times.display()))?;
     println!("The time of each test is in {}", times.display());
     if arguments.record_times {
-        suites.budget.record(&results, &arguments.prefixes);
+        let count = suites.budget.record(&results, &arguments.prefixes);
         Table::write_rows(budget::PATH, &suites.budget.rows())?;
-        println!("Recorded in {}. Check its sum with: make check ONLY=tidy::", budget::PATH);
+        println!(
+            "Updated {count} rows of {}; a row needs all of its tests to run and pass. Check the sum with: make check ONLY=tidy::",
+            budget::PATH
+        );
     } else if name == "test" && is_whole {
         print!("{}", suites.budget.compare(&results));
     }
     print!("{}", report::summary(&results));
     Ok(report::succeeded(&results))
+}
+
+/// Replaces each value "random" among the suite's variables with the caller's own, an `earlier` one or a fresh one. Returns these
+/// variables as `NAME=VALUE`, separated by spaces.
+fn draw_seeds<'a>(suite: &mut Suite, earlier: impl Fn(&str) -> Option<&'a str>) -> String {
+    let mut seeds = Vec::new();
+    for (name, value) in suite.env.iter_mut().filter(|(_, value)| *value == "random") {
+        let given = std::env::var(name).ok().or_else(|| earlier(name).map(str::to_owned));
+        *value = given.unwrap_or_else(|| (RandomState::new().hash_one(()) >> 32).to_string());
+        println!("{name}={value}");
+        seeds.push(format!("{name}={value}"));
+    }
+    seeds.join(" ")
 }
 
 /// Prepares what the suite needs, and runs `tests`.
@@ -125,10 +149,6 @@ fn execute<'a>(
     for line in &suite.prepare {
         let status = Command::new("sh").args(["-c", line]).current_dir(table::repository()).status()?;
         ensure!(status.success(), "the preparation `{line}` failed: {status}");
-    }
-    for (name, value) in suite.env.iter_mut().filter(|(_, value)| *value == "random") {
-        *value = std::env::var(name).unwrap_or_else(|_| (RandomState::new().hash_one(()) >> 32).to_string());
-        println!("{name}={value}");
     }
     // Without a seed, proptest draws a new one in every run.
     suite.env.entry("PROPTEST_RNG_SEED".to_owned()).or_insert_with(|| "1".to_owned());

@@ -45,12 +45,14 @@ pub(crate) struct SoakRun {
     commit: String,
     minutes: String,
     verdict: Verdict,
+    /// The variables with the run's fresh seeds, as `NAME=VALUE` separated by spaces.
+    seeds: String,
     note: String,
 }
 
 impl SoakRun {
-    /// Returns a run that starts now, and counts as failed until it is finished.
-    pub(crate) fn start() -> anyhow::Result<SoakRun> {
+    /// Returns a run with these seeds that starts now, and counts as interrupted until it is finished.
+    pub(crate) fn start(seeds: String) -> anyhow::Result<SoakRun> {
         let mut git = Command::new("git");
         git.args([
             "-c",
@@ -63,10 +65,12 @@ impl SoakRun {
         ]);
         Ok(SoakRun {
             started: stdout(Command::new("date").args(["--utc", "+%FT%RZ"]))?.trim().to_owned(),
-            commit: stdout(git.current_dir(repository()))?.trim().to_owned(),
-            minutes: String::new(),
+            commit: stdout(git.current_dir(repository()))
+                .map_or_else(|_| "none".to_owned(), |name| name.trim().to_owned()),
+            minutes: "0".to_owned(),
             verdict: Verdict::Failed,
-            note: String::new(),
+            seeds,
+            note: "interrupted".to_owned(),
         })
     }
 
@@ -97,6 +101,7 @@ fn judge(results: &[TestResult<'_>]) -> (Verdict, String) {
 }
 
 /// The latest run of each part that has had one.
+#[derive(Clone)]
 pub(crate) struct Rotation(BTreeMap<String, SoakRun>);
 
 impl Rotation {
@@ -104,7 +109,7 @@ impl Rotation {
     pub(crate) fn from_table(table: &Table, parts: &[&str]) -> anyhow::Result<Rotation> {
         let mut runs = BTreeMap::new();
         for row in &table.rows {
-            let [part, started, commit, minutes, verdict, note @ ..] = row.as_slice() else {
+            let [part, started, commit, minutes, verdict, rest @ ..] = row.as_slice() else {
                 bail!("{PATH}: {row:?} has too few columns; separate them with tabs");
             };
             let Some(verdict) = Verdict::ALL.into_iter().find(|known| known.name() == verdict) else {
@@ -116,14 +121,17 @@ impl Rotation {
                 );
             }
             let [started, commit, minutes] = [started, commit, minutes].map(String::clone);
-            runs.insert(part.clone(), SoakRun { started, commit, minutes, verdict, note: note.join(" ") });
+            let (seeds, note) = rest
+                .split_first()
+                .map_or_else(Default::default, |(seeds, note)| (seeds.clone(), note.join(" ")));
+            runs.insert(part.clone(), SoakRun { started, commit, minutes, verdict, seeds, note });
         }
         Ok(Rotation(runs))
     }
 
     pub(crate) fn rows(&self) -> Vec<Vec<String>> {
         let row = |(part, run): (&String, &SoakRun)| {
-            [part, &run.started, &run.commit, &run.minutes, run.verdict.name(), &run.note]
+            [part, &run.started, &run.commit, &run.minutes, run.verdict.name(), &run.seeds, &run.note]
                 .map(str::to_owned)
                 .to_vec()
         };
@@ -136,6 +144,13 @@ impl Rotation {
             let run = self.0.get(*part);
             (run.is_none_or(|run| run.verdict != Verdict::Failed), run.map(|run| &run.started))
         })
+    }
+
+    /// Returns the value of the seed `variable` in a part's latest run, if that failed. Another seed could pass and hide the failure.
+    pub(crate) fn failing_seed(&self, part: &str, variable: &str) -> Option<&str> {
+        let run =
+            self.0.get(part).filter(|run| matches!(run.verdict, Verdict::Failed | Verdict::FailedAgain))?;
+        run.seeds.split(' ').find_map(|seed| seed.strip_prefix(variable)?.strip_prefix('='))
     }
 
     /// Returns the result and date of a part's latest run.
@@ -172,12 +187,12 @@ mod tests {
 
     const PARTS: [&str; 3] = ["a", "b", "c"];
     const TABLE: &str =
-        "a\t2020-01-02T10:00Z\tabc\t5\tpassed\nb\t2020-01-01T10:00Z\tabc\t7\tincomplete\tno Go\n";
+        "a\t2020-01-02T10:00Z\tabc\t5\tpassed\nb\t2020-01-01T10:00Z\tabc\t7\tincomplete\tSEED=3\tno Go\n";
 
     fn run_with(outcome: Outcome) -> SoakRun {
         let test = Test { id: "e2e::x".to_owned(), ..Test::default() };
         let results = [TestResult { test: &test, outcome, duration: Duration::ZERO }];
-        SoakRun::start().unwrap().finish(Duration::from_secs(61), Ok(&results))
+        SoakRun::start("OTHER=1 SEED=7".to_owned()).unwrap().finish(Duration::from_secs(61), Ok(&results))
     }
 
     #[test]
@@ -191,13 +206,16 @@ mod tests {
             order.push(part);
         }
         assert_eq!(order, ["c", "c", "b", "a"]);
-        assert_eq!(rotation.rows()[2][3..], ["2", "failed again", "e2e::x"]);
+        assert_eq!(rotation.rows()[2][3..], ["2", "failed again", "OTHER=1 SEED=7", "e2e::x"]);
+        assert_eq!(PARTS.map(|part| rotation.failing_seed(part, "SEED")), [None, None, Some("7")]);
     }
 
     #[test]
     fn a_part_with_a_skip_or_without_its_prerequisites_has_not_passed() {
         assert_eq!(run_with(Outcome::Skipped { reason: "no helm".to_owned() }).verdict, Verdict::Incomplete);
-        let run = SoakRun::start().unwrap().finish(Duration::ZERO, Err(&anyhow::anyhow!("no\tGo\n")));
+        let run = SoakRun::start("OTHER=1 SEED=7".to_owned())
+            .unwrap()
+            .finish(Duration::ZERO, Err(&anyhow::anyhow!("no\tGo\n")));
         assert_eq!((run.verdict, run.note.as_str()), (Verdict::Failed, "no Go"));
     }
 

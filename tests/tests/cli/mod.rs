@@ -369,7 +369,10 @@ fn failures(fixture: &Fixture, alice: &CliUser) {
         "refused",
         &["refused", "http://127.0.0.1:1"],
     );
-    assert!(start.elapsed() < Duration::from_secs(10), "who cannot be reached is not tried for long");
+    assert!(
+        start.elapsed() < Duration::from_secs(10),
+        "timed out waiting for the CLI to give up on an unreachable server"
+    );
     let secure = url.replace("http:", "https:");
     check_failure(&with_server(&secure), UNREACHABLE, "TLS", &["does not serve HTTPS", "http://"]);
     let env = [("REMPART_SERVER", url.as_str()), ("REMPART_TOKEN", "x.y.z")];

@@ -20,6 +20,10 @@ use rempart_tests::history::{Action, Operation, Outcome};
 use rempart_tests::{Cluster, SeededRng, WAIT_TIMEOUT, test_seed, until_some};
 use serde_json::json;
 
+/// The start of a complaint about too little load. The amount depends on the server's speed and not on the seed, and every property has
+/// held by then, so the test runner may retry it.
+const TOO_SLOW: &str = "timed out waiting for enough load";
+
 fn env_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{variable} is a number, not {text:?}")))
@@ -80,12 +84,12 @@ async fn histories_under_crashes_are_linearizable() {
     let rows = audit_trail_after(&cluster, &urn("last")).await;
     invariants::assert_audited(&rows, &operations);
     invariants::assert_converged(&cluster, &load, &operations).await;
-    assert_coverage(&operations, &injected, rounds);
     for id in 1..=3 {
         let log = std::fs::read_to_string(cluster.layout.log(id)).unwrap_or_default();
         let panic = log.lines().find(|line| line.contains("panicked at"));
         assert_eq!(panic, None, "replica {id}");
     }
+    assert_coverage(&operations, &injected, rounds);
     eprintln!("{:>6.1} s  judged", began.elapsed().as_secs_f64());
 }
 
@@ -136,13 +140,16 @@ fn assert_coverage(operations: &[Operation], injected: &[InjectedFault], rounds:
         assert!(missing.is_empty(), "never injected: {missing:?}");
     }
     for (fault, under_way) in &overlapping {
-        assert!(*under_way > 0, "no operation was under way at any {fault:?}");
+        assert!(*under_way > 0, "{TOO_SLOW}: no operation was under way at any {fault:?}");
     }
     let under_way: usize = overlapping.values().sum();
-    assert!(under_way >= rounds * CLIENTS / 3, "{under_way} operations were under way at {rounds} faults");
-    assert!(!unknown.is_empty(), "no write of unknown outcome");
+    assert!(
+        under_way >= rounds * CLIENTS / 3,
+        "{TOO_SLOW}: {under_way} operations were under way at {rounds} faults"
+    );
+    assert!(!unknown.is_empty(), "{TOO_SLOW}: no write of unknown outcome");
     for replica in 1..=3 {
         let count = operations.iter().filter(|one| one.replica == replica && one.took_effect()).count();
-        assert!(count > 10 * rounds, "{count} writes were accepted at replica {replica}");
+        assert!(count > 10 * rounds, "{TOO_SLOW}: {count} writes were accepted at replica {replica}");
     }
 }

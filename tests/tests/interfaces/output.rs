@@ -40,11 +40,11 @@ struct Recorder {
     lines: Lines,
 }
 
-/// Runs the commands on the data of each release, since later ones have more kinds and fields.
+/// Runs the commands on the data of the newest release, which has the most kinds and fields. A soak part adds that of the others.
 pub(crate) async fn current() -> Lines {
     let mut lines = Lines::new();
     for name in ReleaseData::names().expect("data of releases") {
-        if !name.ends_with("/version-1") {
+        if ReleaseData::is_tested_in_depth(&name) && !name.ends_with("/version-1") {
             lines.extend(record_with_data(ReleaseData::unpack(&name).expect("it is there")).await);
         }
     }

@@ -20,16 +20,21 @@ pub(super) struct BootedServers {
     dir: PathBuf,
     /// Identifies everything that the state depends on.
     inputs: String,
+    /// Keeps other tests from saving or resuming the same state meanwhile.
+    _lock: fs::File,
 }
 
 impl BootedServers {
-    /// Returns the state for these images, which may not have been saved yet.
+    /// Returns the state for these images, which may not have been saved yet. Waits while another test has it.
     pub(super) fn of(images: [&str; 2]) -> BootedServers {
         let built = images
             .map(|name| fs::metadata(cached_image(name)).and_then(|file| file.modified()).expect("an image"));
         let qemu = stdout_of(Command::new("qemu-system-x86_64").arg("--version"));
         let inputs = sha256_of(format!("{built:?} {qemu} {BOOT_SOURCES:?}").as_bytes());
-        BootedServers { dir: cached_image(&images.join("+")).with_extension("booted"), inputs }
+        let dir = cached_image(&images.join("+")).with_extension("booted");
+        let lock = fs::File::create(dir.with_extension("lock")).expect("a lock file");
+        lock.lock().expect("the lock");
+        BootedServers { dir, inputs, _lock: lock }
     }
 
     pub(super) fn is_saved(&self) -> bool {

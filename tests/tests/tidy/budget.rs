@@ -1,7 +1,8 @@
 //! Keeps CI within its time on two cores, without a cache.
 //!
 //! The rule adds up committed figures and times nothing, so a slow server cannot fail it. The tests' figures are in
-//! `tests/budget.tsv`. Those of the other stages are here, and grow with the code that they compile.
+//! `tests/budget.tsv`. Those of the other stages are here, and grow with the code that they compile. All were taken on two cores
+//! of a 2 GHz Xeon; correct them from the stages that CI prints.
 
 use crate::Finding;
 use crate::tree::SourceTree;
@@ -25,9 +26,9 @@ struct CompileTime {
 }
 
 /// The size is the number of packages in `Cargo.lock`.
-const DEPENDENCIES: CompileTime = CompileTime { seconds: 480.0, size: 632.0 };
+const DEPENDENCIES: CompileTime = CompileTime { seconds: 600.0, size: 632.0 };
 /// The size is the number of lines of Rust, with the tests.
-const OWN_CRATES: CompileTime = CompileTime { seconds: 600.0, size: 250_000.0 };
+const OWN_CRATES: CompileTime = CompileTime { seconds: 690.0, size: 305_000.0 };
 
 impl CompileTime {
     fn seconds_at(&self, size: usize) -> f64 {
@@ -46,7 +47,7 @@ pub(crate) fn rule(tree: &SourceTree) -> Vec<Finding> {
             TABLE,
             "is missing, or has a row without seconds",
             why,
-            "run: make budget",
+            "begin each row with a number and a tab",
         )];
     };
     let other_stages = SETUP_SECONDS

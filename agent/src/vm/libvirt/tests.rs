@@ -49,7 +49,7 @@ fn unresponsive_then_closed_socket_is_unavailable() {
             Err(HypervisorError::Unavailable(_)) => break,
             other => panic!("{other:?}"),
         }
-        assert!(Instant::now() < deadline);
+        assert!(Instant::now() < deadline, "timed out waiting for the call to fail");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

@@ -279,12 +279,15 @@ impl Cluster {
 
     /// Waits until all running replicas have applied the same proposals, `expected` among them as the last.
     pub(super) async fn agree(&self, expected: &str) -> Vec<(u64, Bytes)> {
-        eventually("all replicas agree", || {
+        let journals = eventually("all replicas have the last proposal", || {
             let journals: Vec<_> = self.running.keys().map(|id| self.journals[id].published()).collect();
-            let last = journals[0].last()?;
-            (last.1 == expected && journals.iter().all(|journal| *journal == journals[0]))
-                .then(|| journals[0].clone())
+            // A proposal that was retried may appear twice, so the positions have to be equal too.
+            let last = journals[0].last().filter(|last| last.1 == expected)?;
+            journals.iter().all(|journal| journal.last() == Some(last)).then(|| journals.clone())
         })
-        .await
+        .await;
+        // Outside the wait, so that a divergence is not taken for a timeout.
+        assert!(journals.iter().all(|journal| *journal == journals[0]), "the replicas differ: {journals:?}");
+        journals[0].clone()
     }
 }

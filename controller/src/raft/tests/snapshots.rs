@@ -168,7 +168,7 @@ async fn blackholed_connection_during_transfer_recovers_in_seconds() {
     cluster.agree("after").await;
     assert!(
         started_at.elapsed() < STALL_TIMEOUT,
-        "it waited for a connection that was given up: {:?}",
+        "timed out waiting for a transfer, which may be stuck on a connection that was given up: {:?}",
         started_at.elapsed()
     );
 }

@@ -95,5 +95,9 @@ fn patterns_do_not_backtrack() {
         assert!(!selector.matches(&labels));
     }
     // 10,000 labels of 1,000 characters; one backtracking search would not end today.
-    assert!(start.elapsed() < std::time::Duration::from_secs(20), "{:?}", start.elapsed());
+    assert!(
+        start.elapsed() < std::time::Duration::from_secs(20),
+        "timed out waiting for the selector: {:?}",
+        start.elapsed()
+    );
 }
