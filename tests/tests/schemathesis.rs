@@ -25,7 +25,7 @@ negative_data_rejection.expected-statuses = ["400", "401", "403", "404", "405", 
 "#;
 
 #[tokio::test]
-#[ignore = "needs schemathesis: make schemathesis"]
+#[ignore = "takes minutes: make soak PART=schemathesis"]
 async fn generated_requests_conform_to_the_openapi_document() {
     if !rempart_tests::require_program("schemathesis") {
         return;

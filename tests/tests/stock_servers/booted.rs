@@ -1,7 +1,7 @@
 //! The saved memory and disks of two servers that have just booted, which all tests with the same images share.
 //!
-//! Booting takes each server four minutes of CPU, and resuming it seconds. Every test resumes the same state on an overlay of its own,
-//! so no test sees what another has changed.
+//! Booting takes each server five minutes of CPU, and resuming it less than one. Every test resumes the same state on an overlay
+//! of its own, so no test sees what another has changed.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
