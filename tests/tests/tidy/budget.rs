@@ -17,7 +17,7 @@ const MAX_TEST_SECONDS: f64 = 22.0 * 60.0;
 const JOBS: f64 = 4.0;
 
 /// The seconds of the stages that do not compile: Debian's packages, the test tools, the web console and the format checks.
-const SETUP_SECONDS: f64 = 240.0;
+const SETUP_SECONDS: f64 = 260.0;
 
 /// The time to lint and build some code, and the size of that code when it was timed.
 struct CompileTime {
