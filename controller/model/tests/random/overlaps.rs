@@ -7,15 +7,15 @@ use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::{Kind, Urn};
 use rempart_model::conflicts::{Activity, Operation as Request, coverage};
 use rempart_model::{
-    Command, DeleteCommand, ExpireCommand, ExpiredObject, InstanceCommand, RevertCommand, Spec,
-    choose_target, current_step,
+    Command, ExpireCommand, InstanceCommand, RevertCommand, Spec, choose_target, current_step,
 };
 use serde_json::{Value, json};
 
 use crate::changes::pending;
 use crate::failover::FailoverOperation;
-use crate::workflow::in_w1;
-use crate::world::{SHARED_DIRECTORY, World};
+use crate::spec::name_of_host;
+use crate::workflow::{deletion, in_w1};
+use crate::world::{SHARED_DIRECTORY, World, expired};
 
 pub(crate) const BOOT_VOLUME: &str = "i0-boot";
 pub(crate) const DATA_VOLUME: &str = "i0-data";
@@ -40,11 +40,15 @@ fn snapshot_of(volume: &str) -> Urn {
     in_w1(Kind::Snapshot, &format!("of-{volume}"))
 }
 
+fn other_snapshot() -> Urn {
+    in_w1(Kind::Snapshot, "other")
+}
+
 impl World {
     /// Like [`World::with_failovers`], with `i0` in the given power state, and two snapshots of the volume `disk`.
     pub(crate) fn before_overlap(is_running: bool, disk: &str) -> World {
         let mut world = World::with_failovers();
-        for snapshot in [snapshot_of(disk), in_w1(Kind::Snapshot, "other")] {
+        for snapshot in [snapshot_of(disk), other_snapshot()] {
             world.put(snapshot, json!({"blockStorageRef": disk}));
         }
         if !is_running {
@@ -62,7 +66,7 @@ impl World {
                 let block = format!("{ROUTED_ADDRESS}/32");
                 let uplink =
                     json!({"addresses": ["192.0.2.1"], "forwardsIpv4": true, "routedBlocks": [block]});
-                let command = serde_json::from_value(json!({"host": [format!("h{host}"), uplink]})).unwrap();
+                let command = serde_json::from_value(json!({"host": [name_of_host(host), uplink]})).unwrap();
                 self.propose(Command::Network(command)).unwrap();
                 self.put(Urn::global(Kind::AddressPool, "routed"), json!({"blocks": [block]}));
                 self.put(
@@ -98,18 +102,16 @@ impl World {
             }
             Activity::EnteringPool => {
                 // A volume with snapshots cannot leave its image behind.
-                [snapshot_of(disk), in_w1(Kind::Snapshot, "other")]
-                    .into_iter()
-                    .for_each(|urn| self.delete(urn));
+                [snapshot_of(disk), other_snapshot()].into_iter().for_each(|urn| self.delete(urn));
                 self.settle();
                 self.has_shared_directory = true;
-                (0..3).for_each(|host| self.announce_host(&format!("h{host}"), "a", 20, true, None));
+                (0..3).for_each(|host| self.announce_host(&name_of_host(host), "a", 20, true, None));
                 self.migrate("first", json!({"resource": instance(), "pool": SHARED_DIRECTORY}));
             }
             Activity::PreparingMigration | Activity::Transferring => request(migration),
             Activity::StoppedForMigration => request(Request::MigrateCold),
             Activity::AwaitingCapacity => {
-                self.announce_host(&format!("h{}", self.host_of(&instance())), "a", 2, true, None);
+                self.announce_host(&name_of_host(self.host_of(&instance())), "a", 2, true, None);
                 self.request(Request::Resize, disk, "first");
             }
             Activity::Resizing => request(Request::Resize),
@@ -131,18 +133,15 @@ impl World {
             }
         }
         // Only the later stages of a migration need the leader and the hosts.
-        let steps = if matches!(activity, Activity::Transferring | Activity::StoppedForMigration) {
-            MAX_STEPS
-        } else {
-            0
-        };
-        for step in 0..steps {
-            if self.is_under_way(activity, disk) {
-                break;
-            }
-            match step % 4 {
-                3 => self.lead_migrations(),
-                host => self.drive(host, |_| true),
+        if matches!(activity, Activity::Transferring | Activity::StoppedForMigration) {
+            for step in 0..MAX_STEPS {
+                if self.is_under_way(activity, disk) {
+                    break;
+                }
+                match step % 4 {
+                    3 => self.lead_migrations(),
+                    host => self.drive(host, |_| true),
+                }
             }
         }
         self.is_under_way(activity, disk)
@@ -195,7 +194,7 @@ impl World {
             }
             Request::RestoreSnapshot => {
                 // A snapshot that is being restored is not active, so a second restore needs the other one.
-                let urn = if name == "first" { snapshot_of(disk) } else { in_w1(Kind::Snapshot, "other") };
+                let urn = if name == "first" { snapshot_of(disk) } else { other_snapshot() };
                 let revert = RevertCommand { urn, if_unmodified_since: None, id: self.mint() };
                 let _ = self.propose(Command::Revert(revert));
             }
@@ -224,7 +223,7 @@ impl World {
                 self.lead_failovers();
             }
             Request::UndoRecovery => {
-                (0..3).for_each(|host| crate::adoption::undo_recoveries(self, &format!("h{host}")));
+                (0..3).for_each(|host| crate::adoption::undo_recoveries(self, &name_of_host(host)));
             }
         }
     }
@@ -273,7 +272,7 @@ impl World {
     }
 
     fn delete(&mut self, urn: Urn) {
-        let _ = self.propose(Command::Delete(DeleteCommand { urn, if_unmodified_since: None }));
+        let _ = self.propose(Command::Delete(deletion(urn)));
     }
 
     fn migrate(&mut self, name: &str, spec: Value) {
@@ -287,14 +286,6 @@ impl World {
     fn expire(&mut self, urn: &Urn) {
         let object = self.log.state.get(urn).unwrap();
         let Some(current) = current_step(&self.log.state, object) else { return };
-        let expired = ExpiredObject {
-            uid: object.uid,
-            resource_version: object.resource_version,
-            host_generation: object.host_generation(),
-            step: current.step,
-            since: current.since,
-            after_s: 1,
-        };
-        self.propose(Command::Expire(ExpireCommand { objects: vec![expired] })).unwrap();
+        self.propose(Command::Expire(ExpireCommand { objects: vec![expired(object, &current)] })).unwrap();
     }
 }

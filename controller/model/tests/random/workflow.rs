@@ -86,7 +86,7 @@ pub(crate) fn in_w1(kind: Kind, name: &str) -> Urn {
     Urn::in_workspace(kind, "t1", "w1", name)
 }
 
-fn deletion(urn: Urn) -> DeleteCommand {
+pub(crate) fn deletion(urn: Urn) -> DeleteCommand {
     DeleteCommand { urn, if_unmodified_since: None }
 }
 

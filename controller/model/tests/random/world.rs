@@ -7,13 +7,13 @@ use rempart_api::fleet::{HostPool, HostReport, HypervisorHealth, Leftover, Lefto
 use rempart_api::migration::MigrationSupport;
 use rempart_api::{Kind, Reference, StringMap, Timestamp, Urn};
 use rempart_model::{
-    BackupCommand, BackupEvent, BackupTask, CaptureCommand, ClusterVersion, Command, DeleteCommand,
-    DigestCommand, DownloadCommand, DownloadEvent, DownloadProgress, DueMigration, EnrolCommand,
-    ExpireCommand, ExpiredObject, Failure, FillCommand, FoundCommand, HostAction, HostCommand, HostName,
-    HostSeen, InstanceCommand, InstanceReport, Object, ObjectReport, OffCause, OrphanAction, OrphanCommand,
-    Outcome, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand, ReleaseCommand,
-    ReplicaCommand, ReplicaIntent, ReportCommand, Spec, TimeoutPolicy, TokenUse, UpgradeCommand,
-    VolumeReport, WindDownCommand, backup_task, current_step, placement,
+    BackupCommand, BackupEvent, BackupTask, CaptureCommand, ClusterVersion, Command, CurrentStep,
+    DeleteCommand, DigestCommand, DownloadCommand, DownloadEvent, DownloadProgress, DueMigration,
+    EnrolCommand, ExpireCommand, ExpiredObject, Failure, FillCommand, FoundCommand, HostAction, HostCommand,
+    HostName, HostSeen, InstanceCommand, InstanceReport, Object, ObjectReport, OffCause, OrphanAction,
+    OrphanCommand, Outcome, PlaceCommand, PowerAction, PowerCommand, PutCommand, RedeemCommand,
+    ReleaseCommand, ReplicaCommand, ReplicaIntent, ReportCommand, Spec, TimeoutPolicy, TokenUse,
+    UpgradeCommand, VolumeReport, WindDownCommand, backup_task, current_step, placement,
 };
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -53,6 +53,18 @@ pub(crate) struct World {
     tokens: BTreeMap<u8, Timestamp>,
     /// Overdue objects, as they were when the leader noticed them.
     overdue: Vec<ExpiredObject>,
+}
+
+/// Reports that `object` has missed the deadline of its current step.
+pub(crate) fn expired(object: &Object, current: &CurrentStep) -> ExpiredObject {
+    ExpiredObject {
+        uid: object.uid,
+        resource_version: object.resource_version,
+        host_generation: object.host_generation(),
+        step: current.step,
+        since: current.since,
+        after_s: 1,
+    }
 }
 
 impl World {
@@ -581,14 +593,7 @@ impl World {
             stood.sort_by_key(|(_, current)| current.step.info().on_timeout != TimeoutPolicy::Fail);
         }
         let Some((object, current)) = stood.get(usize::from(pick / 2) % stood.len().max(1)) else { return };
-        self.overdue.push(ExpiredObject {
-            uid: object.uid,
-            resource_version: object.resource_version,
-            host_generation: object.host_generation(),
-            step: current.step,
-            since: current.since,
-            after_s: 1,
-        });
+        self.overdue.push(expired(object, current));
     }
 
     fn zones(&mut self, pick: u8, upgraded: bool) {
