@@ -71,7 +71,7 @@ impl Budget {
         }
         match tests.iter().map(|test| row_name(&test.id)).find(|name| !self.0.contains_key(*name)) {
             Some(name) => {
-                bail!("{PATH} has no row for the program {name} Add it with: make budget ONLY={name}")
+                bail!("{PATH} has no row for the program `{name}`. Add it with: make budget ONLY={name}")
             }
             None => Ok(()),
         }
