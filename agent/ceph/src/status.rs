@@ -12,7 +12,7 @@ use crate::monitors::{self, MonitorMap};
 use crate::pool::storage_pool_id;
 use crate::{CephError, CephPool, blocklist, files, tool};
 
-/// The deadlines of successive attempts. An overloaded host or an election of the monitors must not look like an outage.
+/// The deadlines of successive attempts. An election of the monitors must not look like an outage.
 const TIMEOUTS_S: [u64; 3] = [15, 30, 60];
 /// The queries, for one `ceph` process: starting it costs far more than they do.
 const QUERIES: &str = "mon dump\nosd lspools\nstatus\ndf\nosd pool ls detail\nosd blocklist ls\n";

@@ -1,10 +1,13 @@
 //! Runs Ceph's programs with a deadline. Secrets travel in files or on standard input, never in arguments.
+//!
+//! A deadline limits the wait for Ceph, so the time that a program runs, or waits for a CPU, is added to it. Starting `ceph` alone
+//! can take longer than a deadline on an overloaded host, where killing and repeating it would only add to the load.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, Receiver};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +17,8 @@ use crate::CephError;
 
 /// Deadline of a call that sets none.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The most that a busy CPU adds to a deadline, so that a program in an endless loop is still killed.
+const MAX_EXTENSION: Duration = Duration::from_secs(300);
 /// Number of lines of error output that an error keeps.
 const MESSAGE_LINES: usize = 4;
 /// Messages of failures that precede the operation. Their ENOENT refers to a file or the pool, not to the image.
@@ -147,9 +152,8 @@ impl ToolCall {
             let _ = stdin.write_all(&self.input);
         }
         // These programs close their output only by exiting.
-        let [Ok(stdout), Ok(stderr)] =
-            pipes.map(|pipe| pipe.recv_timeout(self.timeout.saturating_sub(started.elapsed())))
-        else {
+        let deadline = || started + self.timeout + runnable_time(&child).min(MAX_EXTENSION);
+        let [Some(stdout), Some(stderr)] = pipes.map(|pipe| receive_before(&pipe, deadline)) else {
             let _ = child.kill();
             // A process that is blocked on a failing disk survives SIGKILL, so do not wait here.
             thread::spawn(move || child.wait());
@@ -166,6 +170,23 @@ impl ToolCall {
             message: last_lines(&stderr).unwrap_or_else(|| status.to_string()),
         })
     }
+}
+
+/// Waits for the contents of a pipe, until a deadline that may be extended meanwhile.
+fn receive_before(pipe: &Receiver<String>, deadline: impl Fn() -> Instant) -> Option<String> {
+    loop {
+        match pipe.recv_timeout(deadline().saturating_duration_since(Instant::now())) {
+            Err(RecvTimeoutError::Timeout) if deadline() > Instant::now() => {}
+            outcome => return outcome.ok(),
+        }
+    }
+}
+
+/// Returns how long a program's main thread has run or waited for a CPU, or zero if the kernel keeps no such statistics.
+fn runnable_time(child: &Child) -> Duration {
+    let statistics = std::fs::read_to_string(format!("/proc/{}/schedstat", child.id())).unwrap_or_default();
+    let nanoseconds = statistics.split_whitespace().take(2).filter_map(|field| field.parse::<u64>().ok());
+    nanoseconds.map(Duration::from_nanos).sum()
 }
 
 fn read_in_background(pipe: Option<impl Read + Send + 'static>) -> Receiver<String> {
@@ -195,5 +216,26 @@ fn package_of(program: &str) -> &'static str {
         "systemctl" => "systemd",
         "chown" => "coreutils",
         _ => "ceph-common",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(script: &str, timeout: Duration) -> Result<String, CephError> {
+        ToolCall::new("bash", &["-c", script]).timeout(timeout).run()
+    }
+
+    #[test]
+    fn a_program_that_needs_the_cpu_outlasts_its_deadline() {
+        let outcome = run("while ((SECONDS < 5)); do :; done; echo done", Duration::from_secs(3));
+        assert_eq!(outcome.unwrap(), "done\n");
+    }
+
+    #[test]
+    fn a_program_that_waits_is_killed_at_its_deadline() {
+        let outcome = run("exec sleep 600", Duration::from_millis(100));
+        assert!(matches!(outcome, Err(CephError::TimedOut { .. })), "{outcome:?}");
     }
 }

@@ -18,8 +18,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-/// Minimum interval between the checks of a usable pool.
-const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// Bounds of the pause between the checks of a usable pool.
+const MIN_PAUSE: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// The pause as a multiple of the last check's duration, so that a slow host keeps most of its CPU for guests.
+const PAUSE_FACTOR: u32 = 4;
 /// Time for which the start of a guest waits until the controllers know a new address of this host.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 const REPORT_POLL: Duration = Duration::from_millis(50);
@@ -53,6 +56,7 @@ struct Checks {
 #[derive(Debug, Default)]
 struct PoolCheck {
     is_running: bool,
+    /// The last result, with the time at which it is outdated.
     last: Option<(Instant, wire::Pool)>,
     /// The state of the drain that Ceph was last given.
     drained: Option<bool>,
@@ -72,7 +76,7 @@ impl CephPools {
         for name in names {
             let check = pools.entry(name.clone()).or_default();
             let is_current =
-                |(at, pool): &(Instant, wire::Pool)| at.elapsed() < CHECK_INTERVAL && pool.trouble.is_empty();
+                |(due, pool): &(Instant, wire::Pool)| Instant::now() < *due && pool.trouble.is_empty();
             if !check.is_running
                 && (check.drained != *drained || !check.last.as_ref().is_some_and(is_current))
             {
@@ -228,10 +232,12 @@ impl CephPools {
             matches!(outcome, Ok(Ok(())))
         });
         let own = pool.as_ref().map(|pool| self.own_addresses(pool)).unwrap_or_default();
+        let started = Instant::now();
         let status = pool.and_then(|pool| {
             let status = self.query(&pool).map_err(|error| error.to_string())?;
             Ok(report(pool.id, &own, status))
         });
+        let due = Instant::now() + (started.elapsed() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
         let unusable = |trouble| wire::Pool {
             trouble,
             ceph: Some(wire::CephHealth::default()),
@@ -250,7 +256,7 @@ impl CephPools {
                 self.changes.notify_one();
             }
             let drained = if drained.is_some() { passed_on } else { check.drained };
-            *check = PoolCheck { is_running: false, last: Some((Instant::now(), status)), drained };
+            *check = PoolCheck { is_running: false, last: Some((due, status)), drained };
         }
     }
 }
