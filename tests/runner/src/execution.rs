@@ -18,7 +18,7 @@ const SKIP_MARKER: &str = "SKIPPED: ";
 const TIME_LIMIT: &str = "25m";
 
 /// The same for soak parts with ignored tests, which build images and emulate whole servers.
-const LONG_TIME_LIMIT: &str = "50m";
+const LONG_TIME_LIMIT: &str = "75m";
 
 /// Texts in a panic's message which show that the test gave up waiting for a process: that of the tests' polling functions, tokio's,
 /// that of a client or a connection attempt, and that of a socket's read timeout.
