@@ -16,8 +16,9 @@ const MAX_TEST_SECONDS: f64 = 22.0 * 60.0;
 /// The number of tests that run at once on two cores.
 const JOBS: f64 = 4.0;
 
-/// The seconds of the stages that do not compile: Debian's packages, the test tools, the web console and the format checks.
-const SETUP_SECONDS: f64 = 260.0;
+/// The seconds of the stages that do not compile: Debian's packages, the test tools, the web console and the format checks. They include
+/// the 100 s by which a whole run of CI has exceeded the sum of its parts.
+const SETUP_SECONDS: f64 = 360.0;
 
 /// The time to lint and build some code, and the size of that code when it was timed.
 struct CompileTime {
