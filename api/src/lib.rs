@@ -46,6 +46,7 @@ mod problem;
 pub mod protection;
 mod reference;
 pub mod region;
+pub mod release;
 pub mod session;
 pub mod settings;
 pub mod sku;

@@ -72,6 +72,8 @@ codes! {
     Migrating = "migrating",
     /// The resource cannot leave its host, or no host can take it. Resources: the one to move.
     CannotMigrate = "cannot-migrate",
+    /// The request affects instances on hosts whose agents must be upgraded first. Resources: some of those instances.
+    AgentTooOld = "agent-too-old",
 }
 
 impl ErrorCode {

@@ -3,6 +3,7 @@
 //! The types of all features are defined here, because `Command` and `Object` are closed enumerations with frozen formats. Where the
 //! core needs a feature's behaviour, it declares a trait: `spec::SpecRules` and `tx::Deletion`.
 
+pub(crate) mod agents;
 pub(crate) mod answer;
 pub(crate) mod capacity;
 pub(crate) mod cidr_block;

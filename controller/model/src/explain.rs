@@ -15,7 +15,7 @@ use crate::core::object::{Detail, Object};
 use crate::core::state::State;
 use crate::core::transition::overdue;
 use crate::fleet::placement::VerdictCache;
-use crate::fleet::{hosts, migration, placement};
+use crate::fleet::{agents, hosts, migration, placement};
 use crate::iam::roles::explain_assignment;
 use crate::inference::catalogue::explain_model;
 use crate::network;
@@ -48,6 +48,7 @@ fn explain_own_condition(state: &State, object: &Object, verdicts: &VerdictCache
     let explain_dangling = || if object.is_deleting() { None } else { dangling::explain(state, object) };
     let why = locked::explain(state, object, explain_by_kind(state, object, verdicts))
         .map(|why| conflict::add_awaited_activity(state, object, why))
+        .or_else(|| agents::explain(state, object))
         .or_else(|| network::balancers::status::explain(state, object))
         .or_else(|| network::certificates::status::explain(state, object))
         .or_else(|| network::nat_gateways::status::explain(state, object))

@@ -1,5 +1,6 @@
 //! Hosts, and the assignment of resources to them: placement, migration, failover and orphans.
 
+pub(crate) mod agents;
 pub(crate) mod failover;
 pub(crate) mod hosts;
 pub(crate) mod migration;

@@ -48,6 +48,7 @@ impl State {
         assert_eq!(rebuilt.allocated, self.allocated, "allocations");
         assert_eq!(rebuilt.pooled, self.pooled, "allocations in pools");
         assert_eq!(rebuilt.by_capacity, self.by_capacity, "index of hosts by free capacity");
+        assert_eq!(rebuilt.outdated, self.outdated, "index of outdated hosts");
         assert_eq!(rebuilt.groups, self.groups, "index of anti-affinity groups");
         assert_eq!(rebuilt.revoked, self.revoked, "index of revocations");
         assert_eq!(rebuilt.assigned, self.assigned, "index of assignments");

@@ -32,6 +32,7 @@ mod view;
 pub mod workflow;
 
 pub use self::audit::audit_changes;
+pub use self::core::agents::AgentFeature;
 pub use self::core::answer::{Answer, Outcome, RecordedAnswer};
 pub use self::core::capacity::Allocation;
 pub use self::core::capacity::requirements::PlacementRule;
@@ -96,6 +97,7 @@ pub use compute::desired::{DesiredInstance, DesiredNic};
 pub use compute::ssh_keys::check_ssh_keys;
 pub use desired::DesiredObject;
 pub use explain::explain;
+pub use fleet::agents::FeatureGap;
 pub use fleet::failover::{PowerOffCause, evacuation_order, failover_capacity};
 pub use fleet::migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,

@@ -2,6 +2,7 @@
 
 mod address_pools;
 mod addresses;
+pub(crate) mod agents;
 pub(crate) mod balancers;
 mod blocks;
 pub(crate) mod certificates;

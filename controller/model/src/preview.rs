@@ -89,8 +89,8 @@ fn with_warnings(state: &State, source: &str, moves: Vec<PlannedMove>) -> MovePr
     let hosts: BTreeSet<&str> = targets.flat_map(|target| [source, target]).collect();
     let warning = |host: &str| {
         format!(
-            "The agent on host {host} is older than release 0.4.0. It does not report locked volumes, and cannot migrate local \
-             volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
+            "The agent on host {host} is older than release 0.4.0. It ignores the network policy, does not report locked volumes, \
+             and cannot migrate local volumes live under AppArmor. Upgrade it first, which does not interrupt its guests."
         )
     };
     let is_known = state.core.version >= crate::core::version::ClusterVersion::WITH_SAFE_DRAINS;

@@ -256,7 +256,7 @@ impl Service {
         };
         match &*self.inner.node.propose(Proposal(envelope.encode().into())).await? {
             Ok(_) => Ok(ClusterReply::Accepted),
-            Err(refusal) => Err(refusal.clone().into()),
+            Err(refusal) => Err(self.inner.replica.state().name_outdated_hosts(refusal.clone(), true).into()),
         }
     }
 

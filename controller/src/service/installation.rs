@@ -141,6 +141,8 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         network: &state.fleet_network(crate::replica::now()),
         failover: &failover,
         fence_obstacles: &fence_obstacles,
+        outdated_hosts: &Vec::from_iter(state.outdated_hosts().map(str::to_owned)),
+        feature_gaps: &state.feature_gaps(),
         overdue: &overdue,
         waiting_long: state.waiting().filter(has_waited_long).count(),
         without_backup: volumes_without_backup(state),

@@ -381,7 +381,9 @@ impl Service {
             Err(_) if request.again_since.is_some() && envelope.command.since() <= state.core().version => {
                 return Ok((envelope, operator));
             }
-            admitted => admitted?,
+            admitted => {
+                admitted.map_err(|refusal| state.name_outdated_hosts(refusal, request.caller.operates))?
+            }
         };
         if let Command::Put(put) | Command::Create(put) = &mut envelope.command {
             rempart_model::placement::check_architecture(state, put)?;

@@ -71,6 +71,7 @@ impl Service {
         state.check_batches_are_accepted()?;
         let secrets = &*self.inner.sealer;
         let context = PlanContext { actor: &request.caller.subject, now: now(), mint: &mint, secrets };
+        let with_hosts = |refusal| state.name_outdated_hosts(refusal, request.caller.operates);
         let (planned, mode) = match &request.call {
             Call::Workflow { urn, workflow, mode } => {
                 if let Workflow::Serve(serve) = workflow {
@@ -82,7 +83,7 @@ impl Service {
                         serve.private_key.as_ref(),
                     )?;
                 }
-                (rempart_model::workflow::plan(state, urn, workflow, context)?, mode)
+                (rempart_model::workflow::plan(state, urn, workflow, context).map_err(with_hosts)?, mode)
             }
             Call::Batch { writes, mode, .. } => (self.plan_writes(state, request, writes, context)?, mode),
             _ => return Err(ServiceError::Fault(Fault::Internal("a single write was planned".to_owned()))),
@@ -126,7 +127,7 @@ impl Service {
                 other => other,
             })?;
         }
-        Ok(planner.finish()?)
+        Ok(planner.finish().map_err(|refusal| state.name_outdated_hosts(refusal, request.caller.operates))?)
     }
 }
 

@@ -6,6 +6,7 @@ mod debian;
 pub(crate) mod fixture;
 mod hot_plug;
 mod login;
+mod outdated_agent;
 mod revocation;
 pub(crate) mod routers;
 mod uplink;

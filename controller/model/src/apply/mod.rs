@@ -20,6 +20,7 @@ use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
 
 use crate::core::answer::{Answer, Outcome, RecordedAnswer};
+use crate::core::command::network::NetworkCommand;
 use crate::core::command::{Command, FoundCommand, MigrationCommand, ReportCommand};
 use crate::core::envelope::Envelope;
 use crate::core::planted::planted;
@@ -130,6 +131,15 @@ impl Command {
             _ => true,
         }
     }
+
+    /// Returns whether the command can make an instance use another feature of its agent. Placements and moves check their target.
+    fn may_need_features(&self) -> bool {
+        match self {
+            Command::Put(_) | Command::Create(_) | Command::Batch(_) => true,
+            Command::Network(command) => matches!(**command, NetworkCommand::Change(_)),
+            _ => false,
+        }
+    }
 }
 
 impl Tx {
@@ -145,11 +155,13 @@ impl Tx {
             Command::Batch(batch) => state.sums_of_steps(&batch.steps),
             _ => Vec::new(),
         };
+        // The comparison with the earlier state needs complete indexes, and is needed only during an upgrade.
+        let before = (state.gates_agents() && envelope.command.may_need_features()).then(|| state.clone());
         let mut tx = Tx {
             // The control plane's own entries have no trace, nor do entries that predate this field. Replaying an old log therefore
             // still yields the same state.
             request_id: envelope.trace.as_ref().map(|_| envelope.request_id),
-            dry_run,
+            dry_run: dry_run && before.is_none(),
             ..Tx::new(State { applied_index: index, ..state }, index, now, envelope.actor.clone())
         };
         let mut outcome = tx.run(&envelope.command);
@@ -159,7 +171,17 @@ impl Tx {
         {
             outcome = Err(refusal);
         }
+        if let Some(before) = before {
+            outcome = outcome.and_then(|answer| tx.check_agents(&before).map(|()| answer));
+        }
         (tx, outcome)
+    }
+
+    fn check_agents(&self, before: &State) -> Result<(), Refusal> {
+        if self.state.network_policy() == before.network_policy() {
+            return self.state.check_agents(before, self.written.keys());
+        }
+        self.state.check_agents(before, self.state.of_kind(Kind::Tenant).map(|tenant| &tenant.urn))
     }
 
     fn run(&mut self, command: &Command) -> Outcome {

@@ -11,6 +11,7 @@ use crate::core::object::{Detail, InstanceDetail, Object, ServiceState};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::explain::explain;
+use crate::fleet::agents;
 use crate::fleet::placement::VerdictCache;
 use crate::inference::endpoint::status::explain_expiry;
 
@@ -44,6 +45,9 @@ pub(crate) fn progress(
     }
     // The last report of an unreachable host proves nothing, and it does not learn of revoked keys.
     if let Some(problem) = host_problem(state, guest) {
+        return Some((Phase::Error, problem));
+    }
+    if let Some(problem) = guest.and_then(|(instance, _)| agents::explain(state, instance)) {
         return Some((Phase::Error, problem));
     }
     let is_behind = match rehearse(state, owner) {
@@ -93,10 +97,7 @@ fn service_progress(
     working: Phase,
 ) -> Option<(Phase, Explanation)> {
     let Some(report) = instance.service.as_ref().and_then(|service| service.report.as_ref()) else {
-        let message = "The guest is booting.";
-        let for_operator =
-            format!("{message} If this lasts, check that its host runs an agent of release 0.4.0 or later.");
-        return Some((working, Explanation::new("Booting", message, for_operator)));
+        return Some((working, said("Booting", "The guest is booting.")));
     };
     Some(match report.state {
         ServiceState::Unresponsive => (

@@ -144,6 +144,8 @@ pub(crate) struct HostOffer<'a> {
     pub(crate) disk_percent: u32,
     /// The GPUs that the operator offers, in any state.
     pub(crate) gpus: &'a [HostGpu],
+    /// The release of its agent, whose upgrade may let a waiting instance fit.
+    pub(crate) agent_version: &'a str,
 }
 
 impl HostOffer<'_> {
@@ -175,6 +177,7 @@ impl HostOffer<'_> {
             pools: &report.pools,
             disk_percent,
             gpus: &report.gpus,
+            agent_version: &report.agent_version,
         })
     }
 
@@ -360,8 +363,12 @@ pub(crate) fn frees_capacity(old: Option<&Object>, new: Option<&Object>) -> bool
         // Its pooled volumes are free to move to another host again.
         Spec::Migration(_) => new.status.state != rempart_api::Phase::Creating,
         Spec::InstanceSku(_) => differs(new),
+        // Its network may no longer need a feature that the agents lack.
+        Spec::RouteTable(_) | Spec::Subnet(_) => old.is_some() && differs(new),
         Spec::Instance(_) => new.placement().is_none() && !new.is_deleting() && differs(new),
         _ => false,
     });
-    released || affects_placement
+    let ends_feature_use = old.is_some_and(|old| matches!(old.urn.kind(), Kind::LoadBalancer | Kind::Subnet))
+        && new.is_none_or(Object::is_deleting);
+    released || affects_placement || ends_feature_use
 }

@@ -126,6 +126,8 @@ pub struct State {
     pub(crate) pooled: OrdMap<Uuid, u64>,
     /// Schedulable hosts by zone, the emptiest first.
     pub(crate) by_capacity: OrdSet<CapacityKey>,
+    /// Hosts whose agents lack some [`crate::AgentFeature`]. Empty except during an upgrade.
+    pub(crate) outdated: OrdSet<Name>,
     /// (group, host, instance) of every placed instance of an anti-affinity group.
     pub(crate) groups: OrdSet<(AntiAffinityGroup, Name, Urn)>,
     /// (subject, revocation) of every subject whose tokens were revoked.

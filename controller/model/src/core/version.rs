@@ -22,7 +22,7 @@
 //! | 3 | host disk usage in `Command::HostSeen`; `Command::Create`: a create-only PUT; `Command::Adopt`, and the orphan details that hosts report for it; networks that carry packets: their VNIs, the NICs in guests' hardware, and hosts' network settings; `Command::Instance`: instance actions in any state; hosts' guest hardware capabilities, and hardware upgrades; subjects of up to 288 characters; hot-unplug of volumes; `Command::Revert`, and snapshots; `Command::Backup`, and backups; encrypted volumes, and `Command::Unlock`; storage pools; browser sessions |
 //! | 4 | `Command::Batch`, owners and deletion protection; `Command::Migration`, and drains; `Command::Failover`, fences and BMCs; volume backup format 2, and calendar schedules; encrypted uploads; the identity of imported guests; `Command::HostAddresses`; default SKUs; the other constants below that are 4 |
 //! | 5 | `Command::Model`, the model catalogue and model endpoints; `Command::User`; `Command::Download`; `Command::Network`; load balancers, certificates and NAT gateways; GPUs; the other constants below that are 5 |
-//! | 6 | not released yet: nothing so far |
+//! | 6 | not released yet: the constants below that are 6 |
 //!
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, and 5 in `cbd8cd2c`. Their entries and meanings are
 //! frozen.
@@ -191,6 +191,9 @@ impl ClusterVersion {
     pub const WITH_LOAD_BALANCERS: ClusterVersion = ClusterVersion(5);
     /// The first version with NAT gateways, their provider in roles, their quota, and routes to them.
     pub const WITH_NAT_GATEWAYS: ClusterVersion = ClusterVersion(5);
+
+    /// The first version in which requests, placements and moves respect the features of each host's agent.
+    pub const WITH_AGENT_GATE: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]

@@ -48,6 +48,7 @@ use rempart_api::{Kind, Phase};
 use uuid::Uuid;
 
 use super::failover::Evacuation;
+use crate::core::agents::AgentFeature;
 use crate::core::capacity::requirements::has_capacity;
 use crate::core::command::InventoryKind;
 use crate::core::object::instance::is_on;
@@ -190,7 +191,7 @@ impl State {
     }
 
     pub(crate) fn runs_preflight(&self, host: &str) -> bool {
-        self.host_detail(host).is_some_and(|host| host.traits.preflight)
+        self.host_detail(host).is_some_and(|host| host.supports(AgentFeature::Preflight))
     }
 
     /// Returns the size that an instance waits for, if its current host has the capacity after all.

@@ -12,7 +12,7 @@ pub(crate) mod explain;
 mod gathering;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 
@@ -20,6 +20,7 @@ use rempart_api::gpu::InstanceGpus;
 use rempart_api::storage::BootMode;
 use rempart_api::{Kind, Urn};
 
+use crate::core::agents::AgentFeature;
 use crate::core::capacity::requirements::{Connectivity, InstanceSize, PlacementRule, size};
 use crate::core::capacity::{Allocation, AntiAffinityGroup, HostOffer};
 use crate::core::object::{Detail, Object};
@@ -50,6 +51,8 @@ pub struct PlacementDemand {
     routed: Vec<IpAddr>,
     /// Preferred network connectivity of the host.
     connectivity: Connectivity,
+    /// The features that it wants of the host's agent.
+    features: BTreeSet<AgentFeature>,
 }
 
 /// Returns the requirements that `instance` has of a host.
@@ -94,6 +97,7 @@ fn demand_of_any_architecture(
         apart_from: apart_from.unwrap_or_default(),
         routed: state.all_public_addresses(instance).filter(|address| state.is_routed(*address)).collect(),
         connectivity: Connectivity::required(state, instance),
+        features: state.wanted_features(instance),
     };
     Ok((size, demand))
 }
@@ -142,16 +146,20 @@ pub(crate) fn takes_migration(
             .unwrap_or_default(),
         routed: state.pinning_addresses(subject),
         connectivity: Connectivity::Isolated,
+        features: state.wanted_features(subject),
     };
     let offer = HostOffer { cordoned: offer.cordoned && !ignore_cordon, ..offer };
     check(state, &demand, host, offer, state.allocated(host))
 }
 
-/// Ranks a host as the target of a move: first by having no GPUs, then by the MiB of its memory that are not allocated.
-pub(crate) fn rank_as_target(state: &State, host: &Object) -> (bool, u64) {
+/// Ranks a host as the target of a move: first by having every feature that `subject` uses, then by having no GPUs, then by the MiB
+/// of its memory that are not allocated.
+pub(crate) fn rank_as_target(state: &State, subject: &Object, host: &Object) -> (bool, bool, u64) {
     let allocated = state.allocated(host.urn.name());
-    let rank =
-        |offer: HostOffer<'_>| (offer.gpus.is_empty(), offer.memory_mib.saturating_sub(allocated.memory_mib));
+    let has_features = state.missing_features(subject, host.urn.name()).is_empty();
+    let rank = |offer: HostOffer<'_>| {
+        (has_features, offer.gpus.is_empty(), offer.memory_mib.saturating_sub(allocated.memory_mib))
+    };
     HostOffer::of(host).map(rank).unwrap_or_default()
 }
 
@@ -159,14 +167,17 @@ pub(crate) fn rank_as_target(state: &State, host: &Object) -> (bool, u64) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Suitability {
     connectivity: Connectivity,
+    /// False if the host's agent lacks a feature that the instance can do without.
+    has_features: bool,
     /// False if the instance would take memory from a host with GPUs without needing any.
     spares_gpu_hosts: bool,
 }
 
 impl PlacementDemand {
-    fn suitability(&self, offer: HostOffer<'_>) -> Suitability {
+    fn suitability(&self, state: &State, host: &str, offer: HostOffer<'_>) -> Suitability {
         Suitability {
             connectivity: offer.connectivity.min(self.connectivity),
+            has_features: self.features.iter().all(|feature| !state.lacks(host, *feature)),
             spares_gpu_hosts: self.gpus.is_some() || offer.gpus.is_empty(),
         }
     }
@@ -185,7 +196,7 @@ pub fn choose_for(state: &State, demand: &PlacementDemand) -> Option<String> {
     let fits = |host: &str| {
         let offer = HostOffer::named(state, host)?;
         check(state, demand, host, offer, state.allocated(host)).ok()?;
-        Some(demand.suitability(offer))
+        Some(demand.suitability(state, host, offer))
     };
     match demand.volume_hosts.as_slice() {
         [volume_host] if !planted("disk-on-another-host") => {
@@ -195,7 +206,8 @@ pub fn choose_for(state: &State, demand: &PlacementDemand) -> Option<String> {
         _ => {
             let enough = |free_mib| free_mib >= demand.memory_mib || planted("room-unchecked");
             let rooms = state.hosts_by_capacity(&demand.zone).take_while(|(free_mib, _)| enough(*free_mib));
-            let ideal = Suitability { connectivity: demand.connectivity, spares_gpu_hosts: true };
+            let ideal =
+                Suitability { connectivity: demand.connectivity, has_features: true, spares_gpu_hosts: true };
             let mut best: Option<(Suitability, &str)> = None;
             let fitting = rooms.filter_map(|(_, host)| Some((fits(host)?, host)));
             for (suitability, host) in fitting.take(MAX_CANDIDATES) {
@@ -265,7 +277,7 @@ fn evaluate(state: &State, demand: &PlacementDemand) -> PlacementVerdict {
         match check(state, demand, name, offer, allocated) {
             Ok(()) => {
                 let free_mib = offer.memory_mib.saturating_sub(allocated.memory_mib);
-                let best = Some((demand.suitability(offer), free_mib));
+                let best = Some((demand.suitability(state, name, offer), free_mib));
                 if best > most {
                     (most, verdict.host) = (best, Some(name.to_owned()));
                 }
@@ -290,6 +302,9 @@ fn check(
     refuse(PlacementRule::Unreachable, !offer.reachable)?;
     refuse(PlacementRule::Hypervisor, !offer.hypervisor)?;
     refuse(PlacementRule::Cordoned, offer.cordoned)?;
+    for feature in demand.features.iter().filter(|feature| feature.is_essential()) {
+        refuse(PlacementRule::Agent(*feature), state.lacks(name, *feature))?;
+    }
     refuse(PlacementRule::Architecture, demand.foreign_arch)?;
     refuse(PlacementRule::Firmware, demand.uefi && !offer.uefi)?;
     refuse(

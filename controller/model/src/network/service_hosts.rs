@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use rempart_api::fleet::HostState;
 use rempart_api::{Kind, Timestamp, Urn};
 
+use crate::core::agents::AgentFeature;
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::state::State;
 use crate::core::state::queries::host_state;
@@ -79,9 +80,8 @@ impl State {
             // The same answer, without a search of all hosts.
             false => self.has_provider_interface(host),
         };
-        // Agents of 0.3.0 know no services, and report no migration address with their network.
         self.host_detail(host)
-            .is_some_and(|host| !host.is_revoked() && host.uplink.migration_address.is_some())
+            .is_some_and(|host| !host.is_revoked() && host.supports(AgentFeature::NetworkSurvey))
             && self.has_networking(host)
             && addresses.into_iter().all(serves)
     }

@@ -20,6 +20,7 @@ use super::desired::groups::single_address;
 use super::desired::{GuestRoutes, PlacedNic, collection_in, network_of};
 use super::policy::is_public;
 use super::routes::routers::Routers;
+use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{CidrBlock, address_of, number_of, parse_address};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
@@ -246,18 +247,36 @@ impl<'a> Tracer<'a> {
         Ok(())
     }
 
+    /// Ends a connection that needs a feature which the host of `nic` lacks.
+    fn check_agent(&self, nic: &PlacedNic<'_>, feature: AgentFeature) -> TraceResult {
+        if !self.state.lacks(nic.host, feature) {
+            return Ok(());
+        }
+        let (urn, noun) = (&nic.instance.urn, feature.noun());
+        let name = urn.name();
+        let why =
+            format!("the agent on the host of {name} is too old for {noun}; ask your operator to upgrade it");
+        Err(blocked(Some(urn), why))
+    }
+
     /// Follows the packet out of its network, and back in if `to` is a public address of the same workspace.
     fn leave(&mut self, own: &PlacedNic<'_>, network: &Urn, to: IpAddr) -> TraceResult {
         if !is_host_range(single_address(to)) {
             return Err(blocked(None, format!("{to} is not a valid destination address")));
         }
-        self.check_destination(network, to)?;
+        // Every agent closes the private ranges, but only recent ones close the servers and port 25.
+        let has_policy = !self.state.lacks(own.host, AgentFeature::NetworkPolicy);
+        if has_policy || !is_public(to) {
+            self.check_destination(network, to)?;
+        }
         if !self.state.get(&own.detail.subnet).is_some_and(|subnet| self.has_route(subnet, to)) {
             let why = format!("its route table has no route to {to} through an internet gateway");
             return Err(blocked(Some(&own.detail.subnet), why));
         }
         self.check_uplink(own.host, to)?;
-        self.check_smtp(network)?;
+        if has_policy {
+            self.check_smtp(network)?;
+        }
         // Of several public addresses, the host translates to the last.
         let public = self
             .state
@@ -334,6 +353,11 @@ impl<'a> Tracer<'a> {
             return Err(blocked(Some(&nic.urn), why));
         };
         self.admit_external(&member.detail.subnet, &network, member.host, [source, public])?;
+        // Unless an internet gateway has the route for the replies, the host must know the other kinds of routes.
+        let mut subnets = state.collection(&collection_in(&network, Kind::Subnet));
+        if !subnets.any(|subnet| self.has_route(subnet, source)) {
+            self.check_agent(member, AgentFeature::CustomRoutes)?;
+        }
         self.arrive(member, &members, source, private)
     }
 

@@ -182,6 +182,9 @@ impl Planner<'_> {
         let warning = match gather_step(self.state(), &instance) {
             None if placement::choose(self.state(), &instance).is_some() => return,
             Some(GatherStep::Move { .. } | GatherStep::Wait(_)) => return,
+            None if !self.state().wanted_features(&instance).is_empty() => {
+                format!("no host can currently run {urn}, so it waits for one; its status gives the reason")
+            }
             None => format!(
                 "no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"
             ),

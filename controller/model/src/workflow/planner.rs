@@ -119,9 +119,10 @@ impl<'a> Planner<'a> {
     /// Completes the batch.
     ///
     /// # Errors
-    /// If it exceeds a quota.
+    /// If it exceeds a quota, or needs more of an outdated agent.
     pub fn finish(self) -> Result<Planned, Refusal> {
         self.check_quotas()?;
+        self.state.check_agents(self.before, self.steps.iter().map(BatchStep::urn))?;
         let Planner { origin, steps, expected, changes, warnings, .. } = self;
         let expected =
             expected.into_iter().map(|(uid, resource_version)| ExpectedVersion { uid, resource_version });

@@ -44,6 +44,16 @@ fn check_schedulable(host: &Object, instance: &Urn) {
     );
 }
 
+/// Checks that no instance lacks an essential feature. That holds as long as no agent is rolled back under an instance that uses one.
+pub(crate) fn check_features(state: &State) {
+    for host in state.outdated_hosts() {
+        for object in state.on_host(host).chain(state.incoming_to(host)) {
+            let missing = state.missing_features(object, host);
+            assert!(missing.iter().all(|feature| !feature.is_essential()), "{}: {missing:?}", object.urn);
+        }
+    }
+}
+
 fn check_gpus(host: &Object, before: &State, after: &State) {
     let allocated = |state: &State| {
         let status = host_status(state, host).expect("a host");

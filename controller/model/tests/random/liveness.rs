@@ -30,6 +30,7 @@ pub(crate) fn recover(world: &mut World) {
             _ => None,
         })
         .collect();
+    world.has_outdated_agent = false;
     for host in world.hosts.values_mut() {
         host.broken.clear();
     }

@@ -176,6 +176,7 @@ impl Log {
             let is_evacuation = matches!(envelope.command, Command::Failover(_));
             hosts::check_placements(&state_before, &self.state, &applied.changes, is_evacuation);
         }
+        hosts::check_features(&self.state);
         self.projection.take(index, envelope.request_id, &applied);
         assert!(
             self.state.objects().eq(self.projection.objects.values()),

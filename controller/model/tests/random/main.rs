@@ -144,6 +144,13 @@ fn random_workflow_logs_keep_invariants() {
 }
 
 #[test]
+fn random_logs_need_nothing_of_an_outdated_agent() {
+    let logs = vec(workflow_operation(), 1..=LENGTH_WITH_WORKFLOWS);
+    let expected = ["agent-too-old", "create-nat-gateway", "create a load balancer", "serve"];
+    run(CASES / 16, logs, |log| count_events(World::with_outdated_agent(), &log), &expected);
+}
+
+#[test]
 fn random_migration_logs_keep_invariants() {
     let logs = vec(migration_operation(), 1..=LENGTH_WITH_WORKFLOWS);
     run(CASES / 10, logs, |log| count_events(World::with_migrations(), &log), &migration::EXERCISED);

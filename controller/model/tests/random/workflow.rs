@@ -140,6 +140,14 @@ impl World {
         world
     }
 
+    /// Like [`World::with_workflows`], with an outdated agent on the emptier host. It is upgraded when the faults end.
+    pub(crate) fn with_outdated_agent() -> World {
+        let mut world = World::with_workflows();
+        world.has_outdated_agent = true;
+        world.announce_host("h1", "a", 20, true, None);
+        world
+    }
+
     pub(crate) fn perform_workflow(&mut self, operation: &WorkflowOperation) {
         use WorkflowOperation as W;
         let state = self.log.state.clone();

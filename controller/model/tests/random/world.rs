@@ -45,6 +45,8 @@ pub(crate) struct World {
     pub(crate) has_failovers: bool,
     /// Whether the hosts also have the storage pool [`SHARED_DIRECTORY`].
     pub(crate) has_shared_directory: bool,
+    /// Whether the agent of host `h1` is of release 0.3.0.
+    pub(crate) has_outdated_agent: bool,
     /// Whether the hosts have GPUs.
     pub(crate) has_gpus: bool,
     /// The messages of failovers that are under way, each with the host that it concerns.
@@ -79,6 +81,7 @@ impl World {
             due: Vec::new(),
             has_failovers: false,
             has_shared_directory: false,
+            has_outdated_agent: false,
             has_gpus: false,
             delayed: Vec::new(),
             tokens: BTreeMap::new(),
@@ -545,6 +548,7 @@ impl World {
             leftovers: leftovers(size),
             migration: self.has_migrations.then_some(MigrationSupport { max_parallel: 1, receives: true }),
             pools: ceph.into_iter().chain(directory).collect(),
+            agent_version: if self.has_outdated_agent && host == "h1" { "0.3.0" } else { "0.4.0" }.to_owned(),
             gpus: if self.has_gpus { crate::gpus::of_host(size) } else { Vec::new() },
             ..HostReport::default()
         };

@@ -13,6 +13,7 @@ use rempart_api::installation::{Finding, OverdueResource, Urgency, ZoneStatus};
 
 use super::Host;
 
+mod agents;
 mod failover;
 mod gpus;
 mod migrations;
@@ -31,6 +32,10 @@ pub(super) struct FindingInputs<'a> {
     pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
     /// The hosts that the leader fails to fence, each with the reason.
     pub(super) fence_obstacles: &'a [(&'a str, &'a rempart_model::FenceObstacle)],
+    /// The hosts whose agents lack some feature.
+    pub(super) outdated_hosts: &'a [String],
+    /// The features among those that instances use.
+    pub(super) feature_gaps: &'a BTreeMap<rempart_model::AgentFeature, rempart_model::FeatureGap>,
     pub(super) overdue: &'a [OverdueResource],
     /// Instances that have waited for a host for longer than a moment.
     pub(super) waiting_long: usize,
@@ -54,6 +59,7 @@ pub(super) fn collect(facts: &FindingInputs<'_>) -> Vec<Finding> {
     }
     failover::check(facts, &mut findings);
     check_hosts(facts, &mut findings);
+    agents::check(facts, &mut findings);
     storage_pools::check(facts, &mut findings);
     gpus::check(facts, &mut findings);
     network::check(facts, &mut findings);

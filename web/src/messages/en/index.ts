@@ -15,6 +15,7 @@ import region from "./region.json";
 import routing from "./routing.json";
 import signIn from "./sign-in.json";
 import storage from "./storage.json";
+import upgrades from "./upgrades.json";
 import uploads from "./uploads.json";
 import workflows from "./workflows.json";
 
@@ -35,5 +36,6 @@ export const messages = {
   ...failover,
   ...endpoints,
   ...gateway,
+  ...upgrades,
   ...workflows,
 };

@@ -4,6 +4,7 @@ use rempart_api::Kind;
 use rempart_api::storage::BootMode;
 
 use super::HostOffer;
+use crate::core::agents::AgentFeature;
 use crate::core::object::{Detail, HostDetail, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -55,12 +56,17 @@ pub enum PlacementRule {
     PublicAddress,
     /// Not enough GPUs of the instance's model left.
     Gpus,
+    /// The host's agent lacks a feature that the instance uses.
+    Agent(AgentFeature),
 }
 
 impl PlacementRule {
     /// Returns the tenant-facing description of the rejected hosts. Tenants never see host names.
-    pub fn tenant_description(self) -> &'static str {
-        match self {
+    pub fn tenant_description(self) -> String {
+        let description = match self {
+            PlacementRule::Agent(feature) => {
+                return format!("with an agent that is too old for {}", feature.noun());
+            }
             PlacementRule::Unknown => "unknown",
             PlacementRule::InstanceSize => "unable to resolve the instance's SKU",
             PlacementRule::Zone => "in another zone",
@@ -83,7 +89,8 @@ impl PlacementRule {
             PlacementRule::PoolSpace => "with insufficient space in the storage pool",
             PlacementRule::Disk => "with insufficient disk space",
             PlacementRule::DiskNearlyFull => "with a nearly full disk",
-        }
+        };
+        description.to_owned()
     }
 }
 

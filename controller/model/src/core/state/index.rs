@@ -41,6 +41,7 @@ impl State {
         self.index_ownership(old, new.map(|new| &**new));
         if urn.kind() == Kind::Host {
             self.index_capacity(old, new.map(|new| &**new));
+            self.index_agent(urn.name(), new.map(|new| &**new));
         }
         if urn.kind() == Kind::Migration {
             self.index_migration(old, new.map(|new| &**new));

@@ -3,7 +3,7 @@
 //! Deliberately absent: anti-affinity and CPU models. The estimate counts vCPUs and memory, and separately GPUs, within a zone and its
 //! Ceph pools.
 
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use rempart_api::Kind;
 use rempart_api::failover::FailoverCapacity;
@@ -19,11 +19,12 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
     let mut capacity = FailoverCapacity::default();
     for (host, offer) in offers.iter().filter(|(_, offer)| offer.reachable && !offer.pools.is_empty()) {
         let Some(detail) = state.host_detail(host) else { continue };
-        let (mut sizes, mut pools) = (Vec::new(), Vec::new());
+        let (mut sizes, mut pools, mut features) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut gpus: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
         for object in state.on_host(host).filter(|object| state.restarts_automatically(object, detail)) {
             let Detail::Instance(instance) = &object.detail else { continue };
             sizes.extend(instance.largest_size().map(|(vcpus, memory_mib)| (memory_mib, u64::from(vcpus))));
+            features.extend(state.wanted_features(object).into_iter().filter(|own| own.is_essential()));
             if let Some(needed) = object.gpus() {
                 gpus.entry(&needed.model).or_default().push((needed.count.into(), 0));
             }
@@ -40,6 +41,7 @@ pub fn failover_capacity(state: &State) -> FailoverCapacity {
         let is_target = |(name, other): &&(&str, HostOffer<'_>)| {
             name != host
                 && other.zone == offer.zone
+                && features.iter().all(|feature| !state.lacks(name, *feature))
                 && pools.iter().all(|id| other.pools.iter().any(|pool| pool.id == *id))
         };
         let free = offers.iter().filter(is_target).filter_map(|(name, other)| {

@@ -1,5 +1,6 @@
 //! Tests of fencing and evacuation. `protocol` covers the orders of events.
 
+mod agents;
 mod gpus;
 mod interruptions;
 mod obstacles;

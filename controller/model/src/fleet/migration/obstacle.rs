@@ -115,8 +115,8 @@ pub(crate) enum MemberCondition {
 
 fn describe(rule: PlacementRule) -> String {
     let description = match rule {
-        PlacementRule::Pool => "without the storage pool",
-        PlacementRule::Revoked => "revoked",
+        PlacementRule::Pool => "without the storage pool".to_owned(),
+        PlacementRule::Revoked => "revoked".to_owned(),
         rule => rule.tenant_description(),
     };
     match description.split_once(' ') {

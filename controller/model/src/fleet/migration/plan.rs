@@ -162,7 +162,7 @@ impl<'a> MigrationPlan<'a> {
                 Err(why) => refusals.entry(why.to_string()).or_default().push(name.to_owned()),
                 Ok(()) => {
                     let failures = failed.iter().filter(|target| **target == name).count();
-                    let rank = (Reverse(failures), placement::rank_as_target(self.state, host));
+                    let rank = (Reverse(failures), placement::rank_as_target(self.state, self.subject, host));
                     best = best.filter(|(highest, _)| *highest >= rank).or(Some((rank, name)));
                 }
             }

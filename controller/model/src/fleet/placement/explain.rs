@@ -38,11 +38,17 @@ pub(crate) fn explain(state: &State, object: &Object, verdicts: &VerdictCache) -
             "No host has joined this region yet. Enrol one, and start its agent.",
         );
     }
-    let tenant = format!(
-        "No host can currently run this instance: {}. It will be placed as soon as one can; a smaller SKU or another zone may \
-         be available immediately.",
-        counts(&verdict)
-    );
+    let counts = counts(&verdict);
+    let tenant = if verdict.refusals.keys().any(|rule| matches!(rule, PlacementRule::Agent(_))) {
+        format!(
+            "No host can currently run this instance: {counts}. It waits for an operator to upgrade those agents."
+        )
+    } else {
+        format!(
+            "No host can currently run this instance: {counts}. It will be placed as soon as one can; a smaller SKU or another zone may \
+             be available immediately."
+        )
+    };
     let operator = format!("{tenant} By host: {}.", by_name(&verdict));
     Explanation::new("NoHost", tenant, operator)
 }

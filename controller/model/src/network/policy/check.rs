@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use rempart_api::Timestamp;
 use rempart_api::fleet_network::{CheckState, HostAccess};
 
+use crate::core::agents::AgentFeature;
 use crate::core::command::network::{CheckResult, CheckRound};
 use crate::core::state::State;
 
@@ -26,7 +27,7 @@ pub struct CheckPeer<'a> {
 impl State {
     pub(crate) fn new_check(&self, started_at: Timestamp) -> CheckRound {
         let able = self.hosts().filter(|(_, host)| {
-            host.reachable && !host.is_revoked() && host.uplink.migration_address.is_some()
+            host.reachable && !host.is_revoked() && host.supports(AgentFeature::NetworkSurvey)
         });
         CheckRound { started_at, pending: able.map(|(name, _)| name.to_owned()).collect() }
     }

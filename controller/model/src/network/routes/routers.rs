@@ -35,9 +35,12 @@ pub(in crate::network) struct Routers<'a> {
     pub(in crate::network) gateways: Vec<NatGateway<'a>>,
 }
 
-/// Returns whether a route table has a route to anything but an internet gateway.
+/// Returns whether a route leads to anything but an internet gateway.
+pub(in crate::network) fn is_custom(route: &Route) -> bool {
+    target_of(route) != Ok(ReferenceTarget::Resource(Kind::InternetGateway))
+}
+
 pub(in crate::network) fn has_custom_routes(table: &Object) -> bool {
-    let is_custom = |route: &Route| target_of(route) != Ok(ReferenceTarget::Resource(Kind::InternetGateway));
     routes_of(table).iter().any(is_custom)
 }
 

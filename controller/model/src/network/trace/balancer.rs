@@ -9,6 +9,7 @@ use rempart_api::trace::{Connection, Trace};
 
 use super::filter::Traffic;
 use super::{TraceResult, Tracer, blocked};
+use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::{number_of, parse_address};
 use crate::core::object::{Detail, Object, ProxyState};
 use crate::core::refusal::{FieldError, Refusal};
@@ -149,6 +150,7 @@ impl Tracer<'_> {
     ) -> TraceResult {
         let urn = &balancer.object.urn;
         let name = format!("load balancer {}", urn.name());
+        client.map_or(Ok(()), |client| self.check_agent(client, AgentFeature::LoadBalancers))?;
         if !balancer.groups.is_empty() {
             self.filter_by_groups(
                 &name,
@@ -186,6 +188,9 @@ impl Tracer<'_> {
                 .copied()
                 .find(|own| frontend.is_proxied() || own.is_ipv4() == address.is_ipv4());
             let Some((placed, target)) = member.placed.zip(target) else { continue };
+            if member.is_started() {
+                self.check_agent(placed, AgentFeature::LoadBalancers)?;
+            }
             match self.state.member_state(frontend, &member, target) {
                 state if state.is_in_service() => serving.push((placed, target)),
                 state => others.push((placed.instance.urn.name(), state)),

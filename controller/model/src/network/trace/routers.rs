@@ -9,6 +9,7 @@ use rempart_api::network::Direction;
 use rempart_api::trace::{Connection, Trace};
 
 use super::{TraceResult, Tracer, blocked, liveness};
+use crate::core::agents::AgentFeature;
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::Object;
 use crate::core::state::State;
@@ -34,6 +35,7 @@ pub(super) fn trace_from_behind(
     Some(Tracer::follow(state, connection, |path| {
         path.pass_router(destination, router, to);
         path.filter(router, &members, Direction::Egress, to)?;
+        path.check_agent(own, AgentFeature::CustomRoutes)?;
         path.arrive(own, &members, source, to)
     }))
 }
@@ -52,6 +54,9 @@ impl Tracer<'_> {
         match hop {
             NextHop::InternetGateway => None,
             NextHop::Instance(router) if router.detail.addresses.contains(&to) => None,
+            _ if self.state.lacks(sender.host, AgentFeature::CustomRoutes) => {
+                Some(self.check_agent(sender, AgentFeature::CustomRoutes))
+            }
             NextHop::Instance(router) => {
                 self.pass_router(destination, router, source);
                 Some(
@@ -78,7 +83,9 @@ impl Tracer<'_> {
         self.check_tunnel(sender.host, receiver.host)?;
         self.arrive(receiver, members, source, to)?;
         let subnet: Option<&Urn> = Some(&receiver.detail.subnet);
-        match routers.lookup(receiver.nic, source) {
+        // An outdated host ignores the routes, and sends the replies directly.
+        let has_routes = !self.state.lacks(receiver.host, AgentFeature::CustomRoutes);
+        match routers.lookup(receiver.nic, source).filter(|_| has_routes) {
             Some((destination, NextHop::Unreachable(why))) => {
                 Err(blocked(subnet, format!("the route to {destination} drops the replies, because {why}")))
             }
@@ -94,6 +101,7 @@ impl Tracer<'_> {
     pub(super) fn pass_router(&mut self, destination: CidrBlock, router: &PlacedNic<'_>, peer: IpAddr) {
         let (instance, name) = (router.instance, router.instance.urn.name());
         self.pass(Some(&router.nic.urn), format!("the route to {destination} leads through {name}"));
+        self.obstacles.extend(self.check_agent(router, AgentFeature::CustomRoutes).err());
         self.obstacles.extend(liveness::obstacle(
             self.state,
             instance,

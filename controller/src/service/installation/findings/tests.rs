@@ -2,6 +2,7 @@ use rempart_api::cluster::{CertificateReport, MachineReport, ReplicaSpec, Replic
 use rempart_api::failover::{FailoverCapacity, FailoverItem, FailoverStatus, FenceHold, FenceState};
 use rempart_api::fleet::{CephHealth, CephState, HostPool, HostReport, HostResources, HostStatus};
 use rempart_api::migration::{DrainFallback, DrainItem, DrainItemState, DrainStatus};
+use rempart_model::{AgentFeature, FeatureGap};
 
 use super::*;
 
@@ -73,6 +74,7 @@ struct Fixture {
     waiting: usize,
     without_backup: usize,
     has_empty_zone: bool,
+    feature_gaps: BTreeMap<AgentFeature, FeatureGap>,
 }
 
 impl Fixture {
@@ -89,6 +91,7 @@ impl Fixture {
             waiting: 0,
             without_backup: 0,
             has_empty_zone: false,
+            feature_gaps: BTreeMap::new(),
         }
     }
 
@@ -111,6 +114,8 @@ impl Fixture {
             pools: &self.pools,
             failover: &self.failover,
             fence_obstacles: &[],
+            outdated_hosts: &Vec::from_iter(self.feature_gaps.values().flat_map(|gap| gap.hosts.clone())),
+            feature_gaps: &self.feature_gaps,
             now: at(0),
             list: &self.list,
             hosts: &self.hosts,
@@ -379,4 +384,15 @@ fn empty_zone_is_only_a_note_unless_the_region_has_no_host() {
     assert_eq!(urgencies(&fixture), [Urgency::Note]);
     fixture.hosts.clear();
     assert_eq!(urgencies(&fixture), [Urgency::Now; 2]);
+}
+
+#[test]
+fn feature_that_instances_do_without_is_reported_with_its_hosts() {
+    let mut fixture = Fixture::healthy();
+    let gap = FeatureGap { hosts: ["h1".to_owned()].into(), instances: 2 };
+    fixture.feature_gaps.insert(AgentFeature::LoadBalancers, gap);
+    assert_eq!(fixture.symptoms(), ["agent-too-old"; 2]);
+    let first = fixture.findings().remove(0);
+    assert_eq!(first.message, "The agents on h1 are too old for load balancers. Affected instances: 2.");
+    assert_eq!(first.urgency, Urgency::Now);
 }

@@ -1,0 +1,115 @@
+//! The features that the agents of earlier releases lack.
+//!
+//! An agent ignores the parts of its desired state that it does not know, so a feature that adds such a part must be declared here.
+//! `fleet::agents` derives the features that each instance uses, and holds the rules that follow from them.
+
+use rempart_api::release::Release;
+
+use super::object::{Detail, HostDetail, Object};
+use super::state::State;
+
+/// Something that a host can do only with a recent agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AgentFeature {
+    /// Routes to anything but an internet gateway.
+    CustomRoutes,
+    /// The translation of guests' connections to a load balancer, and the health checks of its members.
+    LoadBalancers,
+    /// The configuration of a model endpoint's guest.
+    ModelEndpoints,
+    /// The passthrough of GPUs.
+    Gpus,
+    /// The closing of servers and of port 25.
+    NetworkPolicy,
+    /// The report on the host's own network, which network checks and the hosts of network services need.
+    NetworkSurvey,
+    /// The preflight check of a migration, and the report of locked volumes.
+    Preflight,
+}
+
+impl AgentFeature {
+    const ALL: [AgentFeature; 7] = [
+        Self::CustomRoutes,
+        Self::LoadBalancers,
+        Self::ModelEndpoints,
+        Self::Gpus,
+        Self::NetworkPolicy,
+        Self::NetworkSurvey,
+        Self::Preflight,
+    ];
+
+    /// Returns the first release whose agents have the feature.
+    pub const fn release(self) -> Release {
+        match self {
+            Self::CustomRoutes
+            | Self::LoadBalancers
+            | Self::ModelEndpoints
+            | Self::Gpus
+            | Self::NetworkPolicy
+            | Self::NetworkSurvey
+            | Self::Preflight => Release::new(0, 4),
+        }
+    }
+
+    /// Returns the name in messages.
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::CustomRoutes => "NAT gateways and routes through instances",
+            Self::LoadBalancers => "load balancers",
+            Self::ModelEndpoints => "model endpoints",
+            Self::Gpus => "GPUs",
+            Self::NetworkPolicy => "the network policy",
+            Self::NetworkSurvey => "network checks",
+            Self::Preflight => "preflight checks",
+        }
+    }
+
+    /// Returns whether an instance that uses the feature must not get a host without it. Otherwise such a host is only avoided.
+    pub const fn is_essential(self) -> bool {
+        match self {
+            Self::CustomRoutes | Self::LoadBalancers | Self::ModelEndpoints | Self::Gpus => true,
+            // The policy is on in every new installation, and a guest works without it.
+            Self::NetworkPolicy | Self::NetworkSurvey | Self::Preflight => false,
+        }
+    }
+}
+
+impl HostDetail {
+    /// Returns whether the host's agent has a feature.
+    pub fn supports(&self, feature: AgentFeature) -> bool {
+        match feature {
+            // Entries of cluster version 5 depend on these reports, not on the release.
+            AgentFeature::NetworkSurvey => self.uplink.migration_address.is_some(),
+            AgentFeature::Preflight => self.traits.preflight,
+            _ => !self.predates(feature),
+        }
+    }
+
+    /// Returns whether the agent is older than a feature. A host that has never connected has no release.
+    fn predates(&self, feature: AgentFeature) -> bool {
+        Release::parse(&self.report.agent_version).is_some_and(|own| own < feature.release())
+    }
+}
+
+impl State {
+    /// Returns the hosts whose agents are older than some feature.
+    pub fn outdated_hosts(&self) -> impl Iterator<Item = &str> {
+        self.outdated.iter().map(|host| &**host)
+    }
+
+    /// Returns whether the agent of `host` is older than a feature.
+    pub(crate) fn lacks(&self, host: &str, feature: AgentFeature) -> bool {
+        self.outdated.contains(host) && self.host_detail(host).is_some_and(|host| host.predates(feature))
+    }
+
+    /// Updates the index of outdated hosts after `host` was added, changed or removed.
+    pub(crate) fn index_agent(&mut self, host: &str, new: Option<&Object>) {
+        let is_outdated = matches!(new.map(|new| &new.detail), Some(Detail::Host(detail))
+            if AgentFeature::ALL.into_iter().any(|feature| detail.predates(feature)));
+        match (self.outdated.contains(host), is_outdated) {
+            (false, true) => _ = self.outdated.insert(host.into()),
+            (true, false) => _ = self.outdated.remove(host),
+            _ => {}
+        }
+    }
+}

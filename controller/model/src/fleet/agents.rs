@@ -1,0 +1,176 @@
+//! Keeps instances from depending on a feature that the agent of their host lacks (`core::agents`).
+//!
+//! Invariant, from cluster version 6 on: no request, placement or move gives an instance a new need of an essential feature that its
+//! host lacks. Such a gap can still come from earlier data, or from the rollback of an agent. It is then reported, and it prevents
+//! neither the requests that reduce it nor a move to an equally old host.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rempart_api::{ErrorCode, Kind, Urn};
+
+use crate::core::agents::AgentFeature;
+use crate::core::explanation::Explanation;
+use crate::core::object::Object;
+use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
+use crate::core::state::State;
+use crate::core::version::ClusterVersion;
+use crate::network::agents::FeatureUse;
+
+/// The instances that use a feature which their hosts lack.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FeatureGap {
+    /// The hosts, in order.
+    pub hosts: BTreeSet<String>,
+    /// The number of instances.
+    pub instances: usize,
+}
+
+impl State {
+    /// Returns whether some agent is outdated, and every controller takes that into account.
+    pub(crate) fn gates_agents(&self) -> bool {
+        !self.outdated.is_empty() && self.core.version >= ClusterVersion::WITH_AGENT_GATE
+    }
+
+    /// Returns the features that an instance uses; none for any other object.
+    fn used_features(&self, instance: &Object) -> BTreeSet<AgentFeature> {
+        let mut features = BTreeSet::new();
+        if instance.urn.kind() != Kind::Instance {
+            return features;
+        }
+        for network in self.networks_depending_on(instance) {
+            features.extend(self.feature_uses(&network).iter().map(FeatureUse::feature));
+        }
+        let is_endpoint = instance.manager().is_some_and(|manager| manager.kind() == Kind::ModelEndpoint);
+        features.extend(is_endpoint.then_some(AgentFeature::ModelEndpoints));
+        features.extend(instance.gpus().map(|_| AgentFeature::Gpus));
+        features
+    }
+
+    /// Returns the features that an instance wants of its next host: those that it uses, unless it does without them already.
+    pub(crate) fn wanted_features(&self, instance: &Object) -> BTreeSet<AgentFeature> {
+        if !self.gates_agents() {
+            return BTreeSet::new();
+        }
+        let mut features = self.used_features(instance);
+        features.retain(|feature| instance.placement().is_none_or(|on| !self.lacks(&on.host, *feature)));
+        features
+    }
+
+    /// Returns the features that an instance uses, and that `host` lacks.
+    pub fn missing_features(&self, instance: &Object, host: &str) -> BTreeSet<AgentFeature> {
+        if !self.outdated.contains(host) {
+            return BTreeSet::new();
+        }
+        self.used_features(instance).into_iter().filter(|feature| self.lacks(host, *feature)).collect()
+    }
+
+    /// Returns the features that instances use although their hosts lack them.
+    pub fn feature_gaps(&self) -> BTreeMap<AgentFeature, FeatureGap> {
+        let mut gaps: BTreeMap<AgentFeature, FeatureGap> = BTreeMap::new();
+        for host in self.outdated_hosts() {
+            for feature in self.on_host(host).flat_map(|object| self.missing_features(object, host)) {
+                let gap = gaps.entry(feature).or_default();
+                gap.hosts.insert(host.to_owned());
+                gap.instances += 1;
+            }
+        }
+        gaps
+    }
+
+    /// Refuses a request that has led from `before` to this state by writing `written`, if it needs more of an outdated agent.
+    pub(crate) fn check_agents<'a>(
+        &self,
+        before: &State,
+        written: impl Iterator<Item = &'a Urn>,
+    ) -> Result<(), Refusal> {
+        if !self.gates_agents() {
+            return Ok(());
+        }
+        let objects = written.filter_map(|urn| self.get(urn));
+        let networks: BTreeSet<Urn> = objects.flat_map(|object| self.networks_depending_on(object)).collect();
+        // One instance stands for each host.
+        let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
+        for network in &networks {
+            let (uses, earlier_uses) = (self.feature_uses(network), before.feature_uses(network));
+            let mut added: BTreeSet<_> = uses.difference(&earlier_uses).map(FeatureUse::feature).collect();
+            // One outdated host must not keep an operator from revoking a tenant's exemption on all the others.
+            added
+                .retain(|feature| feature.is_essential() || self.network_policy() != before.network_policy());
+            let essential: BTreeSet<_> =
+                uses.iter().map(FeatureUse::feature).filter(|feature| feature.is_essential()).collect();
+            if added.is_empty() && essential.is_empty() {
+                continue;
+            }
+            let earlier: BTreeSet<_> = before.instances_in(network).map(|(member, _)| member.uid).collect();
+            for (instance, host) in self.instances_in(network) {
+                // An instance that joins the network meets all its uses for the first time.
+                let new = if earlier.contains(&instance.uid) { &added } else { &essential };
+                for feature in new.iter().filter(|feature| self.lacks(host, **feature)) {
+                    affected.entry(*feature).or_default().entry(host).or_insert(&instance.urn);
+                }
+            }
+        }
+        affected.pop_first().map_or(Ok(()), |(feature, hosts)| Err(refusal(feature, &hosts)))
+    }
+
+    /// Adds the hosts to a refusal that outdated agents have caused, if the caller is an operator.
+    #[must_use]
+    pub fn name_outdated_hosts(&self, refusal: Refusal, is_operator: bool) -> Refusal {
+        if !is_operator || refusal.code != Some(ErrorCode::AgentTooOld) {
+            return refusal;
+        }
+        let instances = refusal.resources.iter().filter_map(|urn| self.get(urn));
+        let placements = instances.flat_map(|own| [own.placement(), own.incoming().map(|to| &to.placement)]);
+        let hosts: BTreeSet<&str> =
+            placements.flatten().map(|on| &*on.host).filter(|host| self.outdated.contains(*host)).collect();
+        if hosts.is_empty() {
+            return refusal;
+        }
+        let hosts = list_names(hosts.into_iter().map(str::to_owned));
+        Refusal { detail: format!("{}; the hosts are {hosts}", refusal.detail), ..refusal }
+    }
+}
+
+fn refusal(feature: AgentFeature, instances: &BTreeMap<&str, &Urn>) -> Refusal {
+    let (noun, release) = (feature.noun(), feature.release());
+    let example = instances.values().next().map(|urn| urn.name()).unwrap_or_default();
+    let why = format!(
+        "this affects instances such as {example}, whose hosts have an agent that is too old for {noun}; an operator must first \
+         upgrade those agents to {release} or later"
+    );
+    // One more than is listed shows that the list is incomplete.
+    let resources = instances.values().take(MAX_LISTED + 1).map(|urn| (*urn).clone());
+    Refusal::conflict(why).with_code(ErrorCode::AgentTooOld, resources)
+}
+
+/// Explains an instance that lacks an essential feature, or the load balancer or NAT gateway that it therefore cannot use.
+pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
+    if state.outdated.is_empty() || object.is_deleting() {
+        return None;
+    }
+    let feature = match object.urn.kind() {
+        Kind::LoadBalancer => AgentFeature::LoadBalancers,
+        Kind::NatGateway => AgentFeature::CustomRoutes,
+        _ => {
+            let host = &object.placement()?.host;
+            let feature = state.missing_features(object, host).into_iter().find(|own| own.is_essential())?;
+            return Some(explain_gap(object, host, feature));
+        }
+    };
+    let network = state.networks_depending_on(object).pop_first()?;
+    let (instance, host) = state.instances_in(&network).find(|(_, host)| state.lacks(host, feature))?;
+    state.used_features(instance).contains(&feature).then(|| explain_gap(instance, host, feature))
+}
+
+fn explain_gap(instance: &Object, host: &str, feature: AgentFeature) -> Explanation {
+    let (name, noun, release) = (instance.urn.name(), feature.noun(), feature.release());
+    let cause = format!("Instance {name} cannot use {noun}, because the agent on its host is too old.");
+    Explanation::new(
+        "AgentTooOld",
+        format!("{cause} Ask your operator to upgrade it."),
+        format!("{cause} Upgrade the agent on {host} to {release} or later."),
+    )
+}
+
+#[cfg(test)]
+mod tests;
