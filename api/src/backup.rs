@@ -149,26 +149,32 @@ pub struct ScheduleSpec {
     /// Backs up all current and future instances of the workspace, each with all its volumes. Cannot be combined with
     /// `instanceRefs`.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    #[schemars(extend("x-since" = 4))]
     pub all_instances: bool,
     /// Local time of day of the backups, as `HH:MM`. If omitted, the first backup starts at once.
     #[schemars(regex(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$"))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub at: Option<String>,
     /// IANA time zone for `at` and for the days, weeks and months of retention, such as `Europe/Paris`; defaults to UTC.
     #[schemars(length(min = 1, max = 64))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub time_zone: Option<String>,
     /// Keeps the newest verified backup of each of the last N days that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub keep_daily: Option<u32>,
     /// Keeps the newest verified backup of each of the last N weeks (Monday to Sunday) that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub keep_weekly: Option<u32>,
     /// Keeps the newest verified backup of each of the last N months that have one, 0 to 1000.
     #[schemars(range(min = 0, max = 1000))]
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub keep_monthly: Option<u32>,
 }
 

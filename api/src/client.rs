@@ -18,6 +18,7 @@ use crate::standing::{self, Standing};
 use crate::trace::{Connection, Trace};
 use crate::{Problem, ProblemType, Provider, ResourceView, Urn};
 
+mod additions;
 mod aliases;
 mod auth;
 mod cluster;
@@ -59,6 +60,7 @@ pub struct Client {
     patience: Duration,
     for_assistant: bool,
     error_codes: bool,
+    refuses_dropped_fields: bool,
     /// The cluster version in the latest response that had one; 0 if none did.
     cluster_version: Arc<AtomicU32>,
 }
@@ -130,6 +132,7 @@ impl Client {
             patience: Duration::ZERO,
             for_assistant: false,
             error_codes: false,
+            refuses_dropped_fields: false,
             cluster_version: Arc::default(),
         })
     }
@@ -181,6 +184,7 @@ impl Client {
         body: &Value,
         version: Option<u64>,
     ) -> Result<(bool, ResourceView), ClientError> {
+        self.check_fields(urn, body).await?;
         let url = self.write_url(urn);
         let (status, body) = self.send(reqwest::Method::PUT, &url, Some(body), version).await?;
         Ok((status == 201, decode(status, &url, body)?))
@@ -191,6 +195,7 @@ impl Client {
     ///
     /// A cluster in which some controllers are too old to support this refuses the call, also without changing anything.
     pub async fn create(&self, urn: &Urn, body: &Value) -> Result<ResourceView, ClientError> {
+        self.check_fields(urn, body).await?;
         let url = self.write_url(urn);
         let request = self.http.request(reqwest::Method::PUT, &url).header("if-none-match", "*").json(body);
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Created).await?;

@@ -135,7 +135,7 @@ fn collect_unknown(schema: &Value, input: &Value, at: &str, found: &mut Vec<Unkn
 }
 
 /// Returns a schema and its alternatives.
-fn alternatives(schema: &Value) -> Vec<&Value> {
+pub(crate) fn alternatives(schema: &Value) -> Vec<&Value> {
     let offered = ["anyOf", "oneOf", "allOf"].into_iter().filter_map(|word| schema[word].as_array());
     [schema].into_iter().chain(offered.flatten().flat_map(alternatives)).collect()
 }

@@ -37,23 +37,28 @@ pub struct HostSpec {
     /// The newest CPU model offered to guests, by its QEMU name (`Cascadelake-Server-noTSX`, `EPYC-Rome`). Defaults to the newest
     /// that the CPU supports. New instances get the newest model that all hosts in their zone offer.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 3))]
     pub cpu_model: Option<String>,
     /// HTTPS URL of the host's BMC, through which the controllers power it off with Redfish. If the BMC manages several servers,
     /// add the path of this one, such as `/redfish/v1/Systems/1`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 255))]
+    #[schemars(extend("x-since" = 4))]
     pub bmc_url: Option<String>,
     /// User name at the BMC.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 255))]
+    #[schemars(extend("x-since" = 4))]
     pub bmc_username: Option<String>,
     /// Password at the BMC. Never returned; a PUT that omits it keeps it, unless `bmcUrl` changes.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(with = "Option<String>")]
+    #[schemars(extend("x-since" = 4))]
     pub bmc_password: Option<Box<str>>,
     /// SHA-256 fingerprint of the BMC's TLS certificate, in hexadecimal. No other certificate is trusted; without it,
     /// `status.bmc.trouble` shows the fingerprint that the BMC presents.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 4))]
     pub bmc_certificate_sha256: Option<String>,
 }
 

@@ -7,6 +7,7 @@
 
 pub mod abridge;
 pub mod action;
+pub mod additions;
 pub mod assistant;
 pub mod audit;
 pub mod authorization;

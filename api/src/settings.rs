@@ -72,7 +72,7 @@ fn alternatives(kind: Kind, key: &str) -> &'static [&'static str] {
 }
 
 /// Adds a member that `body` lacks. A malformed section is left for the server to refuse.
-fn add(body: &mut Value, section: &str, key: &str, value: &Value) {
+pub(crate) fn add(body: &mut Value, section: &str, key: &str, value: &Value) {
     let Some(members) = body.as_object_mut().map(|body| body.entry(section).or_insert(Value::Null)) else {
         return;
     };
@@ -89,8 +89,7 @@ pub fn merge(kind: Kind, existing: &Value, update: &Value) -> Value {
     let mut body = update.clone();
     let removes_bmc = kind == Kind::Host && update["spec"].get("bmcUrl").is_some_and(Value::is_null);
     for (section, key, value) in settings(kind, existing) {
-        let is_superseded = alternatives(kind, key).iter().any(|other| is_chosen(&update["spec"][*other]));
-        if !(is_superseded || removes_bmc && key.starts_with("bmc")) {
+        if !(is_superseded(kind, key, &update["spec"]) || removes_bmc && key.starts_with("bmc")) {
             add(&mut body, section, key, value);
         }
     }
@@ -100,8 +99,13 @@ pub fn merge(kind: Kind, existing: &Value, update: &Value) -> Value {
     body
 }
 
+/// Returns whether `spec` chooses an alternative to the field `key`.
+pub(crate) fn is_superseded(kind: Kind, key: &str, spec: &Value) -> bool {
+    alternatives(kind, key).iter().any(|other| is_chosen(&spec[*other]))
+}
+
 /// Returns whether a field selects something. `false` and an empty list only clear that field.
-fn is_chosen(value: &Value) -> bool {
+pub(crate) fn is_chosen(value: &Value) -> bool {
     !(value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty))
 }
 

@@ -150,6 +150,7 @@ pub struct ImageSpec {
     pub initializer: Option<Initializer>,
     /// The file to download, instead of a source volume. An update that omits it keeps it. Not part of SECA.
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(extend("x-since" = 5))]
     pub source: Option<ImageSource>,
 }
 

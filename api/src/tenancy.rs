@@ -52,7 +52,13 @@ fn by_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Quota, D::Error
 fn quota_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     // The largest integer that every JSON client can represent.
     let amount = serde_json::json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 });
-    let amounts = Countable::ALL.map(|countable| (countable.name(), amount.clone()));
+    let amounts = Countable::ALL.map(|countable| {
+        let mut amount = amount.clone();
+        if countable.since() > 1 {
+            amount[crate::additions::SINCE] = countable.since().into();
+        }
+        (countable.name(), amount)
+    });
     schemars::json_schema!({
         "type": "object",
         "properties": serde_json::Map::from_iter(amounts),
@@ -113,6 +119,21 @@ impl Countable {
     /// Returns the key used in quotas and usage.
     pub fn name(self) -> String {
         serde_json::to_value(self).ok().and_then(|name| name.as_str().map(str::to_owned)).unwrap_or_default()
+    }
+
+    /// Returns the first cluster version whose quotas may limit the item.
+    pub const fn since(self) -> u32 {
+        match self {
+            Countable::Instances
+            | Countable::Vcpu
+            | Countable::RamGb
+            | Countable::Volumes
+            | Countable::StorageGb
+            | Countable::PublicIps
+            | Countable::Addresses
+            | Countable::Resources => 1,
+            Countable::Gpus | Countable::LoadBalancers | Countable::NatGateways => 5,
+        }
     }
 
     /// Returns the noun that follows an amount in messages: `has 3 vCPUs`.

@@ -139,7 +139,8 @@ impl Session {
         let client = Client::with_authority(&server, &token, authority.transpose()?.as_deref());
         let client = client
             .map_err(|why| at("ca_file", error("Cannot set up HTTPS verification", why.to_string())))?
-            .with_error_codes();
+            .with_error_codes()
+            .refusing_dropped_fields();
         let client = match signer {
             Some(signer) => client.with_tokens(move || signer.token()),
             None => client,

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{Client, ClientError, Idempotency, decode};
 use crate::audit::{self, AuditPage, AuditQuery};
 use crate::cluster;
-use crate::dry_run::{self, DryRun, DryRunAnswer, PlannedRequest, RightsQuery, Write};
+use crate::dry_run::{self, DryRun, DryRunAnswer, PlannedRequest, RightsQuery, Verdict, Write};
 use crate::fleet::{PlacementQuery, Placements};
 use crate::fleet_network::{self, FleetNetwork, NetworkPolicyChange};
 use crate::installation::Installation;
@@ -91,12 +91,23 @@ impl Client {
 
     /// Dry-runs a sequence of PUTs, and returns the problem for each, or `None` if it would be accepted. Nothing is written.
     pub async fn dry_run(&self, writes: &[(Urn, Value)]) -> Result<Vec<Option<Problem>>, ClientError> {
+        let mut problems = Vec::new();
+        for ((urn, body), verdict) in writes.iter().zip(self.verdicts(writes).await?) {
+            problems.push(match self.check_fields(urn, body).await {
+                Err(ClientError::Problem(problem)) => Some(*problem),
+                checked => checked.map(|()| verdict.problem)?,
+            });
+        }
+        Ok(problems)
+    }
+
+    pub(super) async fn verdicts(&self, writes: &[(Urn, Value)]) -> Result<Vec<Verdict>, ClientError> {
         let path = |urn| self.write_url(urn).split_off(self.base_url().len());
         let writes = writes.iter().map(|(urn, body)| Write { path: path(urn), body: body.clone() }).collect();
         let url = format!("{}{}", self.base_url(), dry_run::PATH);
         let request = self.request(reqwest::Method::POST, &url).json(&DryRun { writes });
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        self.problems(status, &url, body)
+        self.decode_verdicts(status, &url, body)
     }
 
     /// Reads the instance-id, firmware and UEFI variables of an instance.
@@ -115,19 +126,20 @@ impl Client {
         let url = format!("{}{}", self.base_url(), dry_run::RIGHTS);
         let request = self.request(reqwest::Method::POST, &url).json(&query);
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        self.problems(status, &url, body)
+        Ok(self.decode_verdicts(status, &url, body)?.into_iter().map(|verdict| verdict.problem).collect())
     }
 
-    fn problems(
+    fn decode_verdicts(
         &self,
         status: u16,
         url: &str,
         body: Option<Value>,
-    ) -> Result<Vec<Option<Problem>>, ClientError> {
+    ) -> Result<Vec<Verdict>, ClientError> {
         let DryRunAnswer { answers } = decode(status, url, body.clone())?;
         let sent = body.unwrap_or_default();
-        let coded = |(at, verdict): (usize, dry_run::Verdict)| {
-            Some(self.coded(verdict.problem?, &sent["answers"][at]["problem"]))
+        let coded = |(at, verdict): (usize, Verdict)| Verdict {
+            problem: verdict.problem.map(|problem| self.coded(problem, &sent["answers"][at]["problem"])),
+            ..verdict
         };
         Ok(answers.into_iter().enumerate().map(coded).collect())
     }

@@ -15,12 +15,17 @@ impl Client {
     /// Read the resource first, and pass it as `existing`. That response tells the client whether the server can keep the settings.
     /// If it cannot, they are copied from `existing`.
     pub fn keeping_omitted(&self, kind: Kind, existing: Option<&ResourceView>, update: &Value) -> Value {
-        if self.cluster_version.load(Ordering::Relaxed) < settings::SINCE || !update.is_object() {
+        if self.cluster_version() < Some(settings::SINCE) || !update.is_object() {
             return settings::merge(kind, &json!(existing), update);
         }
         let mut body = update.clone();
         body[KEEP_OMITTED] = true.into();
         body
+    }
+
+    /// Returns the cluster version in the latest response about a resource. Controllers up to 0.3.0 send none.
+    pub fn cluster_version(&self) -> Option<u32> {
+        Some(self.cluster_version.load(Ordering::Relaxed)).filter(|version| *version > 0)
     }
 
     pub(super) fn note_cluster_version(&self, headers: &HeaderMap) {

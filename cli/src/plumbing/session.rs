@@ -140,7 +140,7 @@ impl Settings {
             }
         };
         match Client::with_authority(&self.server, token, ca.as_deref()) {
-            Ok(client) => Ok(client.patient(RETRY_TIMEOUT).with_error_codes()),
+            Ok(client) => Ok(client.patient(RETRY_TIMEOUT).with_error_codes().refusing_dropped_fields()),
             Err(_) => Err(match &self.ca_file {
                 Some(path) => Failure::usage(format!("{} contains no PEM certificate", path.display())),
                 None => Failure::usage(

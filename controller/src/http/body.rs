@@ -1,6 +1,7 @@
 //! Parses request bodies.
 
 use rempart_api::action::Resize;
+use rempart_api::additions::OlderClient;
 use rempart_api::fields::{self, UnknownField};
 use rempart_api::migration::Drain;
 use rempart_api::settings::{self, KEEP_OMITTED};
@@ -16,28 +17,36 @@ use crate::service::Body;
 pub(super) const MAX_LABELS: usize = 128;
 
 /// Parses a PUT body, and also returns the unknown spec fields that were ignored. Metadata and status are accepted and ignored,
-/// unless they contradict the path.
+/// unless they contradict the path. `older_client` is the result of [`super::headers::older_client`].
 pub(super) fn parse_put(
     urn: &Urn,
     region: &str,
     bytes: &[u8],
+    older_client: Option<u32>,
 ) -> Result<(Body, Vec<UnknownField>), ApiError> {
     let json = json::read(bytes)
         .map_err(|error| ApiError::BadRequest(format!("the body is not valid JSON: {error}")))?;
-    read_put(urn, region, &json)
+    read_put(urn, region, &json, older_client)
 }
 
 /// Like [`parse_put`], for already parsed JSON.
-pub(super) fn read_put(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
-    match &json[KEEP_OMITTED] {
-        Value::Null | Value::Bool(false) => read_replacement(urn, region, json),
+pub(super) fn read_put(
+    urn: &Urn,
+    region: &str,
+    json: &Value,
+    older_client: Option<u32>,
+) -> Result<(Body, Vec<UnknownField>), ApiError> {
+    let (body, unknown) = match &json[KEEP_OMITTED] {
+        Value::Null | Value::Bool(false) => read_replacement(urn, region, json)?,
         Value::Bool(true) => {
             let (body, unknown) =
                 read_replacement(urn, region, &settings::merge(urn.kind(), &Value::Null, json))?;
-            Ok((body.keeping_all_but(json), unknown))
+            (body.keeping_all_but(json), unknown)
         }
-        _ => Err(wrong_type("/keepOmitted", "must be true or false")),
-    }
+        _ => return Err(wrong_type("/keepOmitted", "must be true or false")),
+    };
+    let older_client = older_client.map(|version| OlderClient::new(version, urn.kind(), json));
+    Ok((Body { older_client, ..body }, unknown))
 }
 
 fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<UnknownField>), ApiError> {
@@ -49,7 +58,7 @@ fn read_replacement(urn: &Urn, region: &str, json: &Value) -> Result<(Body, Vec<
     match (metadata, parse_spec(urn, json), labels, annotations, map(json, "extensions")) {
         (Ok(()), Ok(spec), Ok(labels), Ok(annotations), Ok(extensions)) => {
             let unknown = json.get("spec").map(|spec| fields::unknown(urn.kind(), spec)).unwrap_or_default();
-            Ok((Body { labels, annotations, extensions, spec, stated: None }, unknown))
+            Ok((Body { labels, annotations, extensions, spec, stated: None, older_client: None }, unknown))
         }
         (metadata, spec, labels, annotations, extensions) => {
             let failures = [metadata.err(), spec.err(), labels.err(), annotations.err(), extensions.err()];

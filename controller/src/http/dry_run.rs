@@ -69,7 +69,7 @@ fn preview(
         MoveRequest::Migration(spec) => {
             let urn = Urn::global(Kind::Migration, &name_for("preview", uuid::Uuid::now_v7()));
             let mut call = RouteTarget::Item(urn.clone()).call(&Method::PUT)?;
-            call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }))?.0);
+            call.set_body(body::read_put(&urn, region, &serde_json::json!({ "spec": spec }), None)?.0);
             run.write(caller, call).map_err(ApiError::Service)?;
             preview_migration(run.state(), &urn)
         }
@@ -188,7 +188,7 @@ fn validate_write(
     let Call::Put { urn, .. } = &call else {
         return Err(ApiError::BadRequest("a dry run accepts only writes to resources".to_owned()));
     };
-    match confirmed.and_then(|()| body::read_put(urn, region, &write.body)) {
+    match confirmed.and_then(|()| body::read_put(urn, region, &write.body, headers::older_client(sent))) {
         Ok((parsed, unknown)) => {
             call.set_body(parsed);
             *unknown_fields = unknown;

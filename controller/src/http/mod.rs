@@ -217,7 +217,9 @@ async fn answer(
         }
     } else if let Call::Put { urn, .. } = &call {
         let region = service.region();
-        let parsed = read(&head.headers, body).await.and_then(|bytes| body::parse_put(urn, &region, &bytes));
+        let parse =
+            |bytes: bytes::Bytes| body::parse_put(urn, &region, &bytes, headers::older_client(&head.headers));
+        let parsed = read(&head.headers, body).await.and_then(parse);
         let (parsed, unknown) = permissions_first(service, id, &caller, &call, parsed).await?;
         call.set_body(parsed);
         warnings = headers::warnings(&unknown);

@@ -173,7 +173,7 @@ fn parse_write(
             ));
         }
         (Some(json), false) => {
-            let (parsed, unknown) = body::read_put(call.urn(), region, json)?;
+            let (parsed, unknown) = body::read_put(call.urn(), region, json, headers::older_client(sent))?;
             call.set_body(parsed);
             if warnings.is_empty() {
                 *warnings = headers::warnings(&unknown);

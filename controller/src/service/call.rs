@@ -1,6 +1,7 @@
 //! Authenticated, parsed API calls, independent of HTTP. Followers forward calls to the leader in this form.
 
 use rempart_api::action::{InstanceAction, Resize};
+use rempart_api::additions::OlderClient;
 use rempart_api::fleet::{Orphans, Repair};
 use rempart_api::migration::DrainFallback;
 use rempart_api::storage::{BlobSpec, Unlock};
@@ -405,6 +406,9 @@ pub struct Body {
     /// For a request that keeps its omitted settings: the section and key of each member that it has, even as null.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub stated: Option<Vec<(String, String)>>,
+    /// Present if the client is older than this controller. A leader of 0.4.0 ignores it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub older_client: Option<OlderClient>,
 }
 
 impl Body {
@@ -416,6 +420,7 @@ impl Body {
             extensions: StringMap::new(),
             spec: Spec::from(WorkspaceSpec::default()),
             stated: None,
+            older_client: None,
         }
     }
 }

@@ -1,4 +1,5 @@
-//! PUTs that keep the settings which they omit (`rempart_api::settings`).
+//! PUTs that keep the settings which they omit (`rempart_api::settings`), or the additions that their client cannot know
+//! (`rempart_api::additions`).
 //!
 //! The leader completes the body from the stored resource, so the log holds an ordinary PUT and the rule can change in any release.
 //! That PUT is proposed as a batch that expects the version which it was completed from. It therefore undoes no concurrent write.
@@ -30,17 +31,19 @@ impl Body {
 }
 
 impl Call {
-    /// Returns the resource whose omitted settings this call keeps, if any.
+    /// Returns the resource of which this call keeps omitted parts, if any.
     pub(super) fn kept_from<'a>(&self, state: &'a State) -> Option<&'a Object> {
         match self {
-            Call::Put { urn, body, .. } if body.stated.is_some() => state.get(urn).map(|object| &**object),
+            Call::Put { urn, body, .. } if body.stated.is_some() || body.older_client.is_some() => {
+                state.get(urn).map(|object| &**object)
+            }
             _ => None,
         }
     }
 }
 
 impl Service {
-    /// Returns `body` with the settings of `existing` that the request omits.
+    /// Returns `body` with the parts of `existing` that the request omits and keeps.
     pub(super) fn complete(
         &self,
         state: &State,
@@ -49,15 +52,18 @@ impl Service {
     ) -> Result<Body, ServiceError> {
         // Parsing has filled in defaults, which must not count as stated.
         let parsed = json!({ "annotations": body.annotations, "extensions": body.extensions, "spec": body.spec.to_json() });
-        let mut update = json!({ "spec": {} });
+        let mut update = if body.stated.is_some() { json!({ "spec": {} }) } else { parsed.clone() };
         for (section, key) in body.stated.iter().flatten() {
             update[section][key] = parsed[section][key].clone();
         }
         // The view lacks the write-only secrets, which `apply` keeps only as long as they go to the same address.
         let opened = decrypted(&self.inner.sealer, existing)?;
         let kind = existing.urn.kind();
-        let merged =
-            settings::merge(kind, &json!(view(state, &opened, self.presentation("GET", false))), &update);
+        let stored = json!(view(state, &opened, self.presentation("GET", false)));
+        let mut merged = if body.stated.is_some() { settings::merge(kind, &stored, &update) } else { parsed };
+        if let Some(client) = &body.older_client {
+            client.keep_additions(kind, &stored, &mut merged);
+        }
         let spec = match merged["spec"] == update["spec"] {
             true => body.spec.clone(),
             false => Spec::parse(kind, &merged["spec"])
@@ -71,11 +77,12 @@ impl Service {
             extensions: map("extensions"),
             spec,
             stated: None,
+            older_client: None,
         })
     }
 }
 
-/// Binds the command of a call that keeps omitted settings to the version that supplied them. Other commands are unchanged.
+/// Binds the command of a call that keeps omitted parts to the version that supplied them. Other commands are unchanged.
 pub(super) fn guarded(state: &State, call: &Call, command: Command) -> Command {
     match (call.kept_from(state), command) {
         // A restored cluster accepts some PUTs of its operators before it accepts batches.

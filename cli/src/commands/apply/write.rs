@@ -10,6 +10,7 @@ use super::DesiredResource;
 use crate::commands::backup_schedule;
 use crate::plumbing::failure::Result;
 use crate::plumbing::output::{self, Format};
+use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::session::{Session, full_name};
 
 /// Writes one resource, and reports the result.
@@ -38,6 +39,8 @@ pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource)
         Err(failure) if failure.forbidden => None,
         found => found?,
     };
+    let checked = session.client.check_fields(&wanted.urn, &wanted.body).await;
+    checked.map_err(|error| session.failure("write", &wanted.urn, &error).next(NOTHING_CHANGED))?;
     // A file with a version is an edited copy of the resource, so its author has removed what it lacks.
     if let Some(mut copied) = wanted.version.and(wanted.existing.clone()) {
         for map in copied.annotations.iter_mut().chain(&mut copied.extensions) {

@@ -27,7 +27,7 @@
 //! Versions 1 and 2 were released in `be371ab`, 3 in `7a0139e`, 4 in `d22dd728`, and 5 in `cbd8cd2c`. Their entries and meanings are
 //! frozen.
 
-use rempart_api::tenancy::Countable;
+use rempart_api::tenancy::Quota;
 use rempart_api::{ErrorCode, Kind};
 use serde::{Deserialize, Serialize};
 
@@ -332,26 +332,15 @@ impl Spec {
     /// Returns the first cluster version at which this spec may be written.
     #[must_use]
     pub fn since(&self) -> ClusterVersion {
+        let of_quota = |quota: &Quota| {
+            ClusterVersion(quota.keys().map(|item| item.since()).fold(self.kind().since(), u32::max))
+        };
         match self {
             Spec::Region(_) => ClusterVersion(2),
             Spec::Image(image) if image.source.is_some() => ClusterVersion::WITH_IMAGE_DOWNLOADS,
             Spec::InstanceSku(sku) if sku.gpu.is_some() => ClusterVersion::WITH_GPUS,
-            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::Gpus) => ClusterVersion::WITH_GPUS,
-            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::Gpus) => {
-                ClusterVersion::WITH_GPUS
-            }
-            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::LoadBalancers) => {
-                ClusterVersion::WITH_LOAD_BALANCERS
-            }
-            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::LoadBalancers) => {
-                ClusterVersion::WITH_LOAD_BALANCERS
-            }
-            Spec::Tenant(tenant) if tenant.quota.contains_key(&Countable::NatGateways) => {
-                ClusterVersion::WITH_NAT_GATEWAYS
-            }
-            Spec::WorkspaceQuota(workspace) if workspace.quota.contains_key(&Countable::NatGateways) => {
-                ClusterVersion::WITH_NAT_GATEWAYS
-            }
+            Spec::Tenant(tenant) => of_quota(&tenant.quota),
+            Spec::WorkspaceQuota(workspace) => of_quota(&workspace.quota),
             Spec::Host(host) if host.bmc_url.is_some() => ClusterVersion::WITH_FAILOVER,
             Spec::Host(host) if host.cpu_model.is_some() => ClusterVersion::WITH_GUEST_HARDWARE,
             Spec::BackupSchedule(schedule) if schedule.uses_calendar() => {
@@ -377,4 +366,9 @@ impl State {
              automatically once every controller runs a release that supports it"
         )).with_code(ErrorCode::ClusterVersion, []))
     }
+}
+
+#[test]
+fn clients_know_the_newest_version() {
+    assert_eq!(rempart_api::release::known_cluster_version(), ClusterVersion::NEWEST.0);
 }
