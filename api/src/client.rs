@@ -443,7 +443,7 @@ fn decode<T: serde::de::DeserializeOwned>(
     body: Option<Value>,
 ) -> Result<T, ClientError> {
     let body = body.unwrap_or_default();
-    serde_json::from_value(body.clone()).map_err(|_| unexpected(status, url, &body.to_string()))
+    crate::response::parse(&body).map_err(|_| unexpected(status, url, &body.to_string()))
 }
 
 #[cfg(test)]

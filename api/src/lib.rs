@@ -48,6 +48,7 @@ pub mod protection;
 mod reference;
 pub mod region;
 pub mod release;
+pub mod response;
 pub mod session;
 pub mod settings;
 pub mod sku;

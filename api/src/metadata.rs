@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{StringMap, Timestamp};
+use crate::{StringMap, Timestamp, response};
 
 /// The `metadata` of a resource in a SECA response. The kind's [`crate::MetadataVariant`] determines which optional fields are
 /// present.
@@ -61,12 +61,13 @@ pub struct ResourceView<Spec = serde_json::Value, Status = serde_json::Value> {
 }
 
 impl ResourceView {
-    /// Parses the spec as the type of its kind ([`crate::compute::InstanceSpec`], ...).
+    /// Parses the spec as the type of its kind ([`crate::compute::InstanceSpec`], ...), without the values that only a later
+    /// release knows ([`response::parse`]).
     ///
     /// # Errors
     /// If the resource is of another kind.
     pub fn spec_as<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        T::deserialize(&self.spec)
+        response::parse(&self.spec)
     }
 
     /// Parses the status as the type of its kind ([`crate::compute::InstanceStatus`], ...). [`crate::Status`] works for every kind.
@@ -74,7 +75,7 @@ impl ResourceView {
     /// # Errors
     /// If the resource is of another kind, or has no status.
     pub fn status_as<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
-        T::deserialize(self.status.as_ref().unwrap_or(&serde_json::Value::Null))
+        response::parse(self.status.as_ref().unwrap_or(&serde_json::Value::Null))
     }
 }
 

@@ -10,7 +10,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::inference::ApiKey;
 use crate::{Kind, StringMap, Urn};
@@ -261,6 +261,25 @@ impl Plan {
     pub fn resources(&self, action: ChangeAction) -> impl Iterator<Item = &Urn> {
         self.changes.iter().filter(move |change| change.action == action).map(|change| &change.urn)
     }
+
+    /// Returns the plan for a client of this cluster version, which could not parse the URN of a later kind. A warning lists the
+    /// changes to such resources instead.
+    #[must_use]
+    pub fn for_client(mut self, version: u32) -> Plan {
+        let later = self.changes.extract_if(.., |change| change.urn.kind().since() > version);
+        let later: Vec<Value> = later.map(|change| json!(change)).collect();
+        self.warnings.extend(unlisted_changes(&later));
+        self
+    }
+}
+
+/// Returns a warning that lists these changes, unless there are none.
+pub(crate) fn unlisted_changes(changes: &[Value]) -> Option<String> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let all: Vec<String> =
+        changes.iter().map(|own| format!("{} {}", text(&own["action"]), text(&own["ref"]))).collect();
+    (!all.is_empty())
+        .then(|| format!("this client is too old to list these further changes: {}", all.join(", ")))
 }
 
 /// An item of a plan.

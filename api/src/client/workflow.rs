@@ -1,10 +1,11 @@
 //! Workflows and batches.
 
-use serde::Serialize;
+use serde::{Deserialize as _, Serialize};
+use serde_json::Value;
 
 use super::{Client, ClientError, Idempotency, decode};
 use crate::Urn;
-use crate::workflow::{BATCHES, Batch, BatchWrite, Mode, PROVIDER, Plan, Workflow};
+use crate::workflow::{BATCHES, Batch, BatchWrite, Change, Mode, PROVIDER, Plan, Workflow, unlisted_changes};
 
 impl Client {
     /// Runs or plans a workflow on `urn`.
@@ -28,7 +29,7 @@ impl Client {
     }
 
     /// Returns the plan of a PUT, and changes nothing. That of a backup schedule lists the backups that it releases as deletions.
-    pub async fn plan_put(&self, urn: &Urn, body: &serde_json::Value) -> Result<Plan, ClientError> {
+    pub async fn plan_put(&self, urn: &Urn, body: &Value) -> Result<Plan, ClientError> {
         let path = self.write_url(urn).split_off(self.base_url().len());
         let write = BatchWrite { path, body: Some(body.clone()), ..BatchWrite::default() };
         self.batch(&Batch { writes: vec![write] }, &Mode::DryRun).await
@@ -53,6 +54,29 @@ impl Client {
             _ => Idempotency::NonIdempotent,
         };
         let (status, body) = self.send_with_retries(request, url, idempotency).await?;
-        decode(status, url, body)
+        decode(status, url, body.map(with_unknown_changes_as_warning))
     }
+}
+
+/// Turns the changes that this release cannot parse into a warning. Leaving them out could hide a deletion from the user.
+fn with_unknown_changes_as_warning(mut plan: Value) -> Value {
+    let Some(changes) = plan.get_mut("changes").and_then(Value::as_array_mut) else { return plan };
+    let unknown: Vec<Value> =
+        changes.extract_if(.., |change| Change::deserialize(&*change).is_err()).collect();
+    if let Some(warning) = unlisted_changes(&unknown) {
+        let others = plan["warnings"].as_array().into_iter().flatten().cloned();
+        plan["warnings"] = others.chain([warning.into()]).collect();
+    }
+    plan
+}
+
+#[test]
+fn unknown_changes_of_a_plan_become_a_warning() {
+    let known = "seca.workspace/v1/tenants/t/workspaces/w";
+    let changes = [("delete", known), ("delete", "later/v1/tapes/a"), ("freeze", known)];
+    let changes = changes.map(|(action, urn)| serde_json::json!({"action": action, "ref": urn}));
+    let plan = with_unknown_changes_as_warning(serde_json::json!({"id": "1", "changes": changes}));
+    let plan = Plan::deserialize(plan).expect("a plan");
+    assert_eq!(plan.changes.len(), 1);
+    assert!(plan.warnings[0].ends_with(&format!(": delete later/v1/tapes/a, freeze {known}")), "{plan:?}");
 }

@@ -196,8 +196,7 @@ async fn restore(session: &Session<'_>, format: Format, restore: &Restore) -> Re
 
 /// Returns the status of a backup, provided that it is stored completely.
 pub(crate) async fn ready_status(session: &Session<'_>, backup: &Urn) -> Result<BackupStatus> {
-    let status =
-        serde_json::from_value::<BackupStatus>(session.get(backup).await?.status.unwrap_or_default());
+    let status = session.get(backup).await?.status_as::<BackupStatus>();
     status.ok().filter(|status| status.stored_mb.is_some()).ok_or_else(|| {
         Failure::usage(format!("{} is not ready yet", full_name(backup)))
             .next(format!("Check its progress: rempart explain backup {}", backup.name()))

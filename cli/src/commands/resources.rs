@@ -95,7 +95,12 @@ pub(crate) async fn explain(session: &Session<'_>, format: Format, explain: &Exp
 }
 
 pub(crate) fn format_explanation(name: &str, explanation: &Standing, now: i64) -> String {
-    let Some(state) = explanation.state else { return format!("{name} exists; this kind has no state.") };
+    let Some(state) = explanation.state else {
+        return match rempart_api::response::has_left_out() {
+            true => format!("{name} exists, in a state that this version of rempart does not know."),
+            false => format!("{name} exists; this kind has no state."),
+        };
+    };
     let mut text = format!("{name} is {}", state.name());
     match explanation.power_state {
         Some(PowerState::On) => text.push_str(", power on"),

@@ -289,7 +289,7 @@ fn rule_table(session: &Session<'_>, group: &Urn, view: &ResourceView, rules: &[
     table::render(session.screen, &headings, &rows)
 }
 
-/// Returns the rules that hosts enforce, or `None` if the server is too old to report them.
+/// Returns the rules that hosts enforce, or `None` if the server is too old to report them, or this program to read them all.
 fn effective_rules(view: &ResourceView) -> Option<Vec<EffectiveRule>> {
     Vec::deserialize(view.status.as_ref()?.get("effectiveRules")?).ok()
 }

@@ -111,7 +111,7 @@ pub(crate) fn yaml_text<T: Serialize>(value: &T) -> Result<String> {
 
 /// Returns the status of a resource, with its history.
 pub(crate) fn status(view: &ResourceView) -> Option<Status> {
-    serde_json::from_value(view.status.clone()?).ok()
+    view.status_as().ok()
 }
 
 /// Returns the server's explanation of the current state.

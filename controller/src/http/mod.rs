@@ -266,7 +266,7 @@ async fn answer(
                 json(text).into_response()
             }
             Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, true).await,
-            Reply::Plan(plan) => workflow::respond(&plan, false),
+            Reply::Plan(plan) => workflow::respond(*plan, false, &head.headers),
             Reply::Accepted => return Err(ApiError::internal()),
         };
         return Ok(([(APPLIED_INDEX, index.to_string())], answer).into_response());
@@ -282,7 +282,7 @@ async fn answer(
             json(text).into_response()
         }
         Reply::Orphans(of_hosts) => orphans::with_blobs(settings, *of_hosts, false).await,
-        Reply::Plan(plan) => workflow::respond(&plan, is_write),
+        Reply::Plan(plan) => workflow::respond(*plan, is_write, &head.headers),
         Reply::Accepted => StatusCode::ACCEPTED.into_response(),
     };
     Ok((warnings, answer).into_response())

@@ -104,7 +104,8 @@ fn mode(query: &str) -> Result<Mode, ApiError> {
     Ok(mode)
 }
 
-pub(super) fn respond(plan: &Plan, is_write: bool) -> Response {
+pub(super) fn respond(plan: Plan, is_write: bool, sent: &HeaderMap) -> Response {
+    let plan = plan.for_client(headers::older_client(sent).unwrap_or(u32::MAX));
     (if is_write { StatusCode::ACCEPTED } else { StatusCode::OK }, axum::Json(plan)).into_response()
 }
 
@@ -140,7 +141,7 @@ async fn answer_batch(Shared(settings): Shared<Arc<HttpSettings>>, request: Http
             context.id,
         ));
         match settings.service.call(Request { trace, ..Request::new(context.id, caller, call) }).await {
-            Ok(Reply::Plan(plan)) => Ok((warnings, respond(&plan, is_write)).into_response()),
+            Ok(Reply::Plan(plan)) => Ok((warnings, respond(*plan, is_write, &head.headers)).into_response()),
             Ok(_) => Err(ApiError::internal()),
             Err(error) => Err(ApiError::Service(error)),
         }

@@ -5,10 +5,11 @@
 //! | `SUBJECT needs WHAT` | may be removed; adding one to an existing subject fails, because accepted input would be refused |
 //! | `SUBJECT at most NUMBER UNIT` | the number may grow, or the line be removed |
 //! | `SUBJECT at least NUMBER UNIT` | the number may fall, or the line be removed |
+//! | `SUBJECT has only MEMBERS` | none, because released programs build, match or parse the subject exhaustively |
 //! | any other | none |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Lines of one interface.
 pub(crate) type Lines = BTreeSet<String>;
@@ -17,12 +18,18 @@ const NEEDS: &str = " needs ";
 const AT_MOST: &str = " at most ";
 const AT_LEAST: &str = " at least ";
 
+fn path(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released/interfaces").join(name)
+}
+
+/// Returns the lines of the file `name`.
+pub(crate) fn released(name: &str) -> Lines {
+    std::fs::read_to_string(path(name)).unwrap_or_default().lines().map(str::to_owned).collect()
+}
+
 /// Compares `today` with the file `name`. If `INTERFACES_WRITE` is set, updates the file, but only if nothing is broken.
 pub(crate) fn check_compatible(name: &str, today: &Lines) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/interfaces").join(name);
-    let released: Lines =
-        std::fs::read_to_string(&file).unwrap_or_default().lines().map(str::to_owned).collect();
-    let broken = breaking_changes(&released, today);
+    let (file, broken) = (path(name), breaking_changes(&released(name), today));
     assert!(
         broken.is_empty(),
         "{name}: programs and scripts written for a released Rempart would stop working:\n  {}\nKeep what they use, and add beside it. \

@@ -1,5 +1,5 @@
-//! Checks backward compatibility with released versions: routes, flags, settings, exit codes and CLI output.
-//! `tests/released/interfaces` records them as text; additions are always allowed.
+//! Checks backward compatibility with released versions: routes, spec fields, Rust types, flags, settings, exit codes and CLI output.
+//! `tests/released/interfaces` records them as text; additions are allowed unless a line lists all members.
 //!
 //! At a release, `INTERFACES_WRITE=1 cargo test --workspace --test e2e interfaces::` records the additions.
 
@@ -8,11 +8,32 @@ mod commands;
 mod contract;
 mod output;
 mod routes;
+mod rust;
+pub(crate) mod specs;
 mod terraform;
 
 #[test]
 fn routes_are_backward_compatible() {
     contract::check_compatible("routes.txt", &routes::current());
+}
+
+#[test]
+fn rust_types_are_backward_compatible() {
+    let sources = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/src");
+    contract::check_compatible("rust.txt", &rust::current(&sources, &routes::current()));
+}
+
+#[test]
+fn new_spec_fields_declare_their_cluster_version() {
+    let (today, unreleased) = (specs::current(), rempart_api::release::known_cluster_version());
+    contract::check_compatible("specs.txt", &today);
+    let released = contract::released("specs.txt");
+    let undeclared: Vec<_> =
+        today.difference(&released).filter(|line| !line.ends_with(&format!(" {unreleased}"))).collect();
+    assert!(
+        undeclared.is_empty(),
+        "released clients would clear these fields: {undeclared:#?}\nGive each #[schemars(extend(\"x-since\" = {unreleased}))]"
+    );
 }
 
 #[test]

@@ -115,6 +115,11 @@ impl SchemaWalker<'_> {
         if side == Direction::Request {
             self.bounds(subject, schema);
         }
+        // Released clients reject any other member of a quota, for example.
+        if side == Direction::Response && schema["additionalProperties"] == false {
+            let names: Vec<&str> = members(&schema["properties"]).map(|(name, _)| name).collect();
+            self.add(format!("{subject} has only {}", names.join(", ")));
+        }
         let required: Vec<&str> = items(&schema["required"]).filter_map(Value::as_str).collect();
         for (name, property) in members(&schema["properties"]) {
             match (side, required.contains(&name)) {

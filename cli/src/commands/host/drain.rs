@@ -240,7 +240,7 @@ pub(crate) fn describe_event(DrainEvent { resource, migration, kind, message }: 
 /// Returns the setbacks of a host's drain.
 pub(crate) fn events(view: &ResourceView) -> Vec<DrainEvent> {
     let events = view.status.as_ref().and_then(|status| status.get("drainEvents"));
-    events.and_then(|events| serde_json::from_value(events.clone()).ok()).unwrap_or_default()
+    events.and_then(|events| rempart_api::response::parse(events).ok()).unwrap_or_default()
 }
 
 /// Waits until the guests that `drain` had shut down run again, after the uncordon. Fails if one of them cannot start.
@@ -282,7 +282,7 @@ pub(super) async fn wait_for_stopped_guests(
 
 /// Returns the drain of a resource, if it is a host that has one.
 pub(crate) fn of(view: &ResourceView) -> Option<DrainStatus> {
-    serde_json::from_value(view.status.as_ref()?.get("drain")?.clone()).ok()
+    rempart_api::response::parse(view.status.as_ref()?.get("drain")?).ok()
 }
 
 fn holds_service(drain: &DrainStatus) -> bool {

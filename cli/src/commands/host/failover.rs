@@ -164,7 +164,7 @@ fn losses(failover: &FailoverStatus, now_ms: i64) -> String {
 /// Formats the failover of a resource, line by line; empty unless it is a host that has one.
 pub(crate) fn describe(view: &ResourceView) -> String {
     let field = view.status.as_ref().and_then(|status| status.get("failover"));
-    let Some(failover) = field.and_then(|field| serde_json::from_value::<FailoverStatus>(field.clone()).ok())
+    let Some(failover) = field.and_then(|field| rempart_api::response::parse::<FailoverStatus>(field).ok())
     else {
         return String::new();
     };

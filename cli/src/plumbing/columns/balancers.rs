@@ -9,7 +9,7 @@ use crate::plumbing::screen::{Screen, Tone};
 use crate::plumbing::table::{Cell, render};
 
 fn read(view: &ResourceView) -> Option<(LoadBalancerSpec, LoadBalancerStatus)> {
-    serde_json::from_value(view.spec.clone()).ok().zip(view.status_as().ok())
+    view.spec_as().ok().zip(view.status_as().ok())
 }
 
 /// Formats a frontend as the option `--port` takes it, with a note on a redirect or the PROXY protocol.

@@ -13,7 +13,8 @@ const RULES_SHOWN: usize = 6;
 pub(super) fn summary(rules: &Value) -> String {
     // An empty cell would read as a closed group.
     let Ok(rules) = Vec::<EffectiveRule>::deserialize(rules) else {
-        return "not reported by this server; see -o yaml".to_owned();
+        let why = if rules.is_array() { "too new for this rempart" } else { "not reported by this server" };
+        return format!("{why}; see -o yaml");
     };
     // A rule that opens a port to all sources is never omitted.
     let shown = rules.iter().enumerate().filter(|(index, rule)| *index < RULES_SHOWN || is_open(rule));
