@@ -3,6 +3,9 @@
 //! The tests with a released program are skipped unless `scripts/released` has provided it. The last test needs none: it limits the
 //! current program to an earlier cluster version.
 
+mod clients;
+mod rewrites;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

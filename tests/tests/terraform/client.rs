@@ -56,10 +56,15 @@ impl Provider {
     }
 
     pub(crate) async fn start(dir: &Path, config: Json) -> Provider {
+        Provider::start_program(&binary("terraform-provider-rempart").expect("it is built"), dir, config)
+            .await
+    }
+
+    pub(crate) async fn start_program(program: &Path, dir: &Path, config: Json) -> Provider {
         // Simulate a stale socket left by a killed provider with the same pid.
         let mut command = Command::new("/bin/sh");
         command.args(["-c", r#": >"rempart-$$.sock"; exec "$0""#]);
-        command.arg(binary("terraform-provider-rempart").expect("it is built"));
+        command.arg(program);
         command.env_clear().env("TF_PLUGIN_MAGIC_COOKIE", COOKIE).env("PLUGIN_UNIX_SOCKET_DIR", dir);
         command.current_dir(dir);
         let log = format!("provider-{}.log", std::fs::read_dir(dir).expect("a directory").count());

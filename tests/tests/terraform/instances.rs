@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::terraform::client::{Fixture, Planned, Provider, attribute_of, fixture, object};
-use crate::terraform::kinds::SSH_KEY;
+use crate::terraform::samples::SSH_KEY;
 
 const INSTANCE: &str = "rempart_instance";
 const VOLUME: &str = "rempart_block_storage";

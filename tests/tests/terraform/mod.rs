@@ -8,12 +8,13 @@ pub(crate) mod driver;
 mod figures;
 mod installed;
 mod instances;
-mod kinds;
+pub(crate) mod kinds;
 mod ownership;
 mod protocol;
 mod released;
 mod replacement;
 mod restored;
+pub(crate) mod samples;
 mod settings;
 
 /// `WRITE_DOCS=1 cargo test --workspace --test e2e terraform::the_reference` regenerates the page.

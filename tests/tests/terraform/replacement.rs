@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::terraform::client::{fixture, object};
 use crate::terraform::crashes::configuration;
 use crate::terraform::driver::{TerraformCli, has_terraform};
-use crate::terraform::kinds::SSH_KEY;
+use crate::terraform::samples::SSH_KEY;
 
 const VOLUME: &str = "rempart_block_storage";
 const INSTANCE: &str = "rempart_instance";
