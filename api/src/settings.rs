@@ -99,6 +99,15 @@ pub fn merge(kind: Kind, existing: &Value, update: &Value) -> Value {
     body
 }
 
+/// Returns the spec fields and extensions that `update` omits and keeps, as `spec.suspended`. Annotations are left out, because
+/// they are notes of Rempart's own programs, and so are the extensions that record a resource's origin.
+pub fn kept(kind: Kind, existing: &Value, update: &Value) -> Vec<String> {
+    let merged = merge(kind, existing, update);
+    let omitted = settings(kind, &merged).filter(|(section, key, _)| update[*section].get(*key).is_none());
+    let shown = omitted.filter(|(section, key, _)| *section != "annotations" && !is_creation_only(key));
+    shown.map(|(section, key, _)| format!("{section}.{key}")).collect()
+}
+
 /// Returns whether `spec` chooses an alternative to the field `key`.
 pub(crate) fn is_superseded(kind: Kind, key: &str, spec: &Value) -> bool {
     alternatives(kind, key).iter().any(|other| is_chosen(&spec[*other]))

@@ -4,6 +4,7 @@
 //! current program to an earlier cluster version.
 
 mod clients;
+mod omissions;
 mod rewrites;
 
 use std::path::{Path, PathBuf};

@@ -37,7 +37,10 @@ impl Client {
     /// Returns one page of the collection that contains `urn`.
     pub async fn list_page(&self, urn: &Urn, page: Page<'_>) -> Result<ResourceList, ClientError> {
         let url = self.url(urn);
-        let collection = url.rsplit_once('/').map_or(url.as_str(), |(collection, _)| collection);
+        self.fetch_page(collection_of(&url), page).await
+    }
+
+    async fn fetch_page(&self, collection: &str, page: Page<'_>) -> Result<ResourceList, ClientError> {
         let limit = page.limit.map(|limit| limit.to_string());
         let mut request = self.request(reqwest::Method::GET, collection);
         for (name, value) in
@@ -61,23 +64,36 @@ impl Client {
 
     /// Fetches all pages of the collection that contains `urn`, optionally filtered by the selector `labels`.
     pub async fn list_all(&self, urn: &Urn, labels: Option<&str>) -> Result<Vec<ResourceView>, ClientError> {
+        self.fetch_all(collection_of(&self.url(urn)), labels).await
+    }
+
+    /// Fetches all pages of the collection at `path`, such as one whose kind only a newer server knows.
+    pub async fn list_path(&self, path: &str) -> Result<Vec<ResourceView>, ClientError> {
+        self.fetch_all(&format!("{}{path}", self.base_url()), None).await
+    }
+
+    async fn fetch_all(
+        &self,
+        collection: &str,
+        labels: Option<&str>,
+    ) -> Result<Vec<ResourceView>, ClientError> {
         let mut items = Vec::new();
         let mut after: Option<String> = None;
         loop {
             let page = Page { labels, limit: Some(1000), skip_token: after.as_deref(), ..Page::default() };
-            let page = self.list_page(urn, page).await?;
+            let page = self.fetch_page(collection, page).await?;
             items.extend(page.items);
             match page.metadata.skip_token {
                 None => return Ok(items),
                 Some(next) if after.as_ref() == Some(&next) => {
-                    return Err(unexpected(
-                        200,
-                        &self.url(urn),
-                        "the page's skip token points to the same page",
-                    ));
+                    return Err(unexpected(200, collection, "the page's skip token points to the same page"));
                 }
                 Some(next) => after = Some(next),
             }
         }
     }
+}
+
+fn collection_of(url: &str) -> &str {
+    url.rsplit_once('/').map_or(url, |(collection, _)| collection)
 }

@@ -20,7 +20,21 @@ use crate::{Problem, Urn};
 impl Client {
     /// Returns the installation's status and recommended actions. For operators.
     pub async fn installation(&self) -> Result<Installation, ClientError> {
-        self.get_with_query(&format!("{}/status", cluster::BASE), &()).await
+        let path = format!("{}/status", cluster::BASE);
+        let mut status: Value = self.get_with_query(&path, &()).await?;
+        // Leaving out a finding of an unknown urgency would make the installation look healthy.
+        let findings = status.get_mut("findings").and_then(Value::as_array_mut).into_iter().flatten();
+        for urgency in findings.filter_map(|finding| finding.get_mut("urgency")) {
+            if serde_json::from_value::<crate::installation::Urgency>(urgency.clone()).is_err() {
+                *urgency = "now".into();
+            }
+        }
+        super::decode(200, &path, Some(status))
+    }
+
+    /// Returns the server's OpenAPI document.
+    pub async fn openapi(&self) -> Result<Value, ClientError> {
+        self.get_with_query("/openapi.json", &()).await
     }
 
     /// Returns the latest metrics of the tenant's running instances.

@@ -24,6 +24,7 @@ mod libvirt;
 pub(crate) mod manifest;
 mod progress;
 mod readme;
+mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -50,6 +51,7 @@ use crate::plumbing::wait::{self, Goal};
 pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
 use manifest::{Disk, Manifest, StorageClass};
+use unknown::UnknownKinds;
 
 /// `export`
 #[derive(Debug, clap::Args)]
@@ -88,6 +90,7 @@ struct Exporter<'a> {
     directory: PathBuf,
     previous: Option<Manifest>,
     manifest: Manifest,
+    unknown: UnknownKinds,
     /// Number of instances and volumes for which the server refused a snapshot.
     refused: usize,
     /// The snapshot that currently exists for this export.
@@ -141,7 +144,7 @@ pub(crate) async fn run(
         _ => output::value(session.screen, format, &manifest),
     }?;
     match refused {
-        0 => Ok(()),
+        0 => unknown::check_none_missing(&manifest),
         count => Err(Failure::failed(format!(
             "the disks of {count} instances or volumes are missing from the export"
         ))
@@ -189,6 +192,7 @@ async fn export_all(
         directory,
         previous: before,
         manifest,
+        unknown: UnknownKinds::fetch(session).await?,
         refused: 0,
         snapshot,
         deleting: None,
@@ -202,6 +206,7 @@ async fn export_all(
         let found = definitions::of_tenant(session, any.tenant(), &mut work.manifest).await?;
         let documents: Vec<_> = found.iter().map(|(urn, view)| definitions::document(urn, view)).collect();
         work.write(manifest::TENANT_FILE, definitions::yaml(&documents)?)?;
+        work.unknown.record(session, &Urn::global(Kind::Tenant, any.tenant()), &mut work.manifest).await;
         work.images().await?;
     }
     for workspace in &workspaces {
@@ -265,6 +270,10 @@ impl Exporter<'_> {
             found = instance::only(found, chosen)?;
         } else {
             definitions::record_unexported(session, workspace, &mut self.manifest).await?;
+        }
+        let networks = found.iter().map(|(urn, _)| urn).filter(|urn| urn.kind() == Kind::Network);
+        for parent in networks.chain([workspace]) {
+            self.unknown.record(session, parent, &mut self.manifest).await;
         }
         let name = workspace.name();
         self.manifest.workspaces.push(name.to_owned());

@@ -12,6 +12,7 @@ mod identity;
 mod images;
 mod ovf;
 mod preflight;
+mod routes;
 mod steps;
 mod tenant;
 mod volume;
@@ -108,6 +109,14 @@ async fn from_directory(
         Failure::usage(message)
             .next("Specify a directory written by rempart export, or the output of virsh dumpxml")
     })?;
+    // An export writes its checksums last.
+    if !import.from.join("SHA256SUMS").exists() {
+        let message = format!("{} has no SHA256SUMS, so the export was not finished", import.from.display());
+        if manifest.workspaces.is_empty() {
+            return Err(Failure::usage(message).next("Repeat the command rempart export to finish it"));
+        }
+        session.screen.note(&format!("warning: {message}; only the workspaces in its manifest are imported"));
+    }
     directory::run(session, format, import, &manifest, workspace).await
 }
 

@@ -139,6 +139,7 @@ fn installation(state: &State, list: ReplicaList) -> Installation {
         zones: &zones,
         pools: &pools,
         network: &state.fleet_network(crate::replica::now()),
+        pending_routes: &Vec::from_iter(state.pending_routes()),
         failover: &failover,
         fence_obstacles: &fence_obstacles,
         outdated_hosts: &Vec::from_iter(state.outdated_hosts().map(str::to_owned)),

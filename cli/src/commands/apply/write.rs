@@ -48,6 +48,13 @@ pub(super) async fn prepare(session: &Session<'_>, wanted: &mut DesiredResource)
         }
         settings::clear_removed(kind, &json!(copied), &mut wanted.body);
     }
+    let kept = settings::kept(kind, &json!(wanted.existing), &wanted.body);
+    if !kept.is_empty() {
+        let (name, kept) = (full_name(&wanted.urn), kept.join(", "));
+        session.screen.note(&format!(
+            "{name} will keep what the file omits: {kept}. To clear a setting, set it to null."
+        ));
+    }
     wanted.body = session.client.keeping_omitted(kind, wanted.existing.as_ref(), &wanted.body);
     match (kind, &wanted.existing) {
         (Kind::BackupSchedule, None) => {

@@ -12,7 +12,7 @@ use super::steps::{self, Action, Step};
 use super::volume::{VolumeContent, mark_of};
 use super::{
     Import, UNFINISHED, check_file, check_owned, dangling, identity, images, is_unfinished, mark_as_imported,
-    preflight, print_line, remove_protection, set_entry, tenant, within,
+    preflight, print_line, remove_protection, routes, set_entry, tenant, within,
 };
 use crate::commands::apply;
 use crate::commands::export::manifest::{Disk, Manifest, TENANT_FILE};
@@ -143,6 +143,9 @@ impl ImportPlan<'_> {
             let from =
                 target.and(manifest.workspaces.first()).map_or(urn.workspace(), String::as_str).to_owned();
             self.add(&from, urn, body).await?;
+        }
+        for note in routes::pending(self.session, &self.steps).await? {
+            self.print_line(&note)?;
         }
         if self.steps.iter().any(|step| step.urn.kind() == Kind::Instance) {
             self.print_line(NEVER_KEPT)?;

@@ -168,6 +168,20 @@ impl State {
         routes.iter().map(problem).collect()
     }
 
+    /// Returns the route tables that subnets use and that have routes which drop their packets, with the destination and the reason
+    /// of each such route.
+    pub fn pending_routes(&self) -> impl Iterator<Item = (&Urn, Vec<(&str, String)>)> {
+        let used = self.of_kind(Kind::Subnet).flat_map(|subnet| self.linked(subnet, Kind::RouteTable));
+        let tables: std::collections::BTreeMap<&Urn, _> = used.map(|table| (&table.urn, table)).collect();
+        tables.into_values().filter_map(|table| {
+            let routes = routes_of(table);
+            let problems = routes.iter().zip(self.route_problems(table, routes));
+            let pending: Vec<_> =
+                problems.filter_map(|(route, why)| Some((&*route.destination_cidr_block, why?))).collect();
+            (!pending.is_empty()).then_some((&table.urn, pending))
+        })
+    }
+
     /// Returns the route tables and NAT gateways whose status a change can affect.
     pub(crate) fn routes_affected_by(&self, change: &ObjectChange) -> Vec<Urn> {
         let (before, after) = (change.before.as_deref(), change.after.as_deref());

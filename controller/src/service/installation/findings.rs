@@ -28,6 +28,8 @@ pub(super) struct FindingInputs<'a> {
     pub(super) zones: &'a [ZoneStatus],
     pub(super) pools: &'a [PoolStatus],
     pub(super) network: &'a rempart_api::fleet_network::FleetNetwork,
+    /// The result of `State::pending_routes`.
+    pub(super) pending_routes: &'a [(&'a rempart_api::Urn, Vec<(&'a str, String)>)],
     /// The ability to absorb the loss of a host.
     pub(super) failover: &'a rempart_api::failover::FailoverCapacity,
     /// The hosts that the leader fails to fence, each with the reason.

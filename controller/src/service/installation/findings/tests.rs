@@ -74,6 +74,7 @@ struct Fixture {
     waiting: usize,
     without_backup: usize,
     has_empty_zone: bool,
+    pending_routes: usize,
     feature_gaps: BTreeMap<AgentFeature, FeatureGap>,
 }
 
@@ -91,6 +92,7 @@ impl Fixture {
             waiting: 0,
             without_backup: 0,
             has_empty_zone: false,
+            pending_routes: 0,
             feature_gaps: BTreeMap::new(),
         }
     }
@@ -109,7 +111,12 @@ impl Fixture {
             ready: 0,
             ..zone.clone()
         });
+        let table = rempart_api::Urn::in_network(rempart_api::Kind::RouteTable, "t", "w", "n", "r");
         collect(&FindingInputs {
+            pending_routes: &[(
+                &table,
+                vec![("10.9.0.0/16", "instance vpn is stopped".to_owned()); self.pending_routes],
+            )],
             network: &Default::default(),
             pools: &self.pools,
             failover: &self.failover,
@@ -395,4 +402,11 @@ fn feature_that_instances_do_without_is_reported_with_its_hosts() {
     let first = fixture.findings().remove(0);
     assert_eq!(first.message, "The agents on h1 are too old for load balancers. Affected instances: 2.");
     assert_eq!(first.urgency, Urgency::Now);
+}
+
+#[test]
+fn pending_routes_are_listed_up_to_a_limit_and_then_counted() {
+    let fixture = Fixture { pending_routes: 53, ..Fixture::healthy() };
+    assert_eq!(fixture.symptoms(), ["pending-routes"; 51]);
+    assert_eq!(fixture.findings()[50].message, "Further routes that drop their packets: 3.");
 }
