@@ -48,6 +48,7 @@ use crate::plumbing::output::{self, Format};
 use crate::plumbing::quantity::bytes;
 use crate::plumbing::session::{Session, full_name, referred};
 use crate::plumbing::wait::{self, Goal};
+pub(crate) use definitions::named_instance;
 pub(crate) use disk::hex;
 pub(crate) use instance::{BOOT, volumes as instance_volumes};
 use manifest::{Disk, Manifest, StorageClass};

@@ -1,7 +1,7 @@
 //! Decodes Postgres rows into objects. This dominates the startup time of a large state, so it runs in chunks on all cores
 //! (`store/load.rs`).
 
-use rempart_model::{CoreState, Object, RecordedAnswer, State, planted};
+use rempart_model::{ClusterVersion, CoreState, Object, RecordedAnswer, State, planted};
 use uuid::Uuid;
 
 use super::Digest;
@@ -87,6 +87,9 @@ impl StartState {
     /// # Errors
     /// If a row cannot be decoded, or the rows do not match the stored digest.
     pub fn of(loaded: LoadedRows<Vec<Result<DecodedChunk, LoadError>>>) -> Result<StartState, LoadError> {
+        // The version comes first, because a later one is the reason why its rows cannot be read.
+        let version = loaded.mark.as_ref().and_then(|mark| mark.core["version"].as_u64()?.try_into().ok());
+        version.map_or(ClusterVersion::FIRST, ClusterVersion).check_known().map_err(LoadError::Version)?;
         let parts = loaded.resources.into_iter().collect::<Result<Vec<DecodedChunk>, LoadError>>()?;
         let digest = parts.iter().fold(Digest::default(), |sum, part| sum.with(part.digest));
         let objects = parts.into_iter().flat_map(|part| part.objects);
@@ -115,7 +118,22 @@ impl StartState {
                 return Err(LoadError::Damaged { index: applied, actual: found, written });
             }
         }
-        core.version.check_known().map_err(LoadError::Version)?;
         Ok(StartState { state: State::load(core, applied, objects, answers), digest, resume })
     }
+}
+
+#[test]
+fn data_of_a_later_release_is_refused_with_the_release_that_it_needs() {
+    let core = serde_json::json!({ "version": ClusterVersion::NEWEST.next() });
+    let mark = crate::store::LogMark {
+        applied_index: 1,
+        position: serde_json::Value::Null,
+        membership: serde_json::Value::Null,
+        core,
+        digest: None,
+    };
+    let resources = vec![(Uuid::nil(), r#"{"urn": "later/v1/tapes/a"}"#.to_owned())];
+    let loaded = LoadedRows { mark: Some(mark), resources, answers: Vec::new() };
+    let error = StartState::of(loaded.read(read)).err().expect("a refusal").to_string();
+    assert!(error.contains(concat!("needs a release after ", env!("CARGO_PKG_VERSION"))), "{error}");
 }

@@ -379,6 +379,7 @@ impl Service {
         let answer = match state.admit(&envelope) {
             // Refuse through the log, which records the refusal: an earlier attempt may still be in flight and must be refused too.
             Err(_) if request.again_since.is_some() && envelope.command.since() <= state.core().version => {
+                envelope.command = update::pinned(state, &request.call, envelope.command);
                 return Ok((envelope, operator));
             }
             admitted => {

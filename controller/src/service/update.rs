@@ -99,7 +99,62 @@ pub(super) fn guarded(state: &State, call: &Call, command: Command) -> Command {
     }
 }
 
+/// Like [`guarded`], for a retry that admission has refused. The log must record that refusal, which it does not for a batch. The
+/// command may still be accepted there, so it gets the version as its precondition.
+pub(super) fn pinned(state: &State, call: &Call, mut command: Command) -> Command {
+    if let (Some(existing), Command::Put(put)) = (call.kept_from(state), &mut command) {
+        put.if_unmodified_since.get_or_insert(existing.resource_version);
+    }
+    command
+}
+
 /// Returns whether another write came before a guarded command, which then has to be completed again.
 pub(super) fn is_overtaken(refusal: &Refusal) -> bool {
     refusal.code == Some(ErrorCode::PlanChanged)
+}
+
+#[test]
+fn a_refused_retry_cannot_undo_a_concurrent_write() {
+    use rempart_api::{Kind, Urn};
+    use rempart_model::{ENVELOPE_FORMAT, Envelope, FoundCommand, PutCommand};
+
+    use crate::replica::{mint, now};
+
+    let urn = Urn::global(Kind::Tenant, "t");
+    let spec = Spec::parse(Kind::Tenant, &json!({ "owners": ["a"] })).expect("a spec");
+    let put = || {
+        let (labels, annotations, extensions) = Default::default();
+        let (urn, spec) = (urn.clone(), spec.clone());
+        PutCommand {
+            urn,
+            if_unmodified_since: None,
+            labels,
+            annotations,
+            extensions,
+            spec,
+            uid: mint(),
+            host: None,
+        }
+    };
+    let apply = |state: &mut State, command| {
+        let (request_id, actor) = (mint(), "operator".to_owned());
+        let entry =
+            Envelope { format: ENVELOPE_FORMAT, request_id, actor, trace: None, time: now(), command };
+        state.apply(state.applied_index() + 1, &entry).outcome.is_ok()
+    };
+    let mut state = State::default();
+    let founding = FoundCommand {
+        cluster_id: mint(),
+        region: "r".into(),
+        zones: vec!["a".into()],
+        catalogue: vec![put()],
+    };
+    assert!(apply(&mut state, Command::Found(founding)));
+
+    let body = Box::new(Body::placeholder().keeping_all_but(&json!({})));
+    let call = Call::Put { urn: urn.clone(), if_unmodified_since: None, body };
+    let retry = pinned(&state, &call, Command::Put(Box::new(put())));
+    assert!(apply(&mut state.clone(), retry.clone()));
+    assert!(apply(&mut state, Command::Put(Box::new(put()))));
+    assert!(!apply(&mut state, retry));
 }

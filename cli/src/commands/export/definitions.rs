@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use rempart_api::workflow::OWNER_ANNOTATION;
+use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{ErrorCode, Kind, ResourceView, Scope, Urn, settings};
 use serde_json::{Map, Value, json};
 
@@ -143,7 +143,9 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
             document["annotations"][OWNER_ANNOTATION] = json!(network.resource())
         }
         // The part of an earlier instance still names it, and an import would give it to the present one of that name.
-        None if document["annotations"][OWNER_ANNOTATION].is_string() => {
+        None if named_instance(urn, &document).is_some()
+            || document["annotations"][OWNER_ANNOTATION].is_string() =>
+        {
             document["annotations"][OWNER_ANNOTATION] = json!("")
         }
         _ => {}
@@ -154,6 +156,14 @@ pub(super) fn document(urn: &Urn, view: &ResourceView) -> Value {
         spec.remove("sourceImageRef");
     }
     document
+}
+
+/// Returns the instance that the annotations of a volume, NIC or public IP name as its owner.
+pub(crate) fn named_instance(urn: &Urn, document: &Value) -> Option<Urn> {
+    let annotations = &document["annotations"];
+    let name = annotations[OWNER_ANNOTATION].as_str().or(annotations[NETWORK_OWNER_ANNOTATION].as_str())?;
+    let is_part = matches!(urn.kind(), Kind::BlockStorage | Kind::Nic | Kind::PublicIp);
+    (is_part && rempart_api::check_name(name).is_ok()).then(|| urn.sibling(Kind::Instance, name))
 }
 
 /// Makes references into the tenant or workspace of `from` relative.
@@ -250,6 +260,21 @@ mod tests {
             });
             let exported = document(&urn, &serde_json::from_value(view).expect("a view"));
             assert_eq!(exported["annotations"][OWNER_ANNOTATION], expected);
+        }
+    }
+
+    #[test]
+    fn public_ip_of_an_earlier_namesake_is_exported_without_an_owner() {
+        let urn = Urn::in_workspace(Kind::PublicIp, "acme", "w", "kept");
+        let web = urn.sibling(Kind::Instance, "web");
+        for owner in [Some(web), None] {
+            let view = json!({
+                "metadata": rempart_api::Metadata::default(), "annotations": { NETWORK_OWNER_ANNOTATION: "web" }, "spec": {}, "status": { "owner": owner },
+            });
+            assert_eq!(
+                named_instance(&urn, &document(&urn, &serde_json::from_value(view).expect("a view"))),
+                owner
+            );
         }
     }
 

@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::workflow::OWNER_ANNOTATION;
 use rempart_api::{Kind, Urn};
 use serde_json::Value;
 
+use crate::commands::export::named_instance;
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name, referred};
 
@@ -51,6 +53,17 @@ pub(super) async fn remove(
         });
     }
     Ok(notes)
+}
+
+/// Disowns the parts whose instance is not defined. An instance of that name in this cloud would otherwise get them, and take them
+/// along when it is deleted.
+pub(super) fn disown(definitions: &mut [(Urn, Value)]) {
+    let defined: BTreeSet<Urn> = definitions.iter().map(|(urn, _)| urn.clone()).collect();
+    for (urn, body) in definitions {
+        if named_instance(urn, body).is_some_and(|owner| !defined.contains(&owner)) {
+            body["annotations"][OWNER_ANNOTATION] = "".into();
+        }
+    }
 }
 
 /// Removes the references in `spec` whose target `is_gone`. Returns false if nothing is left of the resource.
@@ -97,6 +110,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_part_keeps_only_an_owner_that_is_imported_with_it() {
+        let urn = |kind, name| Urn::in_workspace(kind, "acme", "w", name);
+        let part = |owner| {
+            let annotations = json!({ rempart_api::workflow::NETWORK_OWNER_ANNOTATION: owner });
+            (urn(Kind::PublicIp, owner), json!({ "annotations": annotations }))
+        };
+        let mut all = [part("web"), part("gone"), (urn(Kind::Instance, "web"), json!({}))];
+        disown(&mut all);
+        let owners = all.map(|(urn, body)| named_instance(&urn, &body));
+        assert_eq!(owners, [Some(urn(Kind::Instance, "web")), None, None]);
+    }
 
     #[test]
     fn a_rule_that_loses_its_last_peer_is_removed_rather_than_opened() {

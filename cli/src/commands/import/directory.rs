@@ -137,6 +137,7 @@ impl ImportPlan<'_> {
         for note in dangling::remove(self.session, &mut definitions).await? {
             self.print_line(&note)?;
         }
+        dangling::disown(&mut definitions);
         // Instances need the plan for their NICs, which may be in another workspace.
         definitions.sort_by_key(|(urn, _)| urn.kind() == Kind::Instance);
         for (urn, body) in definitions {

@@ -212,8 +212,9 @@ impl ClusterVersion {
     pub fn check_known(self) -> Result<(), String> {
         if self > Self::NEWEST {
             return Err(format!(
-                "the cluster is at version {self}, but this release supports versions {} to {}; install the release that the \
-                 other controllers run",
+                "the cluster is at version {self}, which needs a release after {}; this one supports versions {} to {}. Install the \
+                 release that the other controllers run",
+                env!("CARGO_PKG_VERSION"),
                 Self::OLDEST,
                 Self::NEWEST
             ));

@@ -1,7 +1,7 @@
 //! Explains a locked volume on every resource that needs its key, before any operation has failed for lack of it.
 
 use crate::core::explanation::Explanation;
-use crate::core::object::Object;
+use crate::core::object::{Object, SnapshotState};
 use crate::core::state::State;
 
 /// The reasons that a missing key replaces: waits that it prolongs, and hints to restart a guest that could not start again.
@@ -17,6 +17,9 @@ const REPLACED: [&str; 7] = [
 
 /// Returns the request for a key that `object` needs, unless its `own` explanation matters more.
 pub(crate) fn explain(state: &State, object: &Object, own: Option<Explanation>) -> Option<Explanation> {
+    if own.as_ref().is_some_and(|own| own.reason == "Removing") {
+        return awaited_by_deletion(state, object).map(request_key_for_deletion).or(own);
+    }
     if own.as_ref().is_some_and(|own| !REPLACED.contains(&own.reason.as_str())) {
         return own;
     }
@@ -26,6 +29,23 @@ pub(crate) fn explain(state: &State, object: &Object, own: Option<Explanation>) 
 /// Returns the request for a volume's key, if work on that volume waits for it.
 pub(crate) fn explain_obstacle(volume: &Object) -> Option<Explanation> {
     volume.work()?.observed().obstacle()?.awaits_key().then(|| request_key(volume))
+}
+
+/// Returns a locked volume that still holds a deleted snapshot. The host must open the volume to remove the snapshot from it.
+fn awaited_by_deletion<'a>(state: &'a State, snapshot: &Object) -> Option<&'a Object> {
+    let remaining = snapshot.snapshot_volumes().iter().filter(|member| member.state != SnapshotState::Gone);
+    remaining
+        .filter_map(|member| state.by_uid(member.uid))
+        .map(|volume| &**volume)
+        .find(|volume| volume.is_locked())
+}
+
+fn request_key_for_deletion(volume: &Object) -> Explanation {
+    let name = volume.urn.name();
+    let message = format!(
+        "Volume {name} is locked, and the deletion waits for your key. Unlock it: rempart volume unlock {name} --key-file FILE"
+    );
+    Explanation::new("VolumeLocked", message.clone(), message)
 }
 
 fn request_key(volume: &Object) -> Explanation {

@@ -109,6 +109,18 @@ fn locked_volume_is_visible_and_keeps_its_guest_running() {
 }
 
 #[test]
+fn deletion_of_a_snapshot_names_the_locked_volume_that_it_waits_for() {
+    let (mut world, snapshot) = (World::for_migrations(), in_workspace(Kind::Snapshot, "copy"));
+    world.created(&snapshot, json!({"instanceRef": "instances/vm"}));
+    world.settle();
+    world.lock_volumes();
+    assert_eq!(world.explanation(&snapshot), None);
+    world.deleted(&snapshot);
+    let why = world.explanation(&snapshot).unwrap();
+    assert!(why.reason == "VolumeLocked" && why.tenant.contains("rempart volume unlock boot"), "{why:?}");
+}
+
+#[test]
 fn stopped_instance_moves_with_a_locked_volume() {
     let mut world = World::for_migrations();
     world.stop(&vm()).unwrap();
