@@ -25,7 +25,7 @@ use crate::plan::urn_of;
 use crate::protocol::Diagnostic;
 use crate::replacement::{Claim, duplicate_name};
 use crate::run::Run;
-use crate::schema::{Attribute, Type};
+use crate::schema::{Attribute, Presence, Type};
 use crate::upload::{self, DIGEST, is_already_exists};
 use crate::value::{Object, Value};
 use crate::{hosts, protection, restored, settings, ssh_keys};
@@ -138,6 +138,8 @@ impl Lifecycle<'_> {
         let attribute = |attribute: Attribute| {
             let known = known.get(&attribute.name).cloned().unwrap_or_default();
             let value = match found.remove(&attribute.name) {
+                // After an import, a required attribute needs a value even if that is empty, as the zone of a subnet may be.
+                Some(found) if known == Value::Null && attribute.presence == Presence::Required => found,
                 Some(found) => keep_spelling(&attribute.kind, &known, found, urn),
                 // Attributes such as `timeouts` exist only in Terraform.
                 None => known,
