@@ -34,7 +34,7 @@ fn new_commands_require_their_cluster_version() {
 #[test]
 fn unsupported_cluster_version_is_explained() {
     let newer = ClusterVersion::NEWEST.next().check_known().unwrap_err();
-    assert!(newer.contains("install the release that the other controllers run"), "{newer}");
+    assert!(newer.contains("Install the release that the other controllers run"), "{newer}");
     // Stored data of every release opens.
     for version in 1..=ClusterVersion::NEWEST.0 {
         assert_eq!(ClusterVersion(version).check_known(), Ok(()));
