@@ -172,16 +172,10 @@ impl Tx {
             outcome = Err(refusal);
         }
         if let Some(before) = before {
-            outcome = outcome.and_then(|answer| tx.check_agents(&before).map(|()| answer));
+            outcome =
+                outcome.and_then(|answer| tx.state.check_agents(&before, tx.written.keys()).map(|()| answer));
         }
         (tx, outcome)
-    }
-
-    fn check_agents(&self, before: &State) -> Result<(), Refusal> {
-        if self.state.network_policy() == before.network_policy() {
-            return self.state.check_agents(before, self.written.keys());
-        }
-        self.state.check_agents(before, self.state.of_kind(Kind::Tenant).map(|tenant| &tenant.urn))
     }
 
     fn run(&mut self, command: &Command) -> Outcome {

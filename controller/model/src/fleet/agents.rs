@@ -86,16 +86,22 @@ impl State {
         if !self.gates_agents() {
             return Ok(());
         }
-        let objects = written.filter_map(|urn| self.get(urn));
-        let networks: BTreeSet<Urn> = objects.flat_map(|object| self.networks_depending_on(object)).collect();
+        let changes_policy = self.network_policy() != before.network_policy();
+        let networks: BTreeSet<Urn> = if changes_policy {
+            self.of_kind(Kind::Network).map(|network| network.urn.clone()).collect()
+        } else {
+            written
+                .filter_map(|urn| self.get(urn))
+                .flat_map(|object| self.networks_depending_on(object))
+                .collect()
+        };
         // One instance stands for each host.
         let mut affected: BTreeMap<AgentFeature, BTreeMap<&str, &Urn>> = BTreeMap::new();
         for network in &networks {
             let (uses, earlier_uses) = (self.feature_uses(network), before.feature_uses(network));
             let mut added: BTreeSet<_> = uses.difference(&earlier_uses).map(FeatureUse::feature).collect();
             // One outdated host must not keep an operator from revoking a tenant's exemption on all the others.
-            added
-                .retain(|feature| feature.is_essential() || self.network_policy() != before.network_policy());
+            added.retain(|feature| feature.is_essential() || changes_policy);
             let essential: BTreeSet<_> =
                 uses.iter().map(FeatureUse::feature).filter(|feature| feature.is_essential()).collect();
             if added.is_empty() && essential.is_empty() {

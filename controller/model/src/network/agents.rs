@@ -50,11 +50,10 @@ impl State {
         uses
     }
 
-    /// Returns the networks whose members or uses of features can change with `object`.
+    /// Returns the networks whose members, routes or load balancers can change with `object`.
     pub(crate) fn networks_depending_on(&self, object: &Object) -> BTreeSet<Urn> {
         match object.urn.kind() {
-            Kind::Tenant
-            | Kind::Subnet
+            Kind::Subnet
             | Kind::RouteTable
             | Kind::Nic
             | Kind::Instance

@@ -40,6 +40,7 @@ pub(in crate::network) fn is_custom(route: &Route) -> bool {
     target_of(route) != Ok(ReferenceTarget::Resource(Kind::InternetGateway))
 }
 
+/// Returns whether a route table has a route to anything but an internet gateway.
 pub(in crate::network) fn has_custom_routes(table: &Object) -> bool {
     routes_of(table).iter().any(is_custom)
 }
