@@ -161,6 +161,11 @@ impl Client {
         self.provider_url(info.kept_under.unwrap_or(info.provider), urn)
     }
 
+    /// Returns the path of [`Client::write_url`].
+    fn write_path(&self, urn: &Urn) -> String {
+        self.write_url(urn).split_off(self.base_url().len())
+    }
+
     fn provider_url(&self, provider: Provider, urn: &Urn) -> String {
         format!("{}/providers/{}/{}", self.base_url(), provider.id(), urn.path())
     }

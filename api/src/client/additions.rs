@@ -62,7 +62,7 @@ impl Client {
                 "{field} needs cluster version {since}, and older controllers would drop it; remove the field, or wait until all \
                  controllers run release {release} or later"
             ),
-            instance: self.write_url(urn).split_off(self.base_url().len()),
+            instance: self.write_path(urn),
             sources: Vec::new(),
         };
         ClientError::Problem(Box::new(problem.with_code(ErrorCode::ClusterVersion, &[])))

@@ -29,7 +29,7 @@ impl Client {
                 *urgency = "now".into();
             }
         }
-        super::decode(200, &path, Some(status))
+        decode(200, &path, Some(status))
     }
 
     /// Returns the server's OpenAPI document.
@@ -116,8 +116,10 @@ impl Client {
     }
 
     pub(super) async fn verdicts(&self, writes: &[(Urn, Value)]) -> Result<Vec<Verdict>, ClientError> {
-        let path = |urn| self.write_url(urn).split_off(self.base_url().len());
-        let writes = writes.iter().map(|(urn, body)| Write { path: path(urn), body: body.clone() }).collect();
+        let writes = writes
+            .iter()
+            .map(|(urn, body)| Write { path: self.write_path(urn), body: body.clone() })
+            .collect();
         let url = format!("{}{}", self.base_url(), dry_run::PATH);
         let request = self.request(reqwest::Method::POST, &url).json(&DryRun { writes });
         let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;

@@ -30,7 +30,7 @@ impl Client {
 
     /// Returns the plan of a PUT, and changes nothing. That of a backup schedule lists the backups that it releases as deletions.
     pub async fn plan_put(&self, urn: &Urn, body: &Value) -> Result<Plan, ClientError> {
-        let path = self.write_url(urn).split_off(self.base_url().len());
+        let path = self.write_path(urn);
         let write = BatchWrite { path, body: Some(body.clone()), ..BatchWrite::default() };
         self.batch(&Batch { writes: vec![write] }, &Mode::DryRun).await
     }

@@ -451,7 +451,7 @@ impl Exporter<'_> {
         let images = self.manifest.images.iter().map(|image| (&image.file, &image.sha256));
         let all = self.manifest.files.iter().chain(disks).chain(images);
         let sums: String = all.map(|(file, sha256)| format!("{sha256}  {file}\n")).collect();
-        let path = self.directory.join("SHA256SUMS");
+        let path = self.directory.join(manifest::CHECKSUMS_FILE);
         fs::write(&path, sums).map_err(|error| Failure::file("write", &path, &error))?;
         Ok((self.manifest.clone(), self.refused))
     }

@@ -109,9 +109,12 @@ async fn from_directory(
         Failure::usage(message)
             .next("Specify a directory written by rempart export, or the output of virsh dumpxml")
     })?;
-    // An export writes its checksums last.
-    if !import.from.join("SHA256SUMS").exists() {
-        let message = format!("{} has no SHA256SUMS, so the export was not finished", import.from.display());
+    if !import.from.join(manifest::CHECKSUMS_FILE).exists() {
+        let message = format!(
+            "{} has no {}, so the export was not finished",
+            import.from.display(),
+            manifest::CHECKSUMS_FILE
+        );
         if manifest.workspaces.is_empty() {
             return Err(Failure::usage(message).next("Repeat the command rempart export to finish it"));
         }

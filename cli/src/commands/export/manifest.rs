@@ -15,6 +15,8 @@ use crate::plumbing::failure::{Failure, Result};
 pub(crate) const FILE: &str = "manifest.json";
 /// File name of the definitions outside workspaces. Only the export of a whole tenant has it.
 pub(crate) const TENANT_FILE: &str = "tenant.yaml";
+/// File name of the checksums, which an export writes last.
+pub(crate) const CHECKSUMS_FILE: &str = "SHA256SUMS";
 /// The format version that this program writes. It also reads all earlier ones.
 const FORMAT: u32 = 1;
 

@@ -28,10 +28,8 @@ pub(super) async fn remove(
     }
     let mut missing = BTreeSet::new();
     for target in undefined {
-        match session.find(&target).await {
-            Ok(None) => _ = missing.insert(target),
-            Err(failure) if !failure.forbidden => return Err(failure),
-            _ => {}
+        if !exists(session, &target).await? {
+            missing.insert(target);
         }
     }
     let mut notes: Vec<_> = missing
@@ -53,6 +51,14 @@ pub(super) async fn remove(
         });
     }
     Ok(notes)
+}
+
+/// Returns whether a resource exists. One that the caller may not read is assumed to.
+pub(super) async fn exists(session: &Session<'_>, urn: &Urn) -> Result<bool> {
+    match session.find(urn).await {
+        Err(failure) if failure.forbidden => Ok(true),
+        found => Ok(found?.is_some()),
+    }
 }
 
 /// Disowns the parts whose instance is not defined. An instance of that name in this cloud would otherwise get them, and take them

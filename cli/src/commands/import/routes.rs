@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rempart_api::{Kind, Urn};
 use serde_json::Value;
 
+use super::dangling::exists;
 use super::steps::{Action, Step};
 use crate::plumbing::failure::Result;
 use crate::plumbing::session::{Session, full_name, referred};
@@ -52,12 +53,4 @@ pub(super) async fn pending(session: &Session<'_>, steps: &[Step]) -> Result<Vec
 fn requested_addresses(nic: &Step) -> impl Iterator<Item = &Value> {
     let preferred = if let Action::CreateWithAddress(specs) = &nic.action { specs.first() } else { None };
     preferred.unwrap_or(&nic.body["spec"])["addresses"].as_array().into_iter().flatten()
-}
-
-/// Returns whether a resource exists. One that the caller may not read is assumed to.
-async fn exists(session: &Session<'_>, urn: &Urn) -> Result<bool> {
-    match session.find(urn).await {
-        Err(failure) if failure.forbidden => Ok(true),
-        found => Ok(found?.is_some()),
-    }
 }
