@@ -34,15 +34,15 @@ const EXTENSIONS: [(u32, &[&str]); 4] = [
     (5, &[fleet_network::SMTP]),
 ];
 
-/// An addition that a resource or the body of a PUT has.
+/// An addition in a resource, or in the body of a PUT.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Addition<'a> {
     /// JSON Pointer into the resource: `/spec/quota/gpus`.
     pub pointer: String,
-    /// The first cluster version that has it.
+    /// The cluster version that introduced the field.
     pub since: u32,
-    /// Its value, which may be null.
+    /// The JSON value; null if the body clears the field.
     pub value: &'a Value,
 }
 

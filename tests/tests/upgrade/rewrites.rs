@@ -36,7 +36,7 @@ async fn release_cbd8cd2c_clears_nothing() {
     rewrite_everything("cbd8cd2c", 5).await;
 }
 
-/// What the resources of a run have had, and which kinds the released programs have written.
+/// The coverage of a run: the kinds and fields in its clusters, and the kinds that each released client has updated.
 #[derive(Default)]
 struct Coverage {
     kinds: BTreeSet<Kind>,
