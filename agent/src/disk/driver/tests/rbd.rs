@@ -225,8 +225,7 @@ fn interrupted_deletion_is_completed() {
     let (uid, driver) = storage.create(8, VolumeContent::Image(&storage.base_image()));
     io(&*driver, "write -P 1 0 8M");
     let name = rbd_image_name(uid);
-    // Without an object map, the removal tries each of the image's possible objects, which takes long enough to interrupt.
-    cluster.ceph.run("rbd", &["feature", "disable", &name, "fast-diff", "object-map"]).unwrap();
+    // The image has no object map, so the removal tries each of its possible objects, which takes long enough to interrupt.
     cluster.ceph.run("rbd", &["resize", "--size=32G", &name]).unwrap();
     let pool = storage.volumes.ceph.usable(storage.pool.as_ref().unwrap()).unwrap();
     let mut removal = Command::new("rbd");
