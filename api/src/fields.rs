@@ -70,7 +70,7 @@ pub fn inlined_schema(kind: Kind) -> Option<&'static Value> {
         let schema = |row: &crate::KindInfo| {
             (row.kind, schema(row.kind, &mut SchemaGenerator::new(settings.clone())).to_value())
         };
-        Kind::table().iter().map(schema).collect()
+        Kind::stored().map(Kind::info).map(schema).collect()
     });
     schemas.get(&kind)
 }

@@ -24,13 +24,13 @@ pub fn no_volume() -> Reference {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSource {
-    /// URL of a disk file that is not compressed. Everyone who can read the image can read the URL.
+    /// URL of a disk file, which may be compressed with gzip, xz or zstd. Everyone who can read the image can read the URL.
     #[schemars(length(min = 1, max = 2048))]
     pub url: String,
     /// SHA-256 or SHA-512 of the file in hexadecimal digits, or the URL of a checksum file that lists it.
     #[schemars(length(min = 1, max = 2048))]
     pub checksum: String,
-    /// Format of the file; defaults to qcow2.
+    /// Format of the disk, after any decompression; defaults to qcow2.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub format: Option<BlobFormat>,
     /// How often the checksum file is read again. If the checksum has changed, the new file replaces the image's content.

@@ -277,6 +277,13 @@ kinds! {
         spec: nat_gateway::NatGatewaySpec, status: Some(nat_gateway::NatGatewayStatus),
         with: [short_name],
     }
+    Session {
+        name: "session", collection: "sessions", noun: "session",
+        words: ["session", "sessions"],
+        provider: Identity, scope: Global, metadata: Global, since: 6, export: No,
+        spec: session::SessionSpec, status: None,
+        with: [internal],
+    }
 }
 
 #[cfg(test)]

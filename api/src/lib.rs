@@ -36,6 +36,7 @@ pub mod json;
 mod kind;
 pub mod load_balancer;
 pub mod login;
+pub mod member;
 mod metadata;
 pub mod metrics;
 pub mod migration;

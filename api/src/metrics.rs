@@ -1,4 +1,4 @@
-//! Provider `rempart.metrics`: the CPU, memory, disk and network use of instances.
+//! Provider `rempart.metrics`: the CPU, memory, disk and network use of instances and hosts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,8 @@ pub const PROMETHEUS: &str = "/providers/rempart.metrics/v1/tenants/{tenant}/pro
 /// Path of an instance's history. The query parameter `period` selects a [`Period`].
 pub const HISTORY: &str =
     "/providers/rempart.metrics/v1/tenants/{tenant}/workspaces/{workspace}/instances/{name}/history";
+/// Path of a host's history, with the same parameter. Operators only.
+pub const HOST_HISTORY: &str = "/providers/rempart.metrics/v1/hosts/{name}/history";
 
 /// The time that a history covers, up to now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -45,7 +47,7 @@ pub struct MetricsPoint {
     pub network_send_bytes_per_second: u64,
 }
 
-/// The history of an instance.
+/// The history of an instance or a host.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricsHistory {

@@ -1,9 +1,12 @@
-//! Browser sessions of the web console, and single-use sign-in links.
+//! Sessions of the web console and the CLI, and single-use sign-in links.
 //!
-//! A session is a cookie. It is accepted wherever an API token is, with the same permissions, until it expires or the subject's
-//! tokens are revoked.
+//! A browser holds its session as a cookie, and the CLI as a token. Both have all permissions of their subject, until the session
+//! expires or is ended.
+
+pub mod device;
 
 use std::fmt;
+use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,6 +18,12 @@ pub const PATH: &str = "/session";
 
 /// Path for creating sign-in links.
 pub const LINKS: &str = "/session/links";
+
+/// Path of the caller's sessions: GET lists them, and DELETE ends all but the current one.
+pub const SESSIONS: &str = "/session/sessions";
+
+/// Path of one of the caller's sessions, which DELETE ends.
+pub const SESSION_BY_ID: &str = "/session/sessions/{id}";
 
 /// CSRF header, required on every cookie-authenticated request except reads. Cross-site pages cannot send it.
 pub const HEADER: &str = "x-rempart-web";
@@ -73,4 +82,54 @@ impl fmt::Debug for SignInLink {
 pub struct SignIn {
     /// The value after `#link=` in the sign-in URL.
     pub link: String,
+}
+
+/// The kind of program that holds a session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum SessionClient {
+    /// The web console.
+    Browser,
+    /// The CLI, and the programs that use its context.
+    Cli,
+}
+
+/// The holder and lifetime of a session.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionSpec {
+    /// The subject that is signed in.
+    pub subject: String,
+    /// The kind of program.
+    pub client: SessionClient,
+    /// The client's own description, which is not verified: `Firefox (Linux)`, or a host name. It may be empty.
+    pub device: String,
+    /// The address from which the session was requested. Behind a proxy, it is that of the proxy.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub address: Option<IpAddr>,
+    /// Expiry time of the session.
+    pub expires_at: Timestamp,
+}
+
+/// One of the caller's sessions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionInfo {
+    /// The id by which it can be ended.
+    pub id: String,
+    /// Its holder and lifetime.
+    #[serde(flatten)]
+    pub spec: SessionSpec,
+    /// Time of the sign-in.
+    pub created_at: Timestamp,
+    /// Whether this request was made with it.
+    pub current: bool,
+}
+
+/// The response to a GET of [`SESSIONS`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionList {
+    /// The sessions, newest first.
+    pub items: Vec<SessionInfo>,
 }

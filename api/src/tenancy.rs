@@ -41,6 +41,21 @@ pub struct WorkspaceQuotaSpec {
 /// Limits by item.
 pub type Quota = BTreeMap<Countable, u64>;
 
+/// Parses one limit of a quota, such as `vCPU=8`, in any case.
+///
+/// # Errors
+/// A message that names the mistake.
+pub fn parse_limit(text: &str) -> Result<(Countable, u64), String> {
+    let known = || Countable::ALL.map(Countable::name).join(", ");
+    let (name, amount) =
+        text.split_once('=').ok_or_else(|| format!("{text:?} is not of the form NAME=NUMBER"))?;
+    let mut all = Countable::ALL.into_iter();
+    let countable = all.find(|countable| countable.name().eq_ignore_ascii_case(name.trim()));
+    let countable =
+        countable.ok_or_else(|| format!("unknown quota {name:?}; valid quotas are {}", known()))?;
+    Ok((countable, amount.trim().parse().map_err(|_| format!("{text:?} is not of the form NAME=NUMBER"))?))
+}
+
 /// Deserialises the map, naming the item in the error for an invalid amount.
 fn by_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Quota, D::Error> {
     let amounts = BTreeMap::<String, u64>::deserialize(deserializer)?;
@@ -49,7 +64,7 @@ fn by_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Quota, D::Error
     amounts.into_iter().map(parse_entry).collect()
 }
 
-fn quota_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+pub(crate) fn quota_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     // The largest integer that every JSON client can represent.
     let amount = serde_json::json!({ "type": "integer", "minimum": 0, "maximum": (1_u64 << 53) - 1 });
     let amounts = Countable::ALL.map(|countable| {

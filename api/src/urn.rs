@@ -264,13 +264,17 @@ impl FromStr for Urn {
             return Err(bad());
         }
         let rest: Vec<&str> = segments.collect();
-        Urn::from_segments(provider, &rest).ok_or_else(bad)
+        Urn::of_any_kind(provider, &rest).ok_or_else(bad)
     }
 }
 
 impl Urn {
     /// Parses the path segments after the version: `["tenants", "t", "workspaces", "w", "instances", "x"]`.
     pub fn from_segments(provider: Provider, segments: &[&str]) -> Option<Urn> {
+        Urn::of_any_kind(provider, segments).filter(|urn| !urn.kind().is_internal())
+    }
+
+    fn of_any_kind(provider: Provider, segments: &[&str]) -> Option<Urn> {
         if !segments.len().is_multiple_of(2) || segments.iter().any(|segment| segment.is_empty()) {
             return None;
         }

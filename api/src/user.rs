@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::tenancy::Quota;
 use crate::{Status, Timestamp};
 
 /// The start of every account's subject: the account `alice` is `user:alice` in role assignments.
@@ -20,6 +21,10 @@ pub const CEREMONIES: &str = "/session/ceremonies";
 pub const PASSKEYS: &str = "/session/passkeys";
 /// Path for changes to the signed-in user's credentials.
 pub const CREDENTIALS: &str = "/session/credentials";
+/// Path that begins the ceremony with which a signed-in user [confirms](Confirmed) a request.
+pub const CONFIRMATIONS: &str = "/session/confirmations";
+/// Path that creates an account, its tenant and its invitation link, all or none. Operators only.
+pub const ONBOARDING: &str = "/providers/rempart.identity/v1/onboarding";
 
 /// A built-in user account. It has no permissions until a tenant names its subject, `user:NAME`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -52,6 +57,12 @@ pub struct UserStatus {
     /// Time at which a recovery code was last used.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recovered_at: Option<Timestamp>,
+    /// Time at which the account was restored from a backup of the control plane, which undid any later change to its credentials.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub restored_at: Option<Timestamp>,
+    /// The tenant whose invitation created the account.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub invited_by: Option<String>,
 }
 
 /// A passkey of an account.
@@ -104,7 +115,7 @@ pub enum BeginCeremony {
         /// The secret or the code.
         secret: String,
     },
-    /// Registers another passkey for a user who has just signed in.
+    /// Registers another passkey for the signed-in user. It needs a confirmation.
     AddPasskey,
 }
 
@@ -129,7 +140,7 @@ pub struct FinishCeremony {
     pub name: Option<String>,
 }
 
-/// A change to the credentials of a user who has signed in during the last ten minutes.
+/// A change to the credentials of the signed-in user. It needs a confirmation.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "action", rename_all = "kebab-case")]
 pub enum ChangeCredentials {
@@ -149,4 +160,32 @@ pub struct CredentialsResult {
     /// New recovery codes, which are shown only this once.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub recovery_codes: Vec<String>,
+}
+
+/// A request with the user's confirmation by passkey.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Confirmed<T> {
+    /// The members of the request.
+    #[serde(flatten)]
+    pub request: T,
+    /// The response to a ceremony that this session began at [`CONFIRMATIONS`]. It is valid for one request.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub confirmation: Option<FinishCeremony>,
+}
+
+/// Request body of [`ONBOARDING`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Onboarding {
+    /// Name of the new account.
+    pub user: String,
+    /// The person's name; 1..128 characters.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub display_name: Option<String>,
+    /// Name of the new tenant, which the account owns.
+    pub tenant: String,
+    /// The tenant's quota. Unlisted items are unlimited.
+    #[serde(default)]
+    #[schemars(schema_with = "crate::tenancy::quota_schema")]
+    pub quota: Quota,
 }

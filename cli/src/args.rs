@@ -37,7 +37,7 @@ Exit codes:
   5    server unreachable, or timeout
   130  interrupted by Ctrl-C
 
-Get started: rempart context add NAME --server https://HOST:PORT --tenant TENANT
+Get started: rempart login https://HOST
              rempart list images
              rempart run web-1 --image debian --ssh-key ~/.ssh/id_ed25519.pub
              rempart ssh web-1";
@@ -115,6 +115,16 @@ pub(crate) enum Command {
     /// Manage contexts: server addresses and credentials
     #[command(subcommand)]
     Context(context::Command),
+    /// Sign in through a browser, with a passkey or an identity provider
+    Login(crate::commands::login::Login),
+    /// End the login of the context
+    Logout,
+    /// List and end your sessions
+    #[command(subcommand)]
+    Session(crate::commands::sessions::Command),
+    /// List, invite and remove the members of a tenant
+    #[command(subcommand)]
+    Member(crate::commands::member::Command),
     /// List the resources of a kind
     #[command(visible_alias = "ls")]
     List(List),

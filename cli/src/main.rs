@@ -144,6 +144,16 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         Command::Logs(logs) => console::logs(&open()?, format, logs).await,
         Command::Top(arguments) => top::run(&open()?, format, arguments).await,
         Command::User(command) => user::run(&open()?, format, command).await,
+        Command::Login(login) => {
+            commands::login::login(login, &args.global.overrides(), format, &config::path(env)?, screen).await
+        }
+        Command::Logout => {
+            commands::login::logout(&args.global.overrides(), format, &config::path(env)?, screen).await
+        }
+        Command::Session(command) => commands::sessions::run(&open()?, format, command).await,
+        Command::Member(command) => {
+            commands::member::run(&open()?, format, command, args.global.overrides().workspace).await
+        }
         Command::Usage => usage::run(&open()?, format).await,
         Command::Sovereignty(command_args) => sovereignty::run(&open()?, format, command_args).await,
         Command::Apply(apply) => {

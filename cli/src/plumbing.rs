@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod argument;
 pub(crate) mod columns;
 pub(crate) mod config;
+pub(crate) mod credential;
 pub(crate) mod failure;
 pub(crate) mod input;
 pub(crate) mod kinds;

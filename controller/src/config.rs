@@ -185,7 +185,7 @@ pub struct RunArgs {
     /// Directory of the web console's files, as installed by the Debian package or built by `scripts/web`.
     #[arg(long, env = "REMPART_WEB_DIR", default_value = "/usr/share/rempart/web")]
     pub web_dir: PathBuf,
-    /// Lifetime of web console sessions, in seconds.
+    /// Lifetime of web console sessions and of logins of the CLI, in seconds.
     #[arg(
         long,
         env = "REMPART_SESSION_SECONDS",
@@ -193,9 +193,12 @@ pub struct RunArgs {
         value_parser = clap::value_parser!(u64).range(1..=2_592_000)
     )]
     pub session_seconds: u64,
+    /// Number of accounts that the owners of one tenant can create by inviting people. With 0, only operators invite.
+    #[arg(long, env = "REMPART_INVITATIONS_PER_TENANT", default_value_t = 20)]
+    pub invitations_per_tenant: u32,
     /// Quota of the tenant created for a user who signs in through an identity provider and owns no tenant, such as
     /// instances=5,vCPU=8,ramGB=16,storageGB=100. If unset, no tenant is created.
-    #[arg(long, env = "REMPART_SELF_SERVICE_QUOTA", value_delimiter = ',', value_parser = parse_amount)]
+    #[arg(long, env = "REMPART_SELF_SERVICE_QUOTA", value_delimiter = ',', value_parser = rempart_api::tenancy::parse_limit)]
     pub self_service_quota: Vec<(Countable, u64)>,
     /// Subjects who get no self-service tenant; PREFIX:* matches all users of an issuer.
     #[arg(long, env = "REMPART_SELF_SERVICE_EXCEPT", value_delimiter = ',')]
@@ -339,17 +342,6 @@ fn cluster_version(text: &str) -> Result<ClusterVersion, String> {
     version.check_known().map(|()| version).map_err(|_| known())
 }
 
-fn parse_amount(text: &str) -> Result<(Countable, u64), String> {
-    let known = || Countable::ALL.map(Countable::name).join(", ");
-    let (name, amount) =
-        text.split_once('=').ok_or_else(|| format!("{text:?} is not of the form NAME=NUMBER"))?;
-    let mut all = Countable::ALL.into_iter();
-    let countable = all.find(|countable| countable.name().eq_ignore_ascii_case(name.trim()));
-    let countable =
-        countable.ok_or_else(|| format!("unknown quota {name:?}; valid quotas are {}", known()))?;
-    Ok((countable, amount.trim().parse().map_err(|_| format!("{text:?} is not of the form NAME=NUMBER"))?))
-}
-
 fn parse_peer(text: &str) -> Result<(u64, String), String> {
     let bad = |why: &str| format!("{text:?} is not of the form ID=HOST:PORT{why}");
     let (id, address) = text.split_once('=').ok_or_else(|| bad(""))?;
@@ -395,13 +387,13 @@ mod tests {
 
     #[test]
     fn amounts_use_quota_names() {
-        assert_eq!(parse_amount("vcpu = 8"), Ok((Countable::Vcpu, 8)));
+        assert_eq!(rempart_api::tenancy::parse_limit("vcpu = 8"), Ok((Countable::Vcpu, 8)));
         for (bad, why) in [
             ("vms=1", "valid quotas are instances, vCPU"),
             ("vCPU", "NAME=NUMBER"),
             ("vCPU=many", "NAME=NUMBER"),
         ] {
-            assert!(parse_amount(bad).unwrap_err().contains(why), "{bad}");
+            assert!(rempart_api::tenancy::parse_limit(bad).unwrap_err().contains(why), "{bad}");
         }
     }
 

@@ -1,11 +1,8 @@
-//! Self-signed, short-lived tokens for a service account, renewed before they expire.
+//! The provider's arguments for a service account, which signs its own tokens.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use serde_json::json;
+use rempart_api::client::TokenSigner;
 
 use crate::diagnostics::{at, error};
 use crate::protocol::Diagnostic;
@@ -14,144 +11,37 @@ use crate::session::read_private;
 /// Provider arguments that select the service account and its key.
 pub const ARGUMENTS: [&str; 4] = ["service_account", "private_key_id", "private_key", "private_key_file"];
 
-/// Token lifetime, in seconds.
-const LIFETIME_S: u64 = 600;
-
-/// Time before expiry at which a token is renewed, since retries reuse the token of their first attempt.
-const MARGIN_S: u64 = 180;
-
-/// The token signer of one service account.
-pub struct TokenSigner {
-    /// `sa:TENANT/NAME`
-    subject: String,
-    header: Header,
-    key: EncodingKey,
-    last: Mutex<Token>,
-}
-
-#[derive(Clone, Default)]
-struct Token {
-    text: String,
-    expires_unix_s: u64,
-}
-
-impl TokenSigner {
-    /// Creates a signer from the provider's arguments.
-    ///
-    /// # Errors
-    /// A diagnostic on the missing or invalid argument. It never quotes a key.
-    pub fn open(argument_of: &impl Fn(&str) -> Option<String>) -> Result<TokenSigner, Diagnostic> {
-        let missing = |name: &str, detail: &str| {
-            at(name, error(format!("Service account authentication requires {name}"), detail))
-        };
-        let name = argument_of("service_account")
-            .ok_or_else(|| missing("service_account", "Specify the account: sa:TENANT/NAME"))?;
-        let name = name.trim().trim_start_matches("sa:");
-        if !name.split_once('/').is_some_and(|(tenant, name)| !tenant.is_empty() && !name.is_empty()) {
-            let detail = "Use sa:TENANT/NAME, as in role assignments.";
-            return Err(at("service_account", error(format!("Invalid service account {name:?}"), detail)));
+/// Creates a signer from the provider's arguments.
+///
+/// # Errors
+/// A diagnostic on the missing or invalid argument. It never quotes a key.
+pub fn signer(argument_of: &impl Fn(&str) -> Option<String>) -> Result<TokenSigner, Diagnostic> {
+    let missing = |name: &str, detail: &str| {
+        at(name, error(format!("Service account authentication requires {name}"), detail))
+    };
+    let name = argument_of("service_account")
+        .ok_or_else(|| missing("service_account", "Specify the account: sa:TENANT/NAME"))?;
+    TokenSigner::tenant_of(&name).map_err(|why| {
+        at("service_account", error(format!("Invalid service account {name:?}"), why.to_string()))
+    })?;
+    let key_id = argument_of("private_key_id")
+        .ok_or_else(|| missing("private_key_id", "Specify the key ID: kid in the account's keys."))?;
+    let (argument, pem) = match (argument_of("private_key"), argument_of("private_key_file")) {
+        (Some(_), Some(_)) => {
+            let detail = "Unset either private_key or private_key_file, including its environment variable.";
+            return Err(at("private_key", error("The private key is specified twice", detail)));
         }
-        let key_id = argument_of("private_key_id")
-            .ok_or_else(|| missing("private_key_id", "Specify the key ID: kid in the account's keys."))?;
-        let (argument, pem) = match (argument_of("private_key"), argument_of("private_key_file")) {
-            (Some(_), Some(_)) => {
-                let detail =
-                    "Unset either private_key or private_key_file, including its environment variable.";
-                return Err(at("private_key", error("The private key is specified twice", detail)));
-            }
-            // CI variables often contain a literal \n instead of line breaks.
-            (Some(text), None) => ("private_key", text.replace("\\n", "\n")),
-            (None, Some(path)) => {
-                let text = read_private(Path::new(&path));
-                let unread = |why| at("private_key_file", error("Cannot read the private key", why));
-                ("private_key_file", text.map_err(unread)?)
-            }
-            (None, None) => {
-                let detail = "Set private_key_file to the key's path, or REMPART_PRIVATE_KEY to its content.";
-                return Err(missing("private_key", detail));
-            }
-        };
-        let signer = EncodingKey::from_ed_pem(pem.trim_start_matches('\u{feff}').trim().as_bytes()).ok();
-        let signer = signer.map(|key| TokenSigner {
-            subject: format!("sa:{name}"),
-            header: Header { kid: Some(key_id.trim().to_owned()), ..Header::new(Algorithm::EdDSA) },
-            key,
-            last: Mutex::default(),
-        });
-        signer.filter(|signer| signer.sign(unix_s()).is_some()).ok_or_else(|| {
-            let detail =
-                "The key must be unencrypted PEM, as generated by: openssl genpkey -algorithm ed25519";
-            at(argument, error("Invalid Ed25519 private key", detail))
-        })
-    }
-
-    /// Returns a token that stays valid for at least a few minutes.
-    pub fn token(&self) -> String {
-        self.token_at(unix_s())
-    }
-
-    fn token_at(&self, now: u64) -> String {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.expires_unix_s < now + MARGIN_S
-            && let Some(next) = self.sign(now)
-        {
-            *last = next;
+        (Some(text), None) => ("private_key", text),
+        (None, Some(path)) => {
+            let text = read_private(Path::new(&path));
+            let unread = |why| at("private_key_file", error("Cannot read the private key", why));
+            ("private_key_file", text.map_err(unread)?)
         }
-        last.text.clone()
-    }
-
-    fn sign(&self, now: u64) -> Option<Token> {
-        let expires_unix_s = now + LIFETIME_S;
-        let (subject, audience) = (&self.subject, "rempart-api");
-        let claims =
-            json!({ "iss": subject, "sub": subject, "aud": audience, "iat": now, "exp": expires_unix_s });
-        let text = jsonwebtoken::encode(&self.header, &claims, &self.key).ok()?;
-        Some(Token { text, expires_unix_s })
-    }
-}
-
-fn unix_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The example key from RFC 8410.
-    const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n-----END PRIVATE KEY-----\n";
-
-    fn open(account: &str, key: &str) -> Result<TokenSigner, Diagnostic> {
-        TokenSigner::open(&|name: &str| match name {
-            "service_account" => Some(account.to_owned()),
-            "private_key_id" => Some("2026-11".to_owned()),
-            "private_key" => Some(key.to_owned()),
-            _ => None,
-        })
-    }
-
-    #[test]
-    fn token_is_renewed_before_expiry() {
-        let signer = open("sa:acme/deploy", KEY).unwrap_or_else(|why| panic!("{why:?}"));
-        let first = signer.token_at(1000);
-        assert_eq!(signer.token_at(1000 + LIFETIME_S - MARGIN_S), first);
-        let next = signer.token_at(1001 + LIFETIME_S - MARGIN_S);
-        assert_ne!(next, first);
-        assert_eq!(signer.token_at(1002 + LIFETIME_S - MARGIN_S), next);
-    }
-
-    #[test]
-    fn key_formats_are_accepted_and_never_echoed() {
-        for key in [
-            KEY.replace('\n', "\r\n"),
-            KEY.replace('\n', "\\n"),
-            format!("\u{feff}{KEY}"),
-            KEY.trim().to_owned(),
-        ] {
-            assert!(open("acme/deploy", &key).is_ok(), "{key:?}");
+        (None, None) => {
+            let detail = "Set private_key_file to the key's path, or REMPART_PRIVATE_KEY to its content.";
+            return Err(missing("private_key", detail));
         }
-        let why = open("sa:acme/deploy", "MC4CAQAwBQYDK2VwBCIE").err().expect("it is no PEM");
-        assert!(why.detail.contains("openssl genpkey") && !format!("{why:?}").contains("MC4C"), "{why:?}");
-        assert!(open("deploy", KEY).err().expect("no tenant").detail.contains("sa:TENANT/NAME"));
-    }
+    };
+    TokenSigner::new(&name, &key_id, &pem)
+        .map_err(|why| at(argument, error("Invalid Ed25519 private key", why.to_string())))
 }

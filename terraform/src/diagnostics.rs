@@ -51,8 +51,8 @@ pub fn from_failure(resource: &Resource, verb: &str, urn: &Urn, failure: &Client
     let mut detail = problem.detail.clone();
     match problem.status {
         401 => detail.push_str(
-            "\n\nSet a valid token in the provider's token argument or in REMPART_TOKEN. A service account must list the \
-             signing key under the ID in private_key_id.",
+            "\n\nSet a valid token in the provider's token argument or in REMPART_TOKEN, or run: rempart login. A service account must \
+             list the signing key under the ID in private_key_id.",
         ),
         403 => {
             detail.push_str(&format!("\n\nCheck that {:?} is the intended tenant and that the token is yours.", urn.tenant()))

@@ -10,7 +10,7 @@ use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
 use serde::Deserialize;
 
-use crate::account::{self, TokenSigner};
+use crate::account;
 use crate::diagnostics::{at, error};
 use crate::protocol::Diagnostic;
 use crate::schema::{Attribute, Presence, Type};
@@ -119,8 +119,13 @@ impl Session {
             let path = context.get("token-file")?;
             Some(read_private(Path::new(path)).map(|text| text.trim().to_owned()))
         };
-        let signer =
-            if uses_service_account(arguments, &env)? { Some(TokenSigner::open(&setting)?) } else { None };
+        let signer = if uses_service_account(arguments, &env)? {
+            Some(account::signer(&setting)?)
+        } else if setting("token").is_none() && context.contains_key("service-account") {
+            Some(account::signer(&read)?)
+        } else {
+            None
+        };
         let token = match read("token") {
             // The service account's signed tokens replace this placeholder.
             _ if signer.is_some() => Some(Ok(String::new())),
@@ -128,7 +133,7 @@ impl Session {
             None => of_file(),
         };
         let token = token.unwrap_or_else(|| {
-            Err("Set REMPART_TOKEN or the provider's token argument, or create a context: rempart context add".to_owned())
+            Err("Set REMPART_TOKEN or the provider's token argument, or sign in: rempart login".to_owned())
         });
         let token = token.map_err(|why| at("token", error("Missing token", why)))?;
         let authority = read("ca_file").map(|path| {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use rempart_lab::sha256_of;
 
 /// A simulated browser, with or without a session.
+#[derive(Clone)]
 pub struct Browser {
     http: reqwest::Client,
     url: String,
@@ -86,6 +87,16 @@ impl Browser {
     /// Sends a PUT as the web console does.
     pub async fn put(&self, path: &str, body: &Value) -> BrowserResponse {
         Browser::response(self.request("PUT", path).header(CSRF_HEADER.0, CSRF_HEADER.1).json(body)).await
+    }
+
+    /// Sends a POST as the web console does.
+    pub async fn post(&mut self, path: &str, body: &Value) -> BrowserResponse {
+        self.send("POST", path, &[CSRF_HEADER], Some(body)).await
+    }
+
+    /// Sends a DELETE as the web console does.
+    pub async fn delete(&mut self, path: &str) -> BrowserResponse {
+        self.send("DELETE", path, &[CSRF_HEADER], None).await
     }
 
     /// Sends a request with only the given headers and the cookies, and stores the cookies that the response sets.

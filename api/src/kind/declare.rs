@@ -40,6 +40,7 @@ macro_rules! kinds {
                 export: Export::$export $(($order))?,
                 has_short_name: false,
                 is_readable_by_members: false,
+                is_internal: false,
             } $($(.$option($($argument)?))+)?
         ),+];
 

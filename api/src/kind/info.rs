@@ -1,5 +1,7 @@
 //! The properties of a kind, and lookups in the table.
 
+use std::sync::LazyLock;
+
 use schemars::{Schema, SchemaGenerator};
 
 use super::{Kind, Provider, TABLE};
@@ -105,6 +107,7 @@ pub(super) struct Declaration {
     pub(super) export: Export,
     pub(super) has_short_name: bool,
     pub(super) is_readable_by_members: bool,
+    pub(super) is_internal: bool,
 }
 
 /// The options that a row may list under `with`.
@@ -129,6 +132,10 @@ impl Declaration {
         self.has_short_name = true;
         self
     }
+    pub(super) const fn internal(mut self) -> Self {
+        self.is_internal = true;
+        self.read_only()
+    }
     pub(super) const fn readable_by_members(mut self) -> Self {
         self.is_readable_by_members = true;
         self
@@ -150,9 +157,21 @@ impl Kind {
         &TABLE[self as usize]
     }
 
-    /// Returns the rows of all kinds.
+    /// Returns the rows of all kinds that are not [internal](Kind::is_internal).
     pub fn table() -> &'static [KindInfo] {
-        &INFOS
+        static SERVED: LazyLock<Vec<KindInfo>> =
+            LazyLock::new(|| INFOS.iter().copied().filter(|row| !row.kind.is_internal()).collect());
+        &SERVED
+    }
+
+    /// Returns whether the control plane only stores this kind, and serves no generic routes for it.
+    pub fn is_internal(self) -> bool {
+        self.declaration().is_internal
+    }
+
+    /// Returns every kind, including the internal ones, in the order of storage.
+    pub fn stored() -> impl Iterator<Item = Kind> {
+        INFOS.iter().map(|row| row.kind)
     }
 
     /// Returns this kind's row.

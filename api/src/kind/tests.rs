@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn table_follows_the_enum_order() {
-    for (position, row) in Kind::table().iter().enumerate() {
+    for (position, row) in Kind::stored().map(Kind::info).enumerate() {
         assert_eq!(row.kind as usize, position, "{}", row.name);
         let serialized = serde_json::to_value(row.kind).unwrap();
         assert_eq!(serialized, row.name, "metadata.kind and the stored kind are one spelling");

@@ -55,7 +55,10 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Generic commands",
         &["list", "get", "explain", "create", "apply", "edit", "label", "protect", "unprotect", "delete"],
     ),
-    ("Account commands", &["context", "usage", "audit", "export", "import", "web"]),
+    (
+        "Account commands",
+        &["login", "logout", "context", "session", "member", "usage", "audit", "export", "import", "web"],
+    ),
     (
         "Operator commands",
         &[

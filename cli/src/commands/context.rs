@@ -6,18 +6,18 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use rempart_api::client::TokenSigner;
 use rempart_api::{Kind, Urn, check_name};
 use serde_json::json;
 
 use crate::args::Consent;
 use crate::plumbing::config::{Config, Context, Secret, read_private};
+use crate::plumbing::credential::{PrivateKey, TokenSource, check_token, signer};
 use crate::plumbing::failure::{Exit, Failure, Result};
 use crate::plumbing::input;
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{
-    ContextOverrides, Session, Settings, TokenSource, absolute, check_server, check_token, is_exposed,
-};
+use crate::plumbing::session::{ContextOverrides, Session, Settings, absolute, check_server, is_exposed};
 use crate::plumbing::table::{Cell, render};
 use crate::plumbing::terminal::{self, confirm};
 
@@ -52,7 +52,8 @@ pub(crate) enum Command {
 #[command(after_help = "\
 Examples: rempart context add acme --server https://cloud.example:8443 -t acme -w demo    # prompts for the token
           rempart context add acme --replace --token-file - < token                       # replaces the token
-          rempart context add acme --replace -w other                                     # changes the workspace")]
+          rempart context add acme --replace -w other                                     # changes the workspace
+          rempart context add ci --server https://cloud.example --service-account acme/deploy --private-key-id one --private-key-file key.pem")]
 pub(crate) struct Add {
     /// Name of the context
     name: String,
@@ -65,6 +66,15 @@ pub(crate) struct Add {
     /// File to read the token from at each use; - reads it once from standard input and stores it
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Service account that signs its own tokens, instead of a token
+    #[arg(long, value_name = "TENANT/NAME", conflicts_with = "token_file", requires_all = ["private_key_id", "private_key_file"])]
+    service_account: Option<String>,
+    /// ID of the service account's key (kid)
+    #[arg(long, value_name = "ID", requires = "service_account")]
+    private_key_id: Option<String>,
+    /// File with the service account's private key (PEM), read at each use
+    #[arg(long, value_name = "FILE", requires = "service_account")]
+    private_key_file: Option<PathBuf>,
     /// Update an existing context; omitted settings are kept
     #[arg(long)]
     replace: bool,
@@ -156,47 +166,19 @@ async fn add(
         None => old.server.clone(),
     };
     // Never carry a token over to a different server.
-    let moved = old.server != server;
-    let old_credentials = (old.token.filter(|_| !moved), old.token_file.filter(|_| !moved));
-    let (token, token_file) = match &add.token_file {
-        Some(file) if file == Path::new("-") => {
-            let text = input::text(file, 1 << 16).await?;
-            (Some(Secret(check_token(&text)?.to_owned())), None)
-        }
-        Some(file) => {
-            let file = absolute(file)?;
-            let text = read_private(&file, "it contains a token")?
-                .ok_or_else(|| Failure::usage(format!("file {} not found", file.display())))?;
-            check_token(&text)?;
-            (None, Some(file))
-        }
-        None if old_credentials.0.is_some() || old_credentials.1.is_some() => old_credentials,
-        None => {
-            let entered = terminal::prompt_secret(screen, &format!("Token for {server}: ")).await?;
-            let entered = entered.ok_or_else(|| {
-                Failure::usage("no token specified, and there is no terminal to prompt on")
-                    .next("Pass --token-file FILE, or --token-file - with the token on standard input")
-            })?;
-            (Some(Secret(check_token(&entered)?.to_owned())), None)
-        }
-    };
+    let old = if old.server == server { old } else { old.without_credentials() };
     let context = Context {
         server,
         ca_file: add.ca_file.as_deref().map(absolute).transpose()?.or(old.ca_file),
         tenant: overrides.tenant.clone().or(old.tenant),
         workspace: overrides.workspace.clone().or(old.workspace),
-        token,
-        token_file,
+        ..old
     };
+    let context = with_credential(add, context, screen).await?;
     for name in [&context.tenant, &context.workspace].into_iter().flatten() {
         check_name(name).map_err(|error| Failure::usage(format!("invalid name {name:?}: it {error}")))?;
     }
-    if is_exposed(&context.server) {
-        screen.note(&format!(
-            "warning: {} is not HTTPS: anyone on the network path can read the token and your requests",
-            context.server
-        ));
-    }
+    warn_if_exposed(&context.server, screen);
     config.contexts.insert(add.name.clone(), context);
     if !add.no_check {
         verify(&add.name, &config, screen).await?;
@@ -209,6 +191,50 @@ async fn add(
     let word = if current { "and is the current one" } else { "but is not the current one" };
     screen.note(&format!("Context {} is saved in {}, {word}.", add.name, path.display()));
     print_result(screen, format, &add.name, &json!({ "current": current }))
+}
+
+pub(super) fn warn_if_exposed(server: &str, screen: &Screen) {
+    if is_exposed(server) {
+        screen.note(&format!(
+            "warning: {server} is not HTTPS: anyone on the network path can read the token and your requests"
+        ));
+    }
+}
+
+/// Returns the context with the credential that the options name, or else with its own, or else with a token from a prompt.
+async fn with_credential(add: &Add, context: Context, screen: &Screen) -> Result<Context> {
+    let bare = context.clone().without_credentials();
+    if let (Some(account), Some(key_id), Some(file)) =
+        (&add.service_account, &add.private_key_id, &add.private_key_file)
+    {
+        let file = absolute(file)?;
+        signer(account, key_id, &PrivateKey::File(file.clone()))?;
+        return Ok(Context {
+            tenant: bare.tenant.or(TokenSigner::tenant_of(account).ok().map(str::to_owned)),
+            service_account: Some(account.clone()),
+            private_key_id: Some(key_id.clone()),
+            private_key_file: Some(file),
+            ..bare
+        });
+    }
+    let token = match &add.token_file {
+        Some(file) if file == Path::new("-") => input::text(file, 1 << 16).await?,
+        Some(file) => {
+            let file = absolute(file)?;
+            let text = read_private(&file, "it contains a token")?
+                .ok_or_else(|| Failure::usage(format!("file {} not found", file.display())))?;
+            check_token(&text)?;
+            return Ok(Context { token_file: Some(file), ..bare });
+        }
+        None if context != bare => return Ok(context),
+        None => terminal::prompt_secret(screen, &format!("Token for {}: ", context.server))
+            .await?
+            .ok_or_else(|| {
+                Failure::usage("no token specified, and there is no terminal to prompt on")
+                    .next("Pass --token-file FILE, or --token-file - with the token on standard input")
+            })?,
+    };
+    Ok(Context { token: Some(Secret(check_token(&token)?.to_owned())), ..bare })
 }
 
 /// Verifies server and token with a request that every subject may make.
@@ -265,7 +291,11 @@ fn list(config: &Config, format: Format, screen: &Screen) -> Result<()> {
             let token = match (&context.token, &context.token_file) {
                 (Some(_), _) => "kept here".to_owned(),
                 (None, Some(file)) => file.display().to_string(),
-                (None, None) => String::new(),
+                (None, None) => context
+                    .service_account
+                    .as_ref()
+                    .map(|account| format!("signed by {account}"))
+                    .unwrap_or_default(),
             };
             let text = |part: &Option<String>| Cell::from(part.clone().unwrap_or_default());
             vec![
@@ -287,6 +317,7 @@ fn show(overrides: &ContextOverrides, config: &Config, format: Format, screen: &
         TokenSource::Environment(_) => "of REMPART_TOKEN".to_owned(),
         TokenSource::Context(_) => "kept in the context".to_owned(),
         TokenSource::File(path) => format!("in {}", path.display()),
+        TokenSource::ServiceAccount { account, .. } => format!("signed by {account}"),
         TokenSource::Missing => "none".to_owned(),
     };
     let ca = settings.ca_file.as_ref().map(|path| path.display().to_string());

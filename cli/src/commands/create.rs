@@ -189,7 +189,10 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             let rules: Vec<_> = allow.iter().cloned().chain([json!({ "direction": "egress" })]).collect();
             (Kind::SecurityGroup, name, json!({ "rules": rules }))
         }
-        Command::Tenant(NewTenant { name, owners }) => (Kind::Tenant, name, json!({ "owners": owners })),
+        Command::Tenant(NewTenant { name, owners }) => {
+            super::user::warn_of_bare_names(session, owners).await;
+            (Kind::Tenant, name, json!({ "owners": owners }))
+        }
         Command::Instance { .. } | Command::Image { .. } => return command.check(),
     };
     let urn = session.urn(kind, name)?;

@@ -1,8 +1,10 @@
 //! `rempart user invite` and `reset`: print the link with which a person registers a passkey.
 
 use clap::Subcommand;
-use rempart_api::Kind;
-use rempart_api::user::{Invite, SUBJECT_PREFIX};
+use rempart_api::session::SignInLink;
+use rempart_api::tenancy::{QuotaItem, parse_limit};
+use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
+use rempart_api::{Kind, Urn};
 use serde_json::json;
 
 use crate::plumbing::argument;
@@ -15,9 +17,9 @@ use crate::plumbing::session::Session;
 pub(crate) enum Command {
     /// Create an account, and print its invitation link
     #[command(after_help = "\
-Example: rempart --context operator user invite alice --display-name Alice
+Example: rempart --context operator user invite alice --display-name Alice --new-tenant acme --quota instances=5,vCPU=8
 
-The link is valid once, for seven days. Repeat the command to replace it.")]
+The link is valid once, for seven days. To replace it, repeat the command with the name alone.")]
     Invite {
         /// Name of the account; its subject is user:NAME
         #[arg(value_parser = argument::target)]
@@ -25,6 +27,12 @@ The link is valid once, for seven days. Repeat the command to replace it.")]
         /// The person's name, for a new account
         #[arg(long, value_name = "TEXT")]
         display_name: Option<String>,
+        /// Also create this tenant, with the new account as its owner
+        #[arg(long, value_name = "NAME", value_parser = argument::name)]
+        new_tenant: Option<String>,
+        /// Limits of the new tenant, such as instances=5,vCPU=8,ramGB=16,storageGB=100; other items are unlimited
+        #[arg(long, value_name = "ITEM=NUMBER", value_delimiter = ',', value_parser = parse_limit, requires = "new_tenant")]
+        quota: Vec<(QuotaItem, u64)>,
     },
     /// Remove all passkeys and recovery codes of an account, and print a new invitation link
     #[command(after_help = "\
@@ -44,6 +52,21 @@ The user and the administrators of their tenants can see who reset the account, 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
     let (Command::Invite { name, .. } | Command::Reset { name, .. }) = command;
     let urn = session.urn(Kind::User, name.strip_prefix(SUBJECT_PREFIX).unwrap_or(name))?;
+    if let Command::Invite { display_name, new_tenant: Some(tenant), quota, .. } = command {
+        let request = Onboarding {
+            user: urn.name().to_owned(),
+            display_name: display_name.clone(),
+            tenant: tenant.clone(),
+            quota: quota.iter().copied().collect(),
+        };
+        let link = session
+            .client
+            .onboard(&request)
+            .await
+            .map_err(|error| session.failure("invite", &urn, &error))?;
+        let limits = if quota.is_empty() { ", which has no quota" } else { "" };
+        return print_link(session, format, &link, &format!("They own the new tenant {tenant}{limits}."));
+    }
     let reset = matches!(command, Command::Reset { .. });
     let is_new = match command {
         Command::Invite { display_name, .. } => {
@@ -61,13 +84,32 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             return Err(session.failure(if reset { "reset" } else { "invite" }, &urn, &error));
         }
     };
+    print_link(
+        session,
+        format,
+        &link,
+        &format!("To give them a tenant: rempart create tenant NAME --owner {SUBJECT_PREFIX}{}", urn.name()),
+    )
+}
+
+fn print_link(session: &Session<'_>, format: Format, link: &SignInLink, next: &str) -> Result<()> {
     if format != Format::Table {
-        return output::value(session.screen, format, &link);
+        return output::value(session.screen, format, link);
     }
     session.screen.print(&format!("{}\n", link.url))?;
-    let subject = format!("{SUBJECT_PREFIX}{}", urn.name());
-    session.screen.note(&format!(
-        "Send this link only to that person; it is valid once, for seven days. To give them a tenant: rempart create tenant NAME --owner {subject}"
-    ));
+    session
+        .screen
+        .note(&format!("Send this link only to that person; it is valid once, for seven days. {next}"));
     Ok(())
+}
+
+/// Warns of each subject that is the bare name of an account, and so does not stand for it.
+pub(super) async fn warn_of_bare_names(session: &Session<'_>, subjects: &[String]) {
+    for name in subjects.iter().filter(|subject| rempart_api::check_name(subject).is_ok()) {
+        if session.client.get(&Urn::global(Kind::User, name)).await.is_ok() {
+            session.screen.note(&format!(
+                "warning: the owner {name} is not the account {name}, whose subject is {SUBJECT_PREFIX}{name}"
+            ));
+        }
+    }
 }

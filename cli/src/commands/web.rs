@@ -38,7 +38,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, web: &Web) -> Res
 }
 
 /// Opens the URL in the default browser, if there is a desktop session.
-fn open(url: &str) -> bool {
+pub(super) fn open(url: &str) -> bool {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let program = match std::env::consts::OS {
         "macos" => "open",

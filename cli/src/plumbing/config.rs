@@ -47,6 +47,28 @@ pub(crate) struct Context {
     /// A file with the token, read at each use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) token_file: Option<PathBuf>,
+    /// A service account that signs its own tokens, instead of a token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) service_account: Option<String>,
+    /// The ID of its key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) private_key_id: Option<String>,
+    /// A file with that key, read at each use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) private_key_file: Option<PathBuf>,
+}
+
+impl Context {
+    /// Returns the same context without a token or a key.
+    pub(crate) fn without_credentials(self) -> Context {
+        Context {
+            server: self.server,
+            ca_file: self.ca_file,
+            tenant: self.tenant,
+            workspace: self.workspace,
+            ..Context::default()
+        }
+    }
 }
 
 /// A string that is redacted in debug output.

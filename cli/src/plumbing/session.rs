@@ -12,7 +12,8 @@ use rempart_api::{
 };
 use serde_json::Value;
 
-use crate::plumbing::config::{Config, Context, Secret, read_private};
+use crate::plumbing::config::{Config, Context, Secret};
+use crate::plumbing::credential::TokenSource;
 use crate::plumbing::failure::{Exit, Failure, Result, exists};
 use crate::plumbing::kinds::{noun, plural, word};
 use crate::plumbing::screen::Screen;
@@ -42,15 +43,6 @@ pub(crate) struct Settings {
     pub(crate) network: Option<String>,
 }
 
-/// The source of the token.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum TokenSource {
-    Environment(Secret),
-    Context(Secret),
-    File(PathBuf),
-    Missing,
-}
-
 impl Settings {
     /// Merges the command line, the environment and the configuration file.
     pub(crate) fn resolve(
@@ -76,17 +68,16 @@ impl Settings {
                     )
                     .next("Set REMPART_TOKEN too, or unset REMPART_SERVER"));
                 }
-                match (&context.token, &context.token_file) {
-                    (Some(token), _) => TokenSource::Context(token.clone()),
-                    (None, Some(path)) => TokenSource::File(path.clone()),
-                    (None, None) => TokenSource::Missing,
-                }
+                TokenSource::of_context(context)
             }
             (None, None) => TokenSource::Missing,
         };
+        // These variables may be meant for Terraform alone, so they never replace the credential of a context.
+        let token =
+            if token == TokenSource::Missing { TokenSource::account_in_environment(env)? } else { token };
         let server = server.or_else(|| context.map(|context| context.server.clone())).ok_or_else(|| {
             Failure::usage("no server is configured").next(
-                "Add a context: rempart context add NAME --server https://HOST:PORT --tenant TENANT; or set \
+                "Add a context: rempart context add NAME --server https://HOST:PORT --tenant TENANT; or sign in: rempart login URL; or set \
                  REMPART_SERVER and REMPART_TOKEN",
             )
         })?;
@@ -114,18 +105,11 @@ impl Settings {
 
     /// Creates an API client with these settings.
     pub(crate) fn client(&self) -> Result<Client> {
-        let token = match &self.token {
-            TokenSource::Environment(token) | TokenSource::Context(token) => token.0.clone(),
-            TokenSource::File(path) => read_private(path, "it contains a token")?.ok_or_else(|| {
-                Failure::usage(format!("the context's token file {} does not exist", path.display()))
-            })?,
-            TokenSource::Missing => {
-                return Err(Failure::usage("no token is configured").next(
-                    "Add one to the context: rempart context add NAME --replace --token-file FILE; or set REMPART_TOKEN",
-                ));
-            }
-        };
-        let token = check_token(&token)?;
+        self.token.authenticate(self.anonymous_client()?)
+    }
+
+    /// Creates a client without a credential.
+    pub(crate) fn anonymous_client(&self) -> Result<Client> {
         let ca = match &self.ca_file {
             None => None,
             Some(path) => {
@@ -139,7 +123,7 @@ impl Settings {
                 Some(pem)
             }
         };
-        match Client::with_authority(&self.server, token, ca.as_deref()) {
+        match Client::with_authority(&self.server, "", ca.as_deref()) {
             Ok(client) => Ok(client.patient(RETRY_TIMEOUT).with_error_codes().refusing_dropped_fields()),
             Err(_) => Err(match &self.ca_file {
                 Some(path) => Failure::usage(format!("{} contains no PEM certificate", path.display())),
@@ -180,18 +164,6 @@ fn check_url(url: &str) -> Result<String> {
             .next("Use the form https://HOST:PORT, without user name, query or fragment"));
     }
     Ok(url.trim_end_matches('/').to_owned())
-}
-
-/// Validates a token for use in a header, and returns it trimmed. Errors never include the token.
-pub(crate) fn check_token(text: &str) -> Result<&str> {
-    let token = text.trim();
-    if token.is_empty() {
-        return Err(Failure::usage("the token is empty"));
-    }
-    if token.len() > 16_384 || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Failure::usage("invalid token: it is too long or contains invalid characters"));
-    }
-    Ok(token)
 }
 
 /// The client, settings and screen of a running command.
@@ -348,17 +320,7 @@ impl<'a> Session<'a> {
         let missing = error.problem().and_then(missing_resource).filter(|_| failure.exit == Exit::NotFound);
         let urn = missing.as_ref().unwrap_or(urn);
         match (failure.exit, error.status()) {
-            (Exit::Refused, Some(401)) => match &self.settings.token {
-                TokenSource::Environment(_) => {
-                    failure.next("The token comes from REMPART_TOKEN: set it to a new one")
-                }
-                TokenSource::File(path) => {
-                    failure.next(format!("The token comes from {}: replace it with a new one", path.display()))
-                }
-                TokenSource::Context(_) | TokenSource::Missing => failure.next(format!(
-                    "Update the context's token: rempart context add {context} --replace --token-file -"
-                )),
-            },
+            (Exit::Refused, Some(401)) => failure.next(self.settings.token.renewal_advice(context)),
             (Exit::Refused, Some(403)) if !urn.tenant().is_empty() => failure.next(format!(
                 "Is {:?} the right tenant? -t selects the tenant, and the token determines your identity",
                 urn.tenant()

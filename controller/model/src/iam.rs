@@ -1,9 +1,11 @@
-//! Identity and access: tenants, workspaces, service accounts, roles and permissions.
+//! Identity and access: tenants, workspaces, members, sessions, service accounts, roles and permissions.
 
 mod accounts;
 pub(crate) mod escalation;
+mod members;
 pub(crate) mod permissions;
 pub(crate) mod roles;
+mod sessions;
 mod tenants;
 pub(crate) mod users;
 mod workspaces;

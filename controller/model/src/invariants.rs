@@ -51,6 +51,8 @@ impl State {
         assert_eq!(rebuilt.outdated, self.outdated, "index of outdated hosts");
         assert_eq!(rebuilt.groups, self.groups, "index of anti-affinity groups");
         assert_eq!(rebuilt.revoked, self.revoked, "index of revocations");
+        assert_eq!(rebuilt.sessions, self.sessions, "index of sessions");
+        assert_eq!(rebuilt.session_expiries, self.session_expiries, "index of sessions by expiry");
         assert_eq!(rebuilt.assigned, self.assigned, "index of assignments");
         assert_eq!(rebuilt.permissions, self.permissions, "index of roles");
         assert_eq!(rebuilt.children, self.children, "children");

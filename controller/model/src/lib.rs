@@ -39,10 +39,12 @@ pub use self::core::capacity::requirements::PlacementRule;
 pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
 pub use self::core::command::images::{DownloadCommand, DownloadEvent};
 pub use self::core::command::inference::ModelCommand;
+pub use self::core::command::members::{InvitedAccount, MemberCommand, MemberEvent};
 pub use self::core::command::network::{
     CheckKey, CheckResult, CheckRound, FleetNetworkState, HealthResult, HealthResults, HostUplink,
     NetworkCommand, ServerAddresses,
 };
+pub use self::core::command::sessions::{NewSession, SessionCommand};
 pub use self::core::command::users::{UserCommand, UserEvent};
 pub use self::core::command::{
     AdoptCommand, AgreedDigest, BackupCommand, BackupEvent, BatchCommand, BatchOrigin, BatchStep,
@@ -66,11 +68,11 @@ pub use self::core::object::{
     InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType,
     MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NatGatewayDetail, NicDetail, Object,
     ObservedState, OffCause, OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange,
-    PendingDataVolume, PendingSize, Placement, Preflight, ProxyState, PublicIpDetail, ReadError,
+    PendingDataVolume, PendingSize, Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError,
     RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
-    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SnapshotDetail, SnapshotGuest,
-    SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail, UserDetail,
-    VolumeBackups, VolumeDetail,
+    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
+    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
+    UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

@@ -241,7 +241,6 @@ fn status(object: &Object, context: ViewContext) -> StatusView {
                 set("download", json!(download));
             }
         }
-        (_, Detail::User(detail)) => crate::iam::users::add_user_status(object, detail, set),
         (Spec::Model(spec), Detail::Model(detail)) => add_model_status(spec, detail, set),
         (_, Detail::Snapshot(snapshot)) => add_snapshot_status(snapshot, set),
         (_, Detail::Backup(backup)) => add_backup_status(backup, set),
@@ -269,6 +268,7 @@ fn related_status(state: &State, object: &Object, is_operator: bool) -> RelatedS
                 members.insert("limits".to_owned(), json!(limits));
             }
         }
+        (_, Detail::User(detail)) => members = crate::iam::users::status_fields(state, object, detail),
         (Spec::ModelEndpoint(spec), _) => members = endpoint_status(state, object, spec),
         (Spec::LoadBalancer(_), _) => {
             members = network::balancers::status::fields(state, object, is_operator)

@@ -35,6 +35,8 @@ pub enum TokenAudience {
     Plan,
     /// A WebAuthn ceremony that has begun.
     Ceremony,
+    /// A login of the CLI that awaits its user's decision.
+    Login,
 }
 
 impl TokenAudience {
@@ -48,6 +50,7 @@ impl TokenAudience {
             TokenAudience::SignIn => "rempart-sign-in",
             TokenAudience::Plan => "rempart-plan",
             TokenAudience::Ceremony => "rempart-ceremony",
+            TokenAudience::Login => "rempart-login",
         }
     }
 }
@@ -67,6 +70,9 @@ struct TokenClaims {
     /// The zone of a joining host.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     zone: Option<String>,
+    /// The session of an API token from `rempart login`.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    sid: Option<Uuid>,
 }
 
 /// A verified, unexpired one-time token.
@@ -189,6 +195,7 @@ impl TokenAuthority {
             exp: now + lifetime.as_secs(),
             jti,
             zone: zone.map(str::to_owned),
+            sid: None,
         };
         jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &self.encoding_key)
     }
@@ -228,8 +235,8 @@ impl TokenAuthority {
 
     /// Verifies an API token like [`verify`](Self::verify).
     pub(super) fn verify_api(&self, token: &str) -> Result<CachedToken, String> {
-        let TokenClaims { sub, iat, exp, .. } = self.claims(TokenAudience::Api, token)?;
-        let proof = Proof::Own { issued_unix_s: iat };
+        let TokenClaims { sub, iat, exp, sid, .. } = self.claims(TokenAudience::Api, token)?;
+        let proof = sid.map_or(Proof::Own { issued_unix_s: iat }, |id| Proof::Session { id });
         Ok(CachedToken { subject: sub.into(), proof, expires_unix_s: exp, stale_from: None })
     }
 

@@ -32,14 +32,15 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures_util::future::join_all;
 use jsonwebtoken::errors::ErrorKind;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 pub use account::AccountKeys;
 pub use authority::{AuthorityError, ExtendedToken, OneTimeToken, TokenAudience, TokenAuthority};
 pub use issuer::OidcError;
-pub use passkey::{Assertion, Finished, PasskeyError, RelyingParty};
+pub use passkey::{Assertion, CEREMONY_LIFETIME, Finished, PasskeyError, RelyingParty};
 pub use plan::VerifiedPlan;
-pub use session::VerifiedLink;
+pub use rempart_model::Proof;
+pub use session::{LoginRequest, VerifiedLink};
 pub use settings::{IssuerSettings, Issuers};
 pub use sign_in::{ATTEMPT_LIFETIME, CallbackParams, SignInRedirect, SignedInUser};
 
@@ -61,39 +62,6 @@ pub struct Principal {
     pub proof: Proof,
     /// The credential's expiry, in Unix seconds.
     pub expires_unix_s: u64,
-}
-
-/// The revocation check that State applies to a valid token.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum Proof {
-    /// None: the external issuer is responsible for the token.
-    #[default]
-    Foreign,
-    /// A token of the built-in issuer, which may have been revoked.
-    Own {
-        /// Issue time, in Unix seconds.
-        issued_unix_s: u64,
-    },
-    /// The session of a user account, which may have been reset or deleted.
-    Passkey {
-        /// The account's uid.
-        uid: uuid::Uuid,
-        /// The account's generation.
-        generation: u32,
-        /// Time at which the user presented a passkey, in Unix seconds.
-        issued_unix_s: u64,
-    },
-    /// A service account token, whose key may have been removed from the account.
-    Account {
-        /// The account's tenant.
-        tenant: String,
-        /// The account.
-        name: String,
-        /// The key id.
-        kid: String,
-        /// The key, in base64url.
-        x: String,
-    },
 }
 
 /// An authentication failure.
@@ -209,7 +177,8 @@ impl Authenticator {
     fn verify_built_in(&self, token: &str) -> Result<CachedToken, String> {
         let known = self.authority.verify_api(token)?;
         let subject = &known.subject;
-        if account::is_account(subject) || self.is_foreign(subject) {
+        // The state checks that a session belongs to its subject, which may come from any issuer.
+        if known.proof.session_id().is_none() && (account::is_account(subject) || self.is_foreign(subject)) {
             return Err("the token's subject starts with the prefix of another issuer".to_owned());
         }
         Ok(known)

@@ -3,7 +3,8 @@
 //! The state of a ceremony travels in a token that this cluster has signed, so any controller can finish it. The token does not prevent a
 //! replay: the caller must spend its id, its invitation or its recovery code through the log.
 //!
-//! Deliberately absent: attestation, and signature counters, which synchronised passkeys do not have.
+//! Deliberately absent: attestation, signature counters and backup flags. The last two change when a passkey is synchronised, or moves to
+//! another password manager.
 
 use std::time::Duration;
 
@@ -16,14 +17,18 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 use webauthn_rs::prelude::{
     DiscoverableAuthentication, DiscoverableKey, Passkey, PasskeyRegistration, PublicKeyCredential, Url,
-    Webauthn, WebauthnBuilder,
+    Webauthn, WebauthnBuilder, WebauthnError,
 };
 
-use super::{Authenticator, ExtendedToken, TokenAudience};
+use super::{Authenticator, ExtendedToken, Proof, TokenAudience};
 
-const CEREMONY_LIFETIME: Duration = Duration::from_secs(300);
+/// The time in which a ceremony must be finished.
+pub const CEREMONY_LIFETIME: Duration = Duration::from_secs(300);
 /// The limit on a stored credential. An RSA key with the longest credential ID has a third of it.
 const MAX_CREDENTIAL_BYTES: usize = 8 << 10;
+/// The position of the flags in authenticator data, and the flag "backup eligible".
+const FLAGS_OFFSET: usize = 32;
+const BACKUP_ELIGIBLE: u8 = 1 << 3;
 
 /// A failed ceremony. The messages are for the user.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +39,21 @@ pub enum PasskeyError {
     /// The browser's response did not pass verification, for this reason.
     #[error("the passkey could not be verified; try again, or use another passkey")]
     Rejected(String),
+    /// The authenticator has checked only that someone is present.
+    #[error(
+        "the passkey did not verify who you are; give the security key a PIN, or turn on the device's screen lock, and try again"
+    )]
+    UserNotVerified,
+}
+
+impl From<WebauthnError> for PasskeyError {
+    fn from(error: WebauthnError) -> PasskeyError {
+        if matches!(error, WebauthnError::UserNotVerified) {
+            PasskeyError::UserNotVerified
+        } else {
+            rejected(error)
+        }
+    }
 }
 
 fn rejected(error: impl std::fmt::Display) -> PasskeyError {
@@ -50,6 +70,8 @@ fn parse<T: DeserializeOwned>(credential: &Value) -> Result<T, PasskeyError> {
 enum Ceremony<G> {
     /// A sign-in, with the id that makes it single-use.
     SignIn(Uuid, DiscoverableAuthentication),
+    /// A confirmation by the session with this proof.
+    Confirm(Uuid, DiscoverableAuthentication, Proof),
     /// A registration.
     Register(G, PasskeyRegistration),
 }
@@ -63,6 +85,8 @@ struct CeremonyClaims<G> {
 pub enum Finished<G> {
     /// A sign-in whose signature has yet to be verified with the account's passkey.
     SignIn(Box<Assertion>),
+    /// A confirmation by the session with this proof. Its signature has yet to be verified too.
+    Confirmation(Box<Assertion>, Proof),
     /// A verified registration.
     Registered {
         /// What was granted when it began.
@@ -80,8 +104,8 @@ pub struct Assertion {
     pub id: Uuid,
     /// Expiry of the ceremony, in Unix seconds.
     pub expires_unix_s: u64,
-    /// The uid of the account.
-    pub user: Uuid,
+    /// The uid of the account. An authenticator may omit it in a confirmation.
+    pub user: Option<Uuid>,
     /// The credential ID, in base64url.
     pub passkey_id: String,
     response: PublicKeyCredential,
@@ -109,6 +133,20 @@ impl RelyingParty {
     pub fn begin_sign_in(&self, tokens: &Authenticator) -> Result<api::Ceremony, PasskeyError> {
         let (challenge, state) = self.webauthn.start_discoverable_authentication().map_err(rejected)?;
         issue(tokens, json!(challenge.public_key), Ceremony::<()>::SignIn(Uuid::now_v7(), state))
+    }
+
+    /// Begins a confirmation with one of the passkeys `allowed`, which only the session with this proof can use.
+    pub fn begin_confirmation(
+        &self,
+        tokens: &Authenticator,
+        allowed: &[String],
+        session: Proof,
+    ) -> Result<api::Ceremony, PasskeyError> {
+        let (challenge, state) = self.webauthn.start_discoverable_authentication()?;
+        let mut options = json!(challenge.public_key);
+        options["allowCredentials"] =
+            allowed.iter().map(|id| json!({ "type": "public-key", "id": id })).collect();
+        issue(tokens, options, Ceremony::<()>::Confirm(Uuid::now_v7(), state, session))
     }
 
     /// Begins the registration of a passkey for an account, on an authenticator that has none of the passkeys `excluded`.
@@ -139,26 +177,27 @@ impl RelyingParty {
             .authority
             .verify_for(TokenAudience::Ceremony, &request.token)
             .map_err(|_| PasskeyError::Expired)?;
+        let assertion = |id, state| -> Result<Box<Assertion>, PasskeyError> {
+            let response: PublicKeyCredential = parse(&request.credential)?;
+            let user = response.get_user_unique_id().and_then(|bytes| Uuid::from_slice(bytes).ok());
+            let passkey_id = URL_SAFE_NO_PAD.encode(response.get_credential_id());
+            Ok(Box::new(Assertion {
+                id,
+                expires_unix_s: token.expires_unix_s,
+                user,
+                passkey_id,
+                response,
+                state,
+            }))
+        };
         match token.extra.ceremony {
-            Ceremony::SignIn(id, state) => {
-                let response = parse(&request.credential)?;
-                let (user, passkey_id) =
-                    self.webauthn.identify_discoverable_authentication(&response).map_err(rejected)?;
-                let (passkey_id, expires_unix_s) = (URL_SAFE_NO_PAD.encode(passkey_id), token.expires_unix_s);
-                Ok(Finished::SignIn(Box::new(Assertion {
-                    id,
-                    expires_unix_s,
-                    user,
-                    passkey_id,
-                    response,
-                    state,
-                })))
+            Ceremony::SignIn(id, state) => Ok(Finished::SignIn(assertion(id, state)?)),
+            Ceremony::Confirm(id, state, session) => {
+                Ok(Finished::Confirmation(assertion(id, state)?, session))
             }
             Ceremony::Register(grant, state) => {
-                let passkey = self
-                    .webauthn
-                    .finish_passkey_registration(&parse(&request.credential)?, &state)
-                    .map_err(rejected)?;
+                let passkey =
+                    self.webauthn.finish_passkey_registration(&parse(&request.credential)?, &state)?;
                 let credential = serde_json::to_string(&passkey).map_err(rejected)?;
                 if credential.len() > MAX_CREDENTIAL_BYTES {
                     return Err(rejected("the credential is too large"));
@@ -168,15 +207,27 @@ impl RelyingParty {
         }
     }
 
-    /// Verifies the signature of a sign-in with the stored credential.
+    /// Verifies the signature of a sign-in or a confirmation with the stored credential.
     pub fn verify(&self, assertion: &Assertion, credential: &str) -> Result<(), PasskeyError> {
-        let key = DiscoverableKey::from(serde_json::from_str::<Passkey>(credential).map_err(rejected)?);
+        let signed = &assertion.response.response;
+        // The library refuses a page that another site has embedded only during registration.
+        let client = rempart_api::json::read(&signed.client_data_json)
+            .map_err(|_| rejected("the client data is not JSON"))?;
+        if client["crossOrigin"] == true || !client["topOrigin"].is_null() {
+            return Err(rejected("the page is embedded in another site"));
+        }
+        // The library insists on comparing the counter and the backup flag with those of the registration, so they are made to agree.
+        let mut stored: Value = serde_json::from_str(credential).map_err(rejected)?;
+        let flags = signed.authenticator_data.get(FLAGS_OFFSET).copied().unwrap_or_default();
+        stored["cred"]["counter"] = json!(0);
+        stored["cred"]["backup_eligible"] = json!(flags & BACKUP_ELIGIBLE != 0);
+        let key = DiscoverableKey::from(parse::<Passkey>(&stored)?);
         let verified = self.webauthn.finish_discoverable_authentication_v2(
             &assertion.response,
             assertion.state.clone(),
             &key,
         );
-        verified.map(drop).map_err(rejected)
+        Ok(verified.map(drop)?)
     }
 }
 

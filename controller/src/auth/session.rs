@@ -1,12 +1,11 @@
-//! Browser sessions and sign-in links.
+//! The tokens of sessions, sign-in links and logins.
 //!
 //! ```text
 //!   token ──> link (five minutes, once) ──┬──> session: a token of its own audience, in a cookie
-//!   an identity provider's word ──────────┘
+//!   a passkey, or an identity provider ───┘       └── approves a login ──> session: an API token
 //! ```
 //!
-//! Invariants: a session inherits the proof of the credential that started it, so revoking that credential ends the session; it
-//! never outlives that token. Sessions are stateless, so every controller accepts them. The log enforces single use of links.
+//! Deliberately absent: the records of sessions and the single use of links, which are in the log.
 
 use std::time::Duration;
 
@@ -18,6 +17,38 @@ use super::{AuthError, Authenticator, Principal, Proof, unix_s};
 
 /// Lifetime of a sign-in link.
 const LINK_LIFETIME_S: u64 = 5 * 60;
+
+/// The time that a user has to decide a login.
+const LOGIN_LIFETIME_S: u64 = 10 * 60;
+
+/// A login of the CLI that has begun.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginRequest {
+    /// The one-time id of the decision, and the uid of the session that an approval starts.
+    pub id: Uuid,
+    /// The one-time id with which the CLI collects its token.
+    pub collection_id: Uuid,
+    /// The code that the user sees.
+    pub code: String,
+    /// The CLI's description of its computer.
+    pub device: String,
+    /// The address of that computer.
+    pub address: Option<std::net::IpAddr>,
+    /// Time of the request, in Unix seconds.
+    pub requested_unix_s: u64,
+}
+
+impl LoginRequest {
+    /// Returns the end of the time for a decision, in Unix seconds.
+    pub fn expires_unix_s(&self) -> u64 {
+        self.requested_unix_s + LOGIN_LIFETIME_S
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct LoginClaims {
+    login: LoginRequest,
+}
 
 #[derive(Serialize, Deserialize)]
 struct SessionClaims {
@@ -41,6 +72,28 @@ pub struct VerifiedLink {
     pub expires_unix_s: u64,
     /// The subject to sign in, and the session's latest expiry.
     pub principal: Principal,
+}
+
+impl Principal {
+    /// Returns the proof and the expiry of a session that this credential starts, and that lasts for at most `lifetime`.
+    #[must_use]
+    pub fn for_session(&self, lifetime: Duration) -> Principal {
+        let now = unix_s();
+        // An external issuer does not revoke tokens, so revoking the subject's built-in tokens must end these sessions too.
+        let proof = match &self.proof {
+            Proof::Foreign => Proof::Own { issued_unix_s: now },
+            known => known.clone(),
+        };
+        Principal {
+            subject: self.subject.clone(),
+            proof,
+            expires_unix_s: self.expires_unix_s.min(now + lifetime.as_secs()),
+        }
+    }
+}
+
+fn time_until(expires_unix_s: u64) -> Duration {
+    Duration::from_secs(expires_unix_s.saturating_sub(unix_s()))
 }
 
 impl Authenticator {
@@ -76,28 +129,46 @@ impl Authenticator {
         Ok(VerifiedLink { id: jti, expires_unix_s, principal: proven })
     }
 
-    /// Issues a session for `who`, valid for at most `lifetime`, and returns it with its expiry in Unix seconds.
+    /// Issues the cookie of a session, and returns it with its expiry in Unix seconds.
     ///
     /// # Errors
     /// When it cannot be signed.
-    pub fn issue_session(
-        &self,
-        principal: &Principal,
-        lifetime: Duration,
-    ) -> Result<(String, u64), jsonwebtoken::errors::Error> {
-        let now = unix_s();
-        // An external issuer does not revoke tokens, so revoking the subject's built-in tokens must end these sessions too.
-        let proof = match &principal.proof {
-            Proof::Foreign => Proof::Own { issued_unix_s: now },
-            known => known.clone(),
-        };
-        let left = Duration::from_secs(principal.expires_unix_s.saturating_sub(now));
+    pub fn issue_session(&self, session: &Principal) -> Result<(String, u64), jsonwebtoken::errors::Error> {
+        let claims = SessionClaims { proof: session.proof.clone() };
         self.authority.issue_for(
             TokenAudience::Session,
-            &principal.subject,
-            lifetime.min(left),
-            &SessionClaims { proof },
+            &session.subject,
+            time_until(session.expires_unix_s),
+            &claims,
         )
+    }
+
+    /// Issues the API token of the recorded session `id`.
+    ///
+    /// # Errors
+    /// When it cannot be signed.
+    pub fn issue_session_token(
+        &self,
+        subject: &str,
+        id: Uuid,
+        expires_unix_s: u64,
+    ) -> Result<String, jsonwebtoken::errors::Error> {
+        let claims = serde_json::json!({ "sid": id });
+        Ok(self.authority.issue_for(TokenAudience::Api, subject, time_until(expires_unix_s), &claims)?.0)
+    }
+
+    /// Issues the secret with which the CLI polls for the result of its login.
+    ///
+    /// # Errors
+    /// When it cannot be signed.
+    pub fn issue_login(&self, login: LoginRequest) -> Result<String, jsonwebtoken::errors::Error> {
+        let lifetime = time_until(login.expires_unix_s());
+        Ok(self.authority.issue_for(TokenAudience::Login, "cli", lifetime, &LoginClaims { login })?.0)
+    }
+
+    /// Returns the login that a secret stands for, unless it is invalid or has expired.
+    pub fn verify_login(&self, secret: &str) -> Option<LoginRequest> {
+        Some(self.authority.verify_for::<LoginClaims>(TokenAudience::Login, secret).ok()?.extra.login)
     }
 
     /// Authenticates a session token.

@@ -25,10 +25,17 @@ pub(super) struct RequestContext {
     pub(super) interface: Interface,
     /// Whether the method is read-only.
     pub(super) reads: bool,
+    /// The client's address.
+    pub(super) peer: Option<std::net::IpAddr>,
     subject: Arc<OnceLock<Arc<str>>>,
 }
 
 impl RequestContext {
+    /// Returns the context for a further write that the request needs, with an id of its own.
+    pub(super) fn for_further_write(&self) -> RequestContext {
+        RequestContext { id: Uuid::now_v7(), ..self.clone() }
+    }
+
     /// Records the authenticated caller.
     pub(super) fn set_subject(&self, subject: &Arc<str>) {
         tracing::Span::current().record("subject", &**subject);
@@ -51,7 +58,8 @@ where
     // The router sets this on every request; if it is missing, assume the least privileged interface.
     let interface = request.extensions().get().copied().unwrap_or(Interface::Tenants);
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let context = RequestContext { id: Uuid::now_v7(), interface, reads, subject: Arc::default() };
+    let peer = request.extensions().get().map(|rempart_daemon::http::PeerAddress(address)| *address);
+    let context = RequestContext { id: Uuid::now_v7(), interface, reads, peer, subject: Arc::default() };
     let (method, path) = (request.method().clone(), request.uri().path().to_owned());
     let for_assistant = is_for_assistant(&request);
     let measure = RequestTimer::begin(&method, form);

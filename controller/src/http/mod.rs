@@ -114,6 +114,8 @@ pub struct HttpSettings {
     pub distributions: rempart_api::image::DistributionList,
     /// Lifetime of a browser session.
     pub session_lifetime: Duration,
+    /// Number of accounts that one tenant can create by invitation.
+    pub invitations_per_tenant: u32,
     /// The identity of this installation towards passkeys; `None` if its public URL does not allow them.
     pub relying_party: Option<crate::auth::RelyingParty>,
     /// Policy for creating tenants at sign-in.
@@ -321,6 +323,7 @@ async fn authenticate(
     let proven = credential.authenticate(&settings.authenticator).await.map_err(ApiError::Unauthenticated)?;
     context.set_subject(&proven.subject);
     settings.rate_limiter.acquire(&proven.subject, Instant::now()).map_err(ApiError::TooOften)?;
+    session::check_not_ended(settings, &credential, &proven).await?;
     Ok(proven)
 }
 
@@ -328,6 +331,21 @@ async fn authenticate(
 fn caller_of(settings: &HttpSettings, context: &RequestContext, proven: &Principal) -> Caller {
     let operates = settings.service.is_operator(&proven.subject) && context.interface != Interface::Tenants;
     Caller { subject: proven.subject.to_string(), proof: proven.proof.clone(), operates }
+}
+
+/// Makes the call that the current request stands for. A request has only one, because the log answers a repeated id from its record.
+async fn call_as(
+    settings: &HttpSettings,
+    context: &RequestContext,
+    caller: Caller,
+    call: Call,
+) -> Result<Reply, ApiError> {
+    Box::pin(settings.service.call(Request::new(context.id, caller, call))).await.map_err(ApiError::Service)
+}
+
+/// Responds with a body that holds a secret, or that is valid only for this caller.
+fn uncached(body: impl serde::Serialize) -> Response {
+    ([(header::CACHE_CONTROL, "no-store")], axum::Json(body)).into_response()
 }
 
 /// Returns `parsed`, except that a permission error takes precedence over a parse error: an unauthorised caller learns nothing else.

@@ -3,24 +3,33 @@
 //! Invariant: the cookie is inaccessible to scripts and is not sent with cross-site requests; if the public URL is HTTPS, it is sent
 //! only over HTTPS.
 
+mod device;
+pub(super) mod list;
+pub(super) mod logins;
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State as Shared;
-use axum::http::{HeaderName, Request as HttpRequest, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, Request as HttpRequest, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
-use rempart_api::session::{Session, SignIn, SignInIssuer, SignInLink};
+use rempart_api::session::{Session, SessionClient, SessionSpec, SignIn, SignInIssuer, SignInLink};
 use rempart_api::{Kind, ProblemSource, ProblemType, Timestamp, Urn};
-use rempart_model::TokenUse;
+use rempart_model::{ClusterVersion, NewSession, RefusalClass, SessionCommand, TokenUse};
+use uuid::Uuid;
 
 use super::cluster::method_not_allowed;
-use super::credential::{check_same_origin, cookie_value};
+use super::credential::{Credential, check_same_origin, cookie_value};
 use super::middleware::{RequestContext, with_context};
 use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, Interface, authenticate, caller_of, check_served, read};
-use crate::auth::Principal;
-use crate::service::{Call, Caller, Request, ServiceError};
+use super::{HttpSettings, Interface, authenticate, call_as, caller_of, check_served, read};
+use crate::auth::{AuthError, Principal, Proof, unix_s};
+use crate::service::{Call, Caller, ServiceError};
+
+/// The time for which a GET of the session waits for the leader. Then the local state answers, so that the console opens during an outage.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn session() -> MethodRouter<Arc<HttpSettings>> {
     get(show)
@@ -72,6 +81,10 @@ pub(super) fn timestamp(unix_s: u64) -> Timestamp {
     Timestamp::from_unix_ms(i64::try_from(unix_s.saturating_mul(1000)).unwrap_or(i64::MAX))
 }
 
+pub(super) fn now() -> Timestamp {
+    timestamp(unix_s())
+}
+
 async fn show(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
@@ -92,6 +105,7 @@ async fn show(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
 /// Returns the signed-in user's session, unless their credential was revoked.
 async fn signed_in(settings: &HttpSettings, context: &RequestContext, proven: &Principal) -> Option<Session> {
     let caller = caller_of(settings, context, proven);
+    let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, settings.service.state_for_sign_in()).await;
     settings.service.reauthorise(&caller, &Call::Get { urn: region(settings) }).ok()?;
     Some(view(settings, caller, proven.expires_unix_s).await)
 }
@@ -123,56 +137,147 @@ async fn sign_in(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReque
         let link = settings.authenticator.verify_link(&link).map_err(ApiError::Unauthenticated)?;
         let principal = link.principal;
         context.set_subject(&principal.subject);
-        let expires_at = timestamp(link.expires_unix_s);
-        let call = Call::SignIn { region: region(settings), link: TokenUse { id: link.id, expires_at } };
-        let caller = Caller {
-            subject: principal.subject.to_string(),
-            proof: principal.proof.clone(),
-            operates: false,
-        };
-        match settings.service.call(Request::new(context.id, caller, call)).await {
-            Ok(_) => {
-                let (cookie, expires_unix_s) = begin(settings, &context, &principal)?;
+        let token = TokenUse { id: link.id, expires_at: timestamp(link.expires_unix_s) };
+        match begin(settings, &context, &head.headers, &principal, SignInMethod::Link(token)).await {
+            Ok((cookie, expires_unix_s)) => {
                 let view = view(settings, caller_of(settings, &context, &principal), expires_unix_s).await;
                 let fresh = (header::CACHE_CONTROL, "no-store".to_owned());
                 Ok(([cookie, fresh], axum::Json(view)).into_response())
             }
-            Err(ServiceError::Refused(refusal)) => {
+            Err(ApiError::Service(ServiceError::Refused(refusal))) => {
                 let why = format!("this sign-in link is not valid: {} (`rempart web`)", refusal.detail);
                 Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why))
             }
-            Err(error) => Err(ApiError::Service(error)),
+            Err(error) => Err(error),
         }
     })
     .await
 }
 
-/// Starts a session. Returns its cookie and its expiry in Unix seconds.
-pub(super) fn begin(
+/// The way in which a browser signs in.
+pub(super) enum SignInMethod {
+    /// With a link, which the sign-in uses up.
+    Link(TokenUse),
+    /// With a passkey or an identity provider. A passkey's ceremony is used up, unless an earlier write has done so.
+    Direct(Option<TokenUse>),
+}
+
+/// Starts the session of a browser. Returns its cookie and its expiry in Unix seconds.
+pub(super) async fn begin(
     settings: &HttpSettings,
     context: &RequestContext,
+    headers: &HeaderMap,
     principal: &Principal,
+    method: SignInMethod,
 ) -> Result<((HeaderName, String), u64), ApiError> {
-    let (session, expires_unix_s) =
-        settings.authenticator.issue_session(principal, settings.session_lifetime).map_err(|error| {
-            tracing::error!(%error, "failed to sign a session");
-            ApiError::internal()
-        })?;
-    let now = crate::auth::unix_s();
-    let cookie = SESSION.set(settings, &session, expires_unix_s.saturating_sub(now));
+    let (token, is_direct) = match method {
+        SignInMethod::Link(token) => (Some(token), false),
+        SignInMethod::Direct(token) => (token, true),
+    };
+    let (mut session, caller) =
+        (principal.for_session(settings.session_lifetime), caller_of(settings, context, principal));
+    if records_sessions(settings) {
+        let spec = SessionSpec {
+            subject: caller.subject.clone(),
+            client: SessionClient::Browser,
+            device: device::of_browser(headers),
+            address: context.peer,
+            expires_at: timestamp(session.expires_unix_s),
+        };
+        let replaces = of_cookie(settings, headers).and_then(|earlier| earlier.proof.session_id());
+        let id = Uuid::now_v7();
+        let proof = std::mem::replace(&mut session.proof, Proof::Session { id });
+        let start =
+            SessionCommand::Start(Box::new(NewSession { id, spec, proof, is_direct, token, replaces }));
+        call_as(settings, context, caller, Call::Session(region(settings), start)).await?;
+    } else if let Some(link) = token {
+        call_as(settings, context, caller, Call::SignIn { region: region(settings), link, purpose: None })
+            .await?;
+    }
+    let (signed, expires_unix_s) = settings.authenticator.issue_session(&session).map_err(not_signed)?;
     tracing::info!(request_id = %context.id, subject = &*principal.subject, "signed in to the web console");
-    Ok((cookie, expires_unix_s))
+    Ok((SESSION.set(settings, &signed, expires_unix_s.saturating_sub(unix_s())), expires_unix_s))
+}
+
+/// Uses up a one-time token through the log, beside the request's own call.
+pub(super) async fn redeem(
+    settings: &HttpSettings,
+    context: &RequestContext,
+    caller: Caller,
+    purpose: &str,
+    link: TokenUse,
+) -> Result<(), ApiError> {
+    let call = Call::SignIn { region: region(settings), link, purpose: Some(purpose.to_owned()) };
+    call_as(settings, &context.for_further_write(), caller, call).await.map(drop)
+}
+
+fn not_signed(error: impl std::fmt::Display) -> ApiError {
+    tracing::error!(%error, "failed to sign a token");
+    ApiError::internal()
+}
+
+fn records_sessions(settings: &HttpSettings) -> bool {
+    settings.service.cluster_version() >= ClusterVersion::WITH_RECORDED_SESSIONS
+}
+
+fn of_cookie(settings: &HttpSettings, headers: &HeaderMap) -> Option<Principal> {
+    settings.authenticator.authenticate_session(cookie_value(headers, SESSION.name(settings))?).ok()
+}
+
+/// Refuses the credential of a session that has ended. A cookie from before cluster version 6 has, because nobody could end it later.
+pub(super) async fn check_not_ended(
+    settings: &HttpSettings,
+    credential: &Credential,
+    proven: &Principal,
+) -> Result<(), ApiError> {
+    let holds = match (&proven.proof, credential) {
+        (Proof::Session { .. }, _) => {
+            Box::pin(settings.service.knows_session(&proven.subject, &proven.proof))
+                .await
+                .map_err(ApiError::Service)?
+        }
+        (_, Credential::Session(_)) => !records_sessions(settings),
+        (_, Credential::Header(_)) => true,
+    };
+    if holds {
+        Ok(())
+    } else {
+        Err(ApiError::Unauthenticated(AuthError::invalid("the session has ended; sign in again".to_owned())))
+    }
 }
 
 async fn sign_out(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
     let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |_, request| async move {
-        if cookie_value(request.headers(), SESSION.name(settings)).is_some() {
-            check_same_origin(request.headers(), false)?;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        // The rate limit does not apply, or whoever has stolen the session could keep its user from ending it.
+        let credential = Credential::from_headers(request.headers(), false, SESSION.name(settings))?;
+        if let Ok(proven) = credential.authenticate(&settings.authenticator).await
+            && let Some(id) = proven.proof.session_id()
+        {
+            context.set_subject(&proven.subject);
+            let call = Call::Session(region(settings), SessionCommand::End(id));
+            match call_as(settings, &context, caller_of(settings, &context, &proven), call).await {
+                Ok(_) | Err(ApiError::Service(ServiceError::Revoked)) => {}
+                Err(ApiError::Service(ServiceError::Refused(refusal)))
+                    if refusal.class == RefusalClass::NotFound => {}
+                // The browser keeps its cookie, so that the user can try again.
+                Err(error) => return Err(error),
+            }
         }
         Ok((StatusCode::NO_CONTENT, [SESSION.set(settings, "", 0)]).into_response())
     })
     .await
+}
+
+/// Returns the address of the web console for the client of a request.
+fn console_url(settings: &HttpSettings, context: &RequestContext, headers: &HeaderMap) -> String {
+    match (context.interface, headers.get(header::HOST).and_then(|host| host.to_str().ok())) {
+        // The operator listener has its own address, which this request used.
+        (Interface::Operators, Some(host)) => {
+            format!("{}://{host}", if is_https(&settings.public_url) { "https" } else { "http" })
+        }
+        _ => settings.public_url.clone(),
+    }
 }
 
 async fn link(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
@@ -181,22 +286,9 @@ async fn link(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
         let proven = authenticate(settings, &context, request.headers()).await?;
         let caller = caller_of(settings, &context, &proven);
         check_served(&context, &caller)?;
-        settings
-            .service
-            .reauthorise(&caller, &Call::Get { urn: region(settings) })
-            .map_err(ApiError::Service)?;
-        let (link, expires_unix_s) = settings.authenticator.issue_link(&proven).map_err(|error| {
-            tracing::error!(%error, "failed to sign a sign-in link");
-            ApiError::internal()
-        })?;
-        let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-        let base = match (context.interface, host) {
-            // The operator listener has its own address, which this request used.
-            (Interface::Operators, Some(host)) => {
-                format!("{}://{host}", if is_https(&settings.public_url) { "https" } else { "http" })
-            }
-            _ => settings.public_url.clone(),
-        };
+        settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
+        let (link, expires_unix_s) = settings.authenticator.issue_link(&proven).map_err(not_signed)?;
+        let base = console_url(settings, &context, request.headers());
         let access =
             SignInLink { url: format!("{base}/sign-in#link={link}"), expires_at: timestamp(expires_unix_s) };
         let fresh = [(header::CACHE_CONTROL, "no-store")];

@@ -14,7 +14,7 @@ use super::cluster::method_not_allowed;
 use super::credential::cookie_value;
 use super::middleware::with_context;
 use super::problem::StatusTable;
-use super::session::{SIGN_IN, begin};
+use super::session::{SIGN_IN, SignInMethod, begin};
 use super::web_console::not_signed_in;
 use super::{HttpSettings, caller_of};
 use crate::auth::{ATTEMPT_LIFETIME, CallbackParams};
@@ -105,7 +105,16 @@ async fn handle_callback(
                 }
             }
         }
-        let (session, _) = begin(settings, &context, &user.principal)?;
+        let headers = request.headers();
+        let Ok((session, _)) =
+            begin(settings, &context, headers, &user.principal, SignInMethod::Direct(None)).await
+        else {
+            return Ok(not_signed_in(
+                settings,
+                "The controllers could not start your session. Try again in a minute.",
+            )
+            .await);
+        };
         Ok(redirect(settings, &user.next, [session, SIGN_IN.set(settings, "", 0)]).await)
     })
     .await

@@ -27,7 +27,7 @@ pub(super) enum Access {
         /// Content type of the response.
         content_type: &'static str,
     },
-    /// Any browser: the web console and its sign-in.
+    /// Anyone: the web console, and the requests that lead to a session.
     Browsers,
     /// Any authenticated subject.
     Authenticated,
@@ -41,6 +41,8 @@ pub(super) enum Access {
     Readers,
     /// Callers who may list the role assignments of the tenant in the path.
     Administrators,
+    /// Owners of the tenant in the path.
+    Owners,
     /// Operators of the installation.
     Operators,
 }
@@ -146,7 +148,57 @@ pub(super) const TABLE: &[StaticRoute] = &[
     StaticRoute {
         path: rempart_api::user::INVITATION,
         methods: &[("post", Access::Operators)],
-        handler: users::invitation,
+        handler: users::invitations::invitation,
+    },
+    StaticRoute {
+        path: rempart_api::session::SESSIONS,
+        methods: &[("get", Access::Authenticated), ("delete", Access::Authenticated)],
+        handler: session::list::sessions,
+    },
+    StaticRoute {
+        path: rempart_api::session::SESSION_BY_ID,
+        methods: &[("delete", Access::Authenticated)],
+        handler: session::list::session_by_id,
+    },
+    StaticRoute {
+        path: rempart_api::session::device::LOGINS,
+        methods: &[("post", Access::Browsers)],
+        handler: session::logins::logins,
+    },
+    StaticRoute {
+        path: rempart_api::session::device::LOGIN_BY_CODE,
+        methods: &[("get", Access::Authenticated), ("post", Access::Authenticated)],
+        handler: session::logins::login_by_code,
+    },
+    StaticRoute {
+        path: rempart_api::session::device::TOKENS,
+        methods: &[("post", Access::Browsers)],
+        handler: session::logins::tokens,
+    },
+    StaticRoute {
+        path: rempart_api::user::CONFIRMATIONS,
+        methods: &[("post", Access::Authenticated)],
+        handler: users::confirmation::confirmations,
+    },
+    StaticRoute {
+        path: rempart_api::user::ONBOARDING,
+        methods: &[("post", Access::Operators)],
+        handler: users::invitations::onboarding,
+    },
+    StaticRoute {
+        path: rempart_api::member::INVITATIONS,
+        methods: &[("post", Access::Browsers)],
+        handler: users::invitations::invitations,
+    },
+    StaticRoute {
+        path: rempart_api::member::MEMBERSHIPS,
+        methods: &[("post", Access::Authenticated)],
+        handler: users::invitations::memberships,
+    },
+    StaticRoute {
+        path: rempart_api::member::MEMBERS,
+        methods: &[("get", Access::Administrators), ("post", Access::Owners), ("delete", Access::Owners)],
+        handler: users::members::members,
     },
     StaticRoute {
         path: console::CONSOLE,

@@ -3,19 +3,21 @@
 //! Secrets exist only in requests and responses. This module hashes them, so neither the leader nor the log sees one.
 
 mod ceremonies;
-mod secrets;
+pub(super) mod confirmation;
+pub(super) mod invitations;
+pub(super) mod members;
+pub(super) mod secrets;
 
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{Path, State as Shared};
-use axum::http::{HeaderMap, Request as HttpRequest, StatusCode, header};
+use axum::extract::State as Shared;
+use axum::http::{HeaderMap, Request as HttpRequest, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
-use rempart_api::session::SignInLink;
-use rempart_api::user::{ChangeCredentials, CredentialsResult, Invite, SUBJECT_PREFIX};
-use rempart_api::{Kind, ProblemType, Timestamp, Urn};
-use rempart_model::{INVITATION_LIFETIME_MS, Object, UserCommand, UserEvent};
+use rempart_api::user::{ChangeCredentials, Confirmed, CredentialsResult, SUBJECT_PREFIX};
+use rempart_api::{Kind, ProblemType, Urn};
+use rempart_model::{Object, UserCommand, UserEvent};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -23,27 +25,21 @@ use uuid::Uuid;
 use super::cluster::method_not_allowed;
 use super::middleware::{RequestContext, with_context};
 use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, authenticate, caller, caller_of, read, session};
+use super::session::{self, SignInMethod};
+use super::{HttpSettings, call_as, caller, caller_of, read, uncached};
 use crate::auth::{Principal, Proof, RelyingParty, unix_s};
-use crate::service::{Call, Request, ServiceError};
+use crate::service::Call;
 pub(super) use ceremonies::{ceremonies, passkeys};
-
-/// The time after a sign-in during which credentials may be changed. A stolen cookie must not become a permanent credential.
-const RECENT_SIGN_IN_SECONDS: u64 = 600;
-
-pub(super) fn invitation() -> MethodRouter<Arc<HttpSettings>> {
-    post(invite).fallback(|request| method_not_allowed(request, "POST"))
-}
 
 pub(super) fn credentials() -> MethodRouter<Arc<HttpSettings>> {
     post(change_credentials).fallback(|request| method_not_allowed(request, "POST"))
 }
 
-fn forbidden(why: impl Into<String>) -> ApiError {
+pub(super) fn forbidden(why: impl Into<String>) -> ApiError {
     ApiError::Custom(StatusCode::FORBIDDEN, ProblemType::Forbidden, why.into())
 }
 
-async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, ApiError> {
+pub(super) async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, ApiError> {
     let bytes = read(headers, body).await?;
     // The parser's message could repeat a secret.
     serde_json::from_slice(&bytes)
@@ -60,7 +56,7 @@ fn relying_party(settings: &HttpSettings) -> Result<&RelyingParty, ApiError> {
 
 /// An account at one generation. Whatever is granted for it lapses with that generation.
 #[derive(Clone, Serialize, Deserialize)]
-struct Account {
+pub(super) struct Account {
     name: String,
     uid: Uuid,
     generation: u32,
@@ -75,12 +71,12 @@ impl Account {
         })
     }
 
-    /// Returns the user as one who presented a passkey at `issued_unix_s`.
-    fn principal(&self, issued_unix_s: u64, settings: &HttpSettings) -> Principal {
+    /// Returns the user as one who has just presented a passkey.
+    fn principal(&self) -> Principal {
         Principal {
             subject: format!("{SUBJECT_PREFIX}{}", self.name).into(),
-            proof: Proof::Passkey { uid: self.uid, generation: self.generation, issued_unix_s },
-            expires_unix_s: issued_unix_s.saturating_add(settings.session_lifetime.as_secs()),
+            proof: Proof::Passkey { uid: self.uid, generation: self.generation, issued_unix_s: unix_s() },
+            expires_unix_s: u64::MAX,
         }
     }
 
@@ -89,84 +85,37 @@ impl Account {
         Call::User(Box::new(UserCommand { urn, uid: self.uid, generation: self.generation, event }))
     }
 
-    /// Makes a call as the user, and responds with a session that outlasts it.
-    async fn call_and_sign_in(
+    /// Changes the credentials of a user who has just presented a passkey, and starts a session if the change leaves them without one.
+    async fn change(
         &self,
         (settings, context): (&HttpSettings, &RequestContext),
-        issued_unix_s: u64,
-        call: Call,
-        result: CredentialsResult,
+        headers: &HeaderMap,
+        event: UserEvent,
+        recovery_codes: Vec<String>,
     ) -> Result<Response, ApiError> {
-        let ends_sessions = matches!(&call, Call::User(command) if command.event.ends_sessions());
-        let principal = self.principal(issued_unix_s, settings);
+        let needs_session = event.ends_sessions() || matches!(event, UserEvent::Accept { .. });
+        let after = Account {
+            generation: self.generation.wrapping_add(event.ends_sessions().into()),
+            ..self.clone()
+        };
+        let principal = self.principal();
         context.set_subject(&principal.subject);
-        let request = Request::new(context.id, caller_of(settings, context, &principal), call);
-        Box::pin(settings.service.call(request)).await.map_err(ApiError::Service)?;
-        // The browser's next request must find the new generation on this controller.
-        settings.service.state_for_sign_in().await.ok();
-        let after =
-            Account { generation: self.generation.wrapping_add(ends_sessions.into()), ..self.clone() };
-        let (cookie, _) = session::begin(settings, context, &after.principal(issued_unix_s, settings))?;
-        Ok(([cookie, (header::CACHE_CONTROL, "no-store".to_owned())], axum::Json(result)).into_response())
-    }
-}
-
-/// Returns the caller's account and the time of the sign-in, which must be recent.
-async fn recently_signed_in(
-    settings: &HttpSettings,
-    context: &RequestContext,
-    headers: &HeaderMap,
-) -> Result<(Account, u64), ApiError> {
-    let principal = authenticate(settings, context, headers).await?;
-    match (principal.subject.strip_prefix(SUBJECT_PREFIX), principal.proof) {
-        (Some(name), Proof::Passkey { uid, generation, issued_unix_s })
-            if unix_s() < issued_unix_s + RECENT_SIGN_IN_SECONDS =>
-        {
-            Ok((Account { name: name.to_owned(), uid, generation }, issued_unix_s))
+        call_as(settings, context, caller_of(settings, context, &principal), self.call(event)).await?;
+        let result = uncached(CredentialsResult { recovery_codes });
+        if !needs_session {
+            return Ok(result);
         }
-        _ => Err(forbidden("to change credentials, first sign in again with a passkey")),
+        let begun = session::begin(
+            settings,
+            &context.for_further_write(),
+            headers,
+            &after.principal(),
+            SignInMethod::Direct(None),
+        )
+        .await;
+        // The old recovery codes are void, so the new ones must arrive even without a session. The user can sign in afterwards.
+        Ok((begun.ok().map(|(cookie, _)| [cookie]), result).into_response())
     }
-}
-
-async fn invite(
-    Shared(settings): Shared<Arc<HttpSettings>>,
-    Path(name): Path<String>,
-    request: HttpRequest<Body>,
-) -> Response {
-    let settings = &*settings;
-    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        let (head, body) = request.into_parts();
-        let caller = caller(settings, &context, &head.headers).await?;
-        settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
-        let Invite { reset } = read_json(&head.headers, body).await?;
-        if settings.authenticator.is_foreign(&format!("{SUBJECT_PREFIX}{name}")) {
-            let why =
-                "an identity provider has the prefix user, which accounts need; give it another prefix first";
-            return Err(ApiError::Custom(
-                StatusCode::CONFLICT,
-                ProblemType::ResourceConflict,
-                why.to_owned(),
-            ));
-        }
-        let origin = &relying_party(settings)?.origin;
-        let (state, urn) = (
-            settings.service.state_for_sign_in().await.map_err(ApiError::Service)?,
-            Urn::global(Kind::User, &name),
-        );
-        let account = state.get(&urn).and_then(|user| Account::of(user));
-        let account = account.ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
-        let secret = secrets::generate(6)?;
-        let call =
-            account.call(UserEvent::Invite { digest: secrets::digest_of(account.uid, &secret), reset });
-        Box::pin(settings.service.call(Request::new(context.id, caller, call)))
-            .await
-            .map_err(ApiError::Service)?;
-        let expires_at =
-            Timestamp::from_unix_ms(session::timestamp(unix_s()).unix_ms() + INVITATION_LIFETIME_MS);
-        let link = SignInLink { url: format!("{origin}/sign-in#invitation={name}:{secret}"), expires_at };
-        Ok((StatusCode::CREATED, [(header::CACHE_CONTROL, "no-store")], axum::Json(link)).into_response())
-    })
-    .await
 }
 
 async fn change_credentials(
@@ -176,8 +125,9 @@ async fn change_credentials(
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let (head, body) = request.into_parts();
-        let change = read_json(&head.headers, body).await?;
-        let (account, issued_unix_s) = recently_signed_in(settings, &context, &head.headers).await?;
+        let Confirmed { request: change, confirmation } = read_json(&head.headers, body).await?;
+        let caller = caller(settings, &context, &head.headers).await?;
+        let account = confirmation::verify(settings, &context, &caller, confirmation).await?;
         let (event, recovery_codes) = match change {
             ChangeCredentials::RemovePasskey { id } if id.len() > 2048 => {
                 return Err(ApiError::BadRequest("the id is too long".to_owned()));
@@ -188,8 +138,7 @@ async fn change_credentials(
                 (UserEvent::ReplaceRecoveryCodes(digests), codes)
             }
         };
-        let result = CredentialsResult { recovery_codes };
-        account.call_and_sign_in((settings, &context), issued_unix_s, account.call(event), result).await
+        account.change((settings, &context), &head.headers, event, recovery_codes).await
     })
     .await
 }

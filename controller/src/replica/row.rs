@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use rempart_api::Kind;
+use rempart_api::session::SessionClient;
 use rempart_api::user::SUBJECT_PREFIX;
 use rempart_model::{
-    ApplyResult, BatchOrigin, Command, Envelope, FailoverStep, NetworkCommand, Object, ReplicaIntent, State,
-    UserEvent, audit_changes,
+    ApplyResult, BatchOrigin, Command, Envelope, FailoverStep, MemberEvent, NetworkCommand, Object,
+    ReplicaIntent, SessionCommand, State, UserEvent, audit_changes,
 };
 
 use super::to_text;
@@ -65,6 +66,19 @@ pub(super) fn audit_rows(
                 state.tenants_of_user(&command.urn).map(|tenant| (action, format!("{subject}: {tenant}")));
             std::iter::once((action, command.urn.to_string())).chain(of_tenants).collect()
         }
+        Command::Member(command) => {
+            let (action, subject) = match &command.event {
+                MemberEvent::Onboard { account, .. } => ("onboard", account.subject()),
+                MemberEvent::Invite { account, .. } => ("invite-member", account.subject()),
+                MemberEvent::Join { .. } => ("join-tenant", envelope.actor.clone()),
+                MemberEvent::Remove { subject, .. } => ("remove-member", subject.clone()),
+            };
+            // The rows of the written resources show auditors which role or quota was given.
+            let written = applied.changes.iter().map(|change| {
+                (if change.after.is_some() { "put" } else { "delete" }, change.urn.to_string())
+            });
+            std::iter::once((action, format!("{subject}: {}", command.tenant))).chain(written).collect()
+        }
         command => action_of(command).into_iter().collect(),
     };
     let has_put = actions.iter().any(|(action, _)| *action == "put");
@@ -119,6 +133,7 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
             rempart_model::DownloadEvent::Failed(_) => ("download-failed", command.urn.to_string()),
         },
         Command::User(command) => (command.event.name(), command.urn.to_string()),
+        Command::Session(command) => session_action(command),
         Command::Fill(fill) => ("fill", fill.urn.to_string()),
         Command::Enrol(enrol) => ("enrol", enrol.host.clone()),
         Command::Redeem(redeem) => {
@@ -201,6 +216,18 @@ fn action_of(command: &Command) -> Option<(&'static str, String)> {
         | Command::Report(_)
         | Command::Backup(_)
         | Command::Batch(_)
+        | Command::Member(_)
         | Command::Digest(_) => return None,
     })
+}
+
+fn session_action(command: &SessionCommand) -> (&'static str, String) {
+    match command {
+        SessionCommand::Start(new) if new.spec.client == SessionClient::Cli => {
+            ("approve-login", format!("session {}", new.id))
+        }
+        SessionCommand::Start(new) => ("sign-in", format!("session {}", new.id)),
+        SessionCommand::End(id) => ("sign-out", format!("session {id}")),
+        SessionCommand::EndOthers(_) => ("sign-out", "other sessions".to_owned()),
+    }
 }

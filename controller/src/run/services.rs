@@ -158,6 +158,7 @@ impl Services {
                 quota: settings.self_service_quota.iter().copied().collect(),
                 except: settings.self_service_except.clone(),
             },
+            invitations_per_tenant: settings.invitations_per_tenant,
             session_lifetime: Duration::from_secs(settings.session_seconds),
             ready: Arc::new(readiness(service.clone(), projection.clone())),
         });

@@ -5,7 +5,9 @@
 use std::collections::BTreeSet;
 
 use rempart_api::{Kind, Urn, Verbs};
-use rempart_model::{Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared};
+use rempart_model::{
+    MemberEvent, Refusal, RefusalClass, SHARED_TENANT, State, VerbSet, Visibility, is_shared,
+};
 use serde::{Deserialize, Serialize};
 
 use super::accounts::check_proof;
@@ -46,7 +48,14 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
         Kind::Region => {
             operator
                 || !call.is_write()
-                || matches!(call, Call::SignIn { .. } | Call::CarryOut { .. } | Call::Batch { .. })
+                || matches!(
+                    call,
+                    Call::SignIn { .. }
+                        | Call::Session(..)
+                        | Call::Login(..)
+                        | Call::CarryOut { .. }
+                        | Call::Batch { .. }
+                )
         }
         Kind::User => {
             let is_own = subject.strip_prefix(rempart_api::user::SUBJECT_PREFIX) == Some(urn.name());
@@ -60,7 +69,16 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
             }
         }
         Kind::Model => operator || !call.is_write(),
-        Kind::Tenant => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
+        Kind::Tenant => match call {
+            Call::Member(command) => match command.event {
+                MemberEvent::Onboard { .. } => operator,
+                MemberEvent::Invite { .. } | MemberEvent::Remove { .. } => state.owns(urn.name(), subject),
+                // The invitation's secret is the permission.
+                MemberEvent::Join { .. } => true,
+            },
+            _ => operator || (matches!(call, Call::Get { .. } | Call::Explain { .. }) && may()),
+        },
+        Kind::Session => false,
         Kind::Host | Kind::Migration | Kind::TokenRevocation | Kind::AddressPool | Kind::BackupTarget => {
             operator
         }
@@ -83,13 +101,11 @@ pub(super) fn authorise(state: &State, caller: &Caller, call: &Call) -> Result<b
     if !allowed {
         return Err(ServiceError::Forbidden);
     }
-    if (call.is_write() || call.is_planned()) && state.is_suspended(urn.tenant()) {
+    let tenant = if matches!(call, Call::Member(_)) { urn.name() } else { urn.tenant() };
+    if (call.is_write() || call.is_planned()) && state.is_suspended(tenant) {
         return Err(ServiceError::Refused(Refusal::new(
             RefusalClass::Forbidden,
-            format!(
-                "tenant {} is suspended: it is read-only until the operator lifts the suspension",
-                urn.tenant()
-            ),
+            format!("tenant {tenant} is suspended: it is read-only until the operator lifts the suspension"),
         )));
     }
     Ok(operator)

@@ -1,5 +1,7 @@
 //! Authenticated, parsed API calls, independent of HTTP. Followers forward calls to the leader in this form.
 
+mod page;
+
 use rempart_api::action::{InstanceAction, Resize};
 use rempart_api::additions::OlderClient;
 use rempart_api::fleet::{Orphans, Repair};
@@ -14,8 +16,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::authorise::Caller;
-use super::list::selector::Selector;
+use super::logins::LoginCall;
 use super::view_cache::Json;
+pub use page::{DeletedFilter, Page};
 
 /// One call.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -202,13 +205,22 @@ pub enum Call {
         /// Whether they are carried out.
         mode: Mode,
     },
-    /// Redeems a one-time sign-in link for the web console.
+    /// Redeems a one-time token of authentication: a link, a ceremony or a login.
     SignIn {
         /// The web console's region.
         region: Urn,
         /// The link to redeem.
         link: TokenUse,
+        /// The purpose for the audit trail, if the token is not a sign-in. A leader of 0.4.0 ignores it.
+        #[serde(skip_serializing_if = "Option::is_none", default)]
+        purpose: Option<String>,
     },
+    /// Starts or ends sessions of the caller in this region.
+    Session(Urn, rempart_model::SessionCommand),
+    /// Uses the pending logins of this region. It goes to the leader like a write, but not into the log.
+    Login(Urn, LoginCall),
+    /// Changes the members of a tenant.
+    Member(Box<rempart_model::MemberCommand>),
     /// Redeems the one-time id of a plan that the caller's assistant executes.
     CarryOut {
         /// The plan's region.
@@ -306,6 +318,8 @@ impl Call {
             Call::Create { body, .. } => body.spec.since().max(ClusterVersion::WITH_CREATE),
             Call::Delete { urn, .. } => ClusterVersion(urn.kind().since()),
             Call::User(command) => ClusterVersion(command.urn.kind().since()),
+            Call::Session(..) | Call::Login(..) => ClusterVersion::WITH_RECORDED_SESSIONS,
+            Call::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
             Call::Instance { .. } => ClusterVersion::WITH_INSTANCE_ACTIONS,
             Call::Host { action: HostAction::Drain(_), .. } | Call::CancelMigration { .. } => {
                 ClusterVersion::WITH_MIGRATIONS
@@ -338,6 +352,7 @@ impl Call {
             | Call::Fill { .. }
             | Call::FillModel(_)
             | Call::User(_)
+            | Call::Member(_)
             | Call::Unlock { .. } => VerbSet::PUT,
             Call::Delete { .. } | Call::Workflow { workflow: Workflow::Delete(_), .. } => VerbSet::DELETE,
             // The planner checks the permission for each further change.
@@ -359,6 +374,8 @@ impl Call {
             | Call::Adopt { .. }
             | Call::Restore { .. }
             | Call::SignIn { .. }
+            | Call::Session(..)
+            | Call::Login(..)
             | Call::CarryOut { .. } => VerbSet::ACT,
         }
     }
@@ -386,9 +403,12 @@ impl Call {
             | Call::Workflow { urn, .. }
             | Call::Batch { region: urn, .. }
             | Call::SignIn { region: urn, .. }
+            | Call::Session(urn, _)
+            | Call::Login(urn, _)
             | Call::CarryOut { region: urn, .. } => urn,
             Call::FillModel(command) => &command.urn,
             Call::User(command) => &command.urn,
+            Call::Member(command) => &command.tenant,
         }
     }
 }
@@ -422,52 +442,6 @@ impl Body {
             spec: Spec::from(WorkspaceSpec::default()),
             stated: None,
             older_client: None,
-        }
-    }
-}
-
-/// Paging and filter parameters of a list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Page {
-    /// Maximum number of items, 1..10000.
-    pub limit: usize,
-    /// The previous page's token, verbatim.
-    pub skip_token: Option<String>,
-    /// Label selector.
-    pub selector: Option<Selector>,
-    /// Substring that names must contain.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub name: Option<String>,
-    /// Filter for deleted resources.
-    pub deleted: DeletedFilter,
-}
-
-impl Default for Page {
-    fn default() -> Page {
-        Page { limit: 1000, skip_token: None, selector: None, name: None, deleted: DeletedFilter::default() }
-    }
-}
-
-/// Filter for deleted resources, meaning those with `deletedAt`. They are listed by default too, in state `deleting`, until they are
-/// gone; nothing is kept afterwards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub enum DeletedFilter {
-    /// `application/json`
-    #[default]
-    Exclude,
-    /// `application/json; deleted=true`
-    Include,
-    /// `application/json; deleted=only`
-    Only,
-}
-
-impl DeletedFilter {
-    /// Returns the value as clients write it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            DeletedFilter::Exclude => "false",
-            DeletedFilter::Include => "true",
-            DeletedFilter::Only => "only",
         }
     }
 }

@@ -71,9 +71,11 @@ impl Service {
                 content: content.clone(),
                 encrypted: encrypted.clone(),
             }),
-            Call::SignIn { region, link } => Command::Redeem(RedeemCommand {
+            Call::Session(_, command) => Command::Session(command.clone()),
+            Call::Member(command) => Command::Member(command.clone()),
+            Call::SignIn { region, link, purpose } => Command::Redeem(RedeemCommand {
                 token: link.clone(),
-                purpose: "web session".to_owned(),
+                purpose: purpose.as_deref().unwrap_or("web session").to_owned(),
                 urn: Some(region.clone()),
             }),
             Call::CarryOut { region, plan } => Command::Redeem(RedeemCommand {
@@ -87,6 +89,7 @@ impl Service {
             | Call::Orphans { .. }
             | Call::Workflow { .. }
             | Call::Batch { .. }
+            | Call::Login(..)
             | Call::List { .. } => {
                 return Err(ServiceError::Fault(Fault::Internal(
                     "a call was handled as a single write".to_owned(),

@@ -3,6 +3,8 @@
 use rempart_model::Refusal;
 use serde::{Deserialize, Serialize};
 
+use crate::raft::ProposeError;
+
 /// The service's errors, also across replicas.
 #[derive(Debug, Clone, Serialize, Deserialize, thiserror::Error)]
 pub enum ServiceError {
@@ -124,5 +126,17 @@ impl Fault {
 impl ServiceError {
     pub(crate) fn not_found(urn: &rempart_api::Urn) -> ServiceError {
         Refusal::not_found(urn).into()
+    }
+}
+
+impl From<ProposeError> for ServiceError {
+    fn from(error: ProposeError) -> ServiceError {
+        ServiceError::Fault(match error {
+            ProposeError::NotLeader { .. } => Fault::NoLeader,
+            ProposeError::Unknown => Fault::LeadershipLost,
+            ProposeError::Overloaded => Fault::Overloaded,
+            ProposeError::TooLarge { bytes } => Fault::TooLarge { bytes },
+            ProposeError::Stopped => Fault::Stopping,
+        })
     }
 }

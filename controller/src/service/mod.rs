@@ -18,6 +18,7 @@ mod fleet_network;
 mod forward;
 mod installation;
 mod list;
+mod logins;
 mod network_gauges;
 mod orphans;
 mod outage;
@@ -53,6 +54,7 @@ pub use cluster::{ClusterCall, ClusterReply, ClusterRequest, Observations};
 pub use dry_run::DryRun;
 pub use error::{Fault, ServiceError};
 pub use list::selector::Selector;
+pub use logins::LoginCall;
 pub use trace::traceparent;
 pub use unlock::KeySender;
 pub use upload::UploadTarget;
@@ -101,6 +103,7 @@ struct Inner {
     settings: Settings,
     observed: Observations,
     lists: list::ListState,
+    logins: logins::PendingLogins,
     views: Arc<ViewCache>,
     /// Read index requests, shared between concurrent reads.
     read_indexes: SharedReads<Result<u64, ServiceError>>,
@@ -153,6 +156,7 @@ impl Service {
                 settings,
                 observed,
                 lists: list::ListState::new(views.clone()),
+                logins: logins::PendingLogins::default(),
                 views,
                 read_indexes: SharedReads::new(),
                 outage: OutageTracker::default(),
@@ -322,6 +326,9 @@ impl Service {
     }
 
     async fn write(&self, request: &Request) -> Result<Reply, ServiceError> {
+        if let Call::Login(_, call) = &request.call {
+            return Json::of(&self.inner.logins.answer(call)).map(Reply::Document);
+        }
         self.catch_up_as_leader().await?;
         if let Some(since) = request.again_since
             && let Some(reply) = self.earlier_reply(request, since).await?
@@ -479,17 +486,5 @@ fn read_error(error: ReadError) -> ServiceError {
         // For a proposal this would mean an unknown outcome, but nothing was proposed.
         ReadError::Unconfirmed(ProposeError::Unknown) => ServiceError::Fault(Fault::NoLeader),
         ReadError::Unconfirmed(other) => other.into(),
-    }
-}
-
-impl From<ProposeError> for ServiceError {
-    fn from(error: ProposeError) -> ServiceError {
-        ServiceError::Fault(match error {
-            ProposeError::NotLeader { .. } => Fault::NoLeader,
-            ProposeError::Unknown => Fault::LeadershipLost,
-            ProposeError::Overloaded => Fault::Overloaded,
-            ProposeError::TooLarge { bytes } => Fault::TooLarge { bytes },
-            ProposeError::Stopped => Fault::Stopping,
-        })
     }
 }

@@ -128,8 +128,8 @@ where
             Some(_) = connections.join_next() => continue,
             () = async { drop(stop.wait_for(|stop| *stop).await) } => break,
         };
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(listener = limits.listener, %error, "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -170,7 +170,8 @@ where
                 },
                 () = registration.evicted() => return,
             };
-            let service = idle::track_activity(service, registration.clone());
+            let service =
+                idle::track_activity(service, PeerAddress(peer.ip().to_canonical()), registration.clone());
             let connection = http.serve_connection(TokioIo::new(stream), service).with_upgrades();
             let mut connection = std::pin::pin!(connection);
             let stopped = async { drop(stop.wait_for(|stop| *stop).await) };
@@ -234,3 +235,7 @@ fn record_error(listener: &'static str, why: &'static str, error: &dyn std::erro
         .increment(1);
     tracing::debug!(listener, why, %error, "connection ended");
 }
+
+/// The address of a request's client, or of the proxy in front of it. Every request has it as an extension.
+#[derive(Debug, Clone, Copy)]
+pub struct PeerAddress(pub std::net::IpAddr);

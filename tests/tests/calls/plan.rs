@@ -269,6 +269,7 @@ pub(crate) fn names(kind: Kind) -> &'static [&'static str] {
         Kind::Host => &["h1", "h2"],
         Kind::ServiceAccount => &["robot", "spare"],
         Kind::SshKey => &["ada"],
+        Kind::Session => unreachable!("it has no generic routes"),
         Kind::TokenRevocation | Kind::User => &["one", "two"],
         Kind::AddressPool => &["a1", "a2"],
         // There is no host that could take a snapshot or backup.

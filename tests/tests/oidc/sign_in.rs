@@ -25,6 +25,7 @@ async fn fixture(settings: &[(&'static str, &str)]) -> Fixture {
     std::fs::write(&file, text).expect("written");
     let settings = [&[("REMPART_OIDC_ISSUERS", file.to_str().expect("UTF-8"))], settings].concat();
     let cluster = Cluster::start_with(&dir.path().join("c"), 1, &settings).await.expect("a cluster");
+    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     Fixture { _dir: dir, cluster, provider }
 }
 
@@ -76,12 +77,28 @@ async fn provider_sign_in_returns_to_the_requested_page() {
     assert!(again.status == 400 && again.body.to_string().contains("Sign in again"), "{again:?}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_provider_user_logs_the_cli_in_until_the_subject_is_revoked() {
+    let lab = fixture(&[("REMPART_SELF_SERVICE_QUOTA", "instances=2")]).await;
+    let (mut browser, _) = lab.sign_in("alice", json!({})).await;
+    let terminal = crate::web::terminal::Terminal::new();
+    let login = terminal.login(&lab.cluster.layout.url(1));
+    assert_eq!(browser.post(&login.path, &json!({ "approve": true })).await.status, 204);
+    assert!(login.finish().contains("Signed in as corp:alice for 12 hours"));
+    terminal.succeeds("create workspace shop");
+    let (operator, revocation) = (
+        lab.cluster.client(1, "operator").expect("a client"),
+        json!({ "spec": { "subject": "corp:alice" } }),
+    );
+    operator.put(&Urn::global(Kind::TokenRevocation, "left"), &revocation).await.expect("a revocation");
+    terminal.fails("list workspaces", "rempart login");
+}
+
 /// Only a real browser withholds cookies on cross-site navigation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn chromium_signs_in_through_the_provider() {
     chromium::run_web_script(&[]);
     let lab = fixture(&[("REMPART_SELF_SERVICE_QUOTA", "instances=2")]).await;
-    lab.cluster.wait_for_version(3).await;
     lab.begin(&mut lab.browser(), "/").await;
     let browser = chromium::Browser::open("en").await;
     browser.go(&format!("{}/t/alice/members", lab.cluster.layout.url(1))).await;
@@ -133,7 +150,6 @@ async fn first_sign_in_creates_a_tenant_and_never_takes_an_existing_one() {
         ("REMPART_SELF_SERVICE_EXCEPT", "corp:eve"),
     ])
     .await;
-    lab.cluster.wait_for_version(3).await;
     let operator = lab.cluster.client(1, "operator").expect("a client");
     let taken = json!({ "spec": { "owners": ["somebody"] } });
     operator.put(&Urn::global(Kind::Tenant, "bob"), &taken).await.expect("a tenant");

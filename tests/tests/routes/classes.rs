@@ -57,6 +57,9 @@ enum AccessClass {
     ConsoleToken,
     /// Readable by every authenticated subject.
     Authenticated,
+    /// Needs the session of an account with a passkey, which none of the callers has.
+    BuiltInAccounts,
+    Owners,
     Operators,
     /// A tenant itself: managed by operators, and readable by its administrators.
     Tenants,
@@ -81,7 +84,13 @@ fn class(operation: &Operation) -> Option<AccessClass> {
             ["/.wellknown/secapi", "/.well-known/secapi", "/healthz", "/readyz", "/openapi.json", "/docs"];
         let pages = ["/", "/assets/{name}", "/session", "/session/sign-in/{prefix}", "/session/callback"];
         return match path {
-            "/session/links" => Some(AccessClass::Authenticated),
+            "/session/logins" | "/session/tokens" | "/session/invitations" => Some(AccessClass::Public),
+            "/session/confirmations" => Some(AccessClass::BuiltInAccounts),
+            "/session/links"
+            | "/session/sessions"
+            | "/session/sessions/{id}"
+            | "/session/logins/{code}"
+            | "/session/memberships" => Some(AccessClass::Authenticated),
             // Only the session of a built-in account is accepted, which `tests/browser/passkeys.rs` checks.
             "/session/ceremonies" | "/session/passkeys" | "/session/credentials" => Some(AccessClass::Public),
             _ if path.starts_with("/manual") => Some(AccessClass::Public),
@@ -157,6 +166,11 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.audit", false, "entries", "") if path.contains("{tenant}") => AccessClass::Administration,
         ("rempart.audit", false, "entries", "") => AccessClass::Operators,
         ("rempart.identity", false, "users", "" | "/invitation") => AccessClass::Operators,
+        ("rempart.identity", false, "onboarding", "") => AccessClass::Operators,
+        ("rempart.identity", false, "members", "") if operation.method == "get" => {
+            AccessClass::Administration
+        }
+        ("rempart.identity", false, "members", "") => AccessClass::Owners,
         ("rempart.identity", false, "token-revocations", "") => AccessClass::Operators,
         ("rempart.catalogue", false, "address-pools" | "backup-targets" | "regions", "") => {
             AccessClass::Operators
@@ -213,6 +227,8 @@ pub(crate) fn access(operation: &Operation, caller: Caller) -> (bool, bool) {
         // An API token cannot open a console.
         AccessClass::ConsoleToken => return (false, false),
         AccessClass::Authenticated => true,
+        AccessClass::BuiltInAccounts => false,
+        AccessClass::Owners => caller == C::Owner,
         AccessClass::Operators => caller == C::Operator,
         AccessClass::Tenants => caller == C::Operator || (administers && reads && !lists),
         AccessClass::Administration => administers,

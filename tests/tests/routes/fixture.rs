@@ -237,6 +237,7 @@ pub(crate) fn fill_path(path: &str, params: &PathParams) -> String {
         .replace("{network}", params.network)
         .replace("{instance}", instance)
         .replace("{kind}", "serial")
+        .replace("{code}", "00000-00000")
         .replace("{section}", "using")
         .replace("{name}", item)
         // These ids match no controller and no object on a host.

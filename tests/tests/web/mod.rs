@@ -1,8 +1,11 @@
 //! Tests the server side of the web console on real controllers: files, sign-in, sessions and cross-site protection. The pages
 //! themselves are tested in a browser.
 
+mod accounts;
+mod authenticator;
 mod files;
 mod manual;
+pub(crate) mod terminal;
 
 use std::process::Command;
 use std::time::Duration;
@@ -16,8 +19,7 @@ const WORKSPACES: &str = "/providers/seca.workspace/v1/tenants/acme/workspaces";
 
 async fn cluster(dir: &tempfile::TempDir, replicas: usize, settings: &[(&'static str, &str)]) -> Cluster {
     let cluster = Cluster::start_with(&dir.path().join("c"), replicas, settings).await.expect("a cluster");
-    // Version 3 introduced sessions.
-    cluster.wait_for_version(3).await;
+    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     let operator = cluster.client(1, "operator").expect("a client");
     let tenant = json!({ "spec": { "owners": ["alice"] } });
     operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");

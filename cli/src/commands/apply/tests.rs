@@ -2,8 +2,9 @@ use serde_json::json;
 
 use super::*;
 use crate::plumbing::config::Secret;
+use crate::plumbing::credential::TokenSource;
 use crate::plumbing::screen::Screen;
-use crate::plumbing::session::{Settings, TokenSource};
+use crate::plumbing::session::Settings;
 
 fn with_session(check: impl FnOnce(&Session<'_>)) {
     let screen = Screen::new();

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::plumbing::credential::check_token;
 
 fn config() -> Config {
     let context = |server: &str, token: Option<&str>| Context {

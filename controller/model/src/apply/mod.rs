@@ -10,6 +10,7 @@ mod check;
 mod delete;
 mod expire;
 mod guards;
+mod members;
 mod put;
 mod report;
 mod wind_down;
@@ -21,6 +22,7 @@ use rempart_api::{Kind, Urn};
 
 use crate::core::answer::{Answer, Outcome, RecordedAnswer};
 use crate::core::command::network::NetworkCommand;
+use crate::core::command::sessions::SessionCommand;
 use crate::core::command::{Command, FoundCommand, MigrationCommand, ReportCommand};
 use crate::core::envelope::Envelope;
 use crate::core::planted::planted;
@@ -152,6 +154,9 @@ impl Tx {
             Command::Put(put) | Command::Create(put) => state.sums_of_owners(&put.urn),
             Command::Instance(command) => state.sums_of_owners(&command.urn),
             Command::Download(command) => state.sums_of_owners(&command.urn),
+            Command::Member(command) => {
+                state.sums_of_owners(&Urn::in_tenant(Kind::RoleAssignment, command.tenant.name(), ""))
+            }
             Command::Batch(batch) => state.sums_of_steps(&batch.steps),
             _ => Vec::new(),
         };
@@ -196,6 +201,8 @@ impl Tx {
             Command::Model(command) => self.record_model_file(command),
             Command::Download(command) => self.record_download(command),
             Command::User(command) => self.change_credentials(command),
+            Command::Session(command) => self.session(command),
+            Command::Member(command) => self.change_tenant_members(command),
             Command::Place(place) => self.place(place),
             Command::HostSeen(seen) => self.host_seen(seen),
             Command::HostUnreachable(host) => self.host_unreachable(host),
@@ -203,7 +210,7 @@ impl Tx {
             Command::HostAddresses(command) => self.host_addresses(command),
             Command::Report(report) => self.apply_report(report),
             Command::Enrol(enrol) => self.enrol(enrol),
-            Command::Redeem(redeem) => self.redeem(redeem),
+            Command::Redeem(redeem) => self.redeem_for(redeem.urn.as_ref(), &redeem.token),
             Command::Capture(capture) => self.capture(capture),
             Command::Host(host) => self.host_action(host),
             Command::WindDown(command) => self.wind_down(command),
@@ -248,6 +255,15 @@ impl Tx {
             self.put(entry)?;
         }
         Ok(Answer::Done)
+    }
+
+    fn session(&mut self, command: &SessionCommand) -> Outcome {
+        if let SessionCommand::Start(new) = command
+            && let Some(token) = &new.token
+        {
+            self.redeem_for(None, token)?;
+        }
+        self.change_sessions(command)
     }
 
     pub(super) fn migration(&mut self, command: &MigrationCommand) -> Outcome {

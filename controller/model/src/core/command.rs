@@ -6,11 +6,14 @@ mod batch;
 mod failover;
 pub(crate) mod images;
 pub(crate) mod inference;
+pub(crate) mod members;
 mod migration;
 pub(crate) mod network;
 mod orphans;
 mod replicas;
 mod reports;
+pub(crate) mod sessions;
+mod tokens;
 pub(crate) mod users;
 
 use rempart_api::action::InstanceAction;
@@ -34,6 +37,7 @@ pub use reports::{
     BackupCommand, BackupEvent, InstanceReport, ObjectReport, ReportCommand, SnapshotsReport, TakenSnapshot,
     VolumeReport,
 };
+pub use tokens::{EnrolCommand, RedeemCommand, TokenUse};
 
 /// A change of desired or observed state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -112,6 +116,10 @@ pub enum Command {
     Download(Box<images::DownloadCommand>),
     /// Change the credentials of a user account.
     User(Box<users::UserCommand>),
+    /// Start or end sessions.
+    Session(sessions::SessionCommand),
+    /// Change the members of a tenant.
+    Member(Box<members::MemberCommand>),
 }
 
 /// See [`Command::Found`].
@@ -406,46 +414,6 @@ pub struct HostSeen {
     /// The facts for migrations that the API does not show.
     #[serde(skip_serializing_if = "MigrationTraits::is_unknown", default)]
     pub traits: MigrationTraits,
-}
-
-/// See [`Command::Enrol`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct EnrolCommand {
-    /// Name of the host, from the token.
-    pub host: String,
-    /// The uid to use if the host is new.
-    pub uid: Uuid,
-    /// The host's zone, if the token names one.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub zone: Option<String>,
-    /// SHA-256 of its certificate's public key (SPKI, DER), 64 lower-case hexadecimal digits.
-    pub key_sha256: String,
-    /// The token that this command consumes.
-    pub token: TokenUse,
-}
-
-/// See [`Command::Redeem`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RedeemCommand {
-    /// The token that this command consumes.
-    pub token: TokenUse,
-    /// The purpose, for the audit trail: "console serial".
-    pub purpose: String,
-    /// The resource that the token is for; must still exist.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
-    pub urn: Option<Urn>,
-}
-
-/// A use of a one-time token. Its authenticity was checked earlier; `State` enforces single use.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct TokenUse {
-    /// Id of the token.
-    pub id: Uuid,
-    /// Expiry time, on the clock of `State`.
-    pub expires_at: Timestamp,
 }
 
 /// See [`Command::Host`].

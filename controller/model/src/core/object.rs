@@ -11,6 +11,7 @@ mod layout;
 mod migration;
 mod network_services;
 mod service;
+mod session;
 mod settings;
 mod snapshot;
 mod user;
@@ -50,6 +51,7 @@ pub use network_services::{
     ProxyState, RetainedCertificate, ServedCertificate,
 };
 pub use service::{ServiceDetail, ServiceReport, ServiceState};
+pub use session::{Proof, SessionDetail};
 pub use settings::{InstanceSettings, InternetAccess, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp};
 pub use snapshot::{CopiedFrom, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume};
 pub use user::{StoredPasskey, UserDetail};
@@ -296,6 +298,8 @@ pub enum Detail {
     Certificate(Box<CertificateDetail>),
     /// Detail of a NAT gateway that has a host.
     NatGateway(Box<NatGatewayDetail>),
+    /// Detail of a session.
+    Session(Box<SessionDetail>),
 }
 
 impl Detail {

@@ -132,6 +132,10 @@ pub struct State {
     pub(crate) groups: OrdSet<(AntiAffinityGroup, Name, Urn)>,
     /// (subject, revocation) of every subject whose tokens were revoked.
     pub(crate) revoked: OrdSet<(Name, Urn)>,
+    /// (subject, uid) of every session.
+    pub(crate) sessions: OrdSet<(Name, Uuid)>,
+    /// (expiry, uid) of every session.
+    pub(crate) session_expiries: OrdSet<(Timestamp, Uuid)>,
     /// (tenant, subject, workspace, assignment) of every subject that a role assignment names, `*` among them, and of every
     /// workspace that it is for; empty where it is for all of the tenant.
     pub(crate) assigned: OrdSet<(Name, Name, Name, Urn)>,

@@ -230,7 +230,7 @@ impl State {
 }
 
 /// The subject of a service account's tokens.
-fn account_subject(tenant: &str, name: &str) -> String {
+pub(super) fn account_subject(tenant: &str, name: &str) -> String {
     format!("sa:{tenant}/{name}")
 }
 

@@ -9,7 +9,7 @@
 
 use rempart_api::user::{AccountReset, PasskeyInfo, SUBJECT_PREFIX, UserSpec};
 use rempart_api::{Kind, Timestamp, Urn};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::users::{UserCommand, UserEvent};
@@ -95,16 +95,27 @@ impl State {
         })
     }
 
+    /// Returns the time at which the account's invitation ends or has ended.
+    pub(crate) fn invitation_expiry(&self, credentials: &UserDetail) -> Option<Timestamp> {
+        let (_, created_at) = credentials.invitation.as_ref()?;
+        // The invitation of a deleted tenant would only create an account without permissions.
+        if credentials.inviting_tenant().is_some_and(|tenant| self.by_uid(tenant).is_none()) {
+            return Some(*created_at);
+        }
+        let expiry = Timestamp::from_unix_ms(created_at.unix_ms() + INVITATION_LIFETIME_MS);
+        // An invitation in a backup may have been accepted since.
+        Some(self.restored_since(*created_at).map_or(expiry, |restored_at| expiry.min(restored_at)))
+    }
+
+    /// Returns the time of the control plane's restore from a backup, if that was after `time`.
+    pub fn restored_since(&self, time: Timestamp) -> Option<Timestamp> {
+        self.core.restored.as_ref().map(|restored| restored.restored_at).filter(|at| *at > time)
+    }
+
     /// Returns what the secret with this digest is at `now`; `None` if it is unknown, used or expired.
     pub fn secret_kind(&self, credentials: &UserDetail, digest: &str, now: Timestamp) -> Option<SecretKind> {
-        // An invitation in a backup may have been accepted since.
-        let restored_at = self.core.restored.as_ref().map(|restored| restored.restored_at);
-        let is_open = |(known, at): &(String, Timestamp)| {
-            known == digest
-                && now.unix_ms() - at.unix_ms() < INVITATION_LIFETIME_MS
-                && Some(*at) >= restored_at
-        };
-        if credentials.invitation.as_ref().is_some_and(is_open) {
+        let is_open = self.invitation_expiry(credentials).is_some_and(|expiry| now < expiry);
+        if is_open && credentials.invitation.as_ref().is_some_and(|(known, _)| known == digest) {
             return Some(SecretKind::Invitation);
         }
         credentials.recovery_codes.iter().any(|known| known == digest).then_some(SecretKind::RecoveryCode)
@@ -133,6 +144,8 @@ impl Tx {
                 )));
             }
             UserEvent::Invite { digest, .. } => {
+                // Otherwise the new invitation would count as one of a deleted tenant.
+                new.invited_by = old.invited_by.filter(|tenant| self.state.by_uid(*tenant).is_some());
                 if !old.passkeys.is_empty() {
                     new.resets.push(AccountReset { at: now, by: self.actor.to_string() });
                     new.resets.drain(..new.resets.len().saturating_sub(MAX_RESETS_KEPT));
@@ -177,7 +190,9 @@ impl Tx {
     }
 }
 
-pub(crate) fn add_user_status(user: &Object, detail: &UserDetail, mut set: impl FnMut(&str, Value)) {
+pub(crate) fn status_fields(state: &State, user: &Object, detail: &UserDetail) -> Map<String, Value> {
+    let mut fields = Map::new();
+    let mut set = |name: &str, value: Value| _ = fields.insert(name.to_owned(), value);
     let info = |(passkey, created_at): &(StoredPasskey, Timestamp)| PasskeyInfo {
         id: passkey.id.clone(),
         name: passkey.name.clone(),
@@ -187,12 +202,19 @@ pub(crate) fn add_user_status(user: &Object, detail: &UserDetail, mut set: impl 
     set("passkeys", json!(detail.passkeys.iter().map(info).collect::<Vec<_>>()));
     set("recoveryCodes", json!(detail.recovery_codes.len()));
     set("resets", json!(detail.resets));
-    if let Some((_, at)) = &detail.invitation {
-        set("invitationExpiresAt", json!(Timestamp::from_unix_ms(at.unix_ms() + INVITATION_LIFETIME_MS)));
+    if let Some(at) = state.invitation_expiry(detail) {
+        set("invitationExpiresAt", json!(at));
+    }
+    if let Some(at) = state.restored_since(detail.passkeys.first().map_or(user.created_at, |(_, at)| *at)) {
+        set("restoredAt", json!(at));
+    }
+    if let Some(tenant) = detail.invited_by.and_then(|uid| state.by_uid(uid)) {
+        set("invitedBy", json!(tenant.urn.name()));
     }
     if let Some(at) = detail.recovered_at {
         set("recoveredAt", json!(at));
     }
+    fields
 }
 
 #[cfg(test)]

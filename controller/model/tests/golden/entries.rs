@@ -72,6 +72,8 @@ labels!(command_label, COMMANDS, Command {
     Backup => "backup",
     Failover => "failover", Migration => "migration",
     User => "user",
+    Session => "session",
+    Member => "member",
     Download => "download",
     Model => "model",
 });
@@ -114,6 +116,7 @@ labels!(spec_label, SPECS, Spec {
     LoadBalancer => "load-balancer",
     Certificate => "certificate",
     NatGateway => "nat-gateway",
+    Session => "session",
 });
 
 fn label(envelope: &Envelope) -> String {
@@ -125,7 +128,8 @@ fn label(envelope: &Envelope) -> String {
 
 #[test]
 fn golden_entries_round_trip() {
-    let puts = SPECS.iter().map(|kind| format!("put-{kind}"));
+    // No PUT writes a session.
+    let puts = SPECS.iter().filter(|kind| **kind != "session").map(|kind| format!("put-{kind}"));
     let others = COMMANDS.iter().filter(|command| **command != "put").map(|command| (*command).to_owned());
     crate::check("", samples(), label, &puts.chain(others).collect::<Vec<_>>());
 }
@@ -410,6 +414,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::proxies::commands())
         .chain(crate::nat_gateways::commands())
         .chain(crate::balancer_routes::commands())
+        .chain(crate::sessions::commands())
         .map(envelope)
         .collect()
 }

@@ -19,6 +19,7 @@ mod migrations;
 mod nat_gateways;
 mod proxies;
 mod rows;
+mod sessions;
 mod users;
 mod workflows;
 

@@ -42,6 +42,7 @@ labels!(detail_label, DETAILS, Detail {
     LoadBalancer => "load-balancer",
     Certificate => "certificate",
     NatGateway => "nat-gateway",
+    Session => "session",
     BackupSchedule => "backup-schedule",
 });
 
@@ -444,6 +445,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::proxies::rows(&objects));
     objects.push(crate::nat_gateways::row(&objects));
     objects.extend(crate::balancer_routes::rows(&objects));
+    objects.extend(crate::sessions::rows(&objects));
     objects
 }
 

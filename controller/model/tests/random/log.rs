@@ -291,9 +291,15 @@ impl Log {
             }),
             (Ok(_), Command::Migration(_)) => note("migration"),
             (Ok(_), Command::Batch(_)) => note("batch"),
-            (Ok(_), Command::Fill(_) | Command::Model(_) | Command::Download(_) | Command::User(_)) => {
-                note("fill")
-            }
+            (
+                Ok(_),
+                Command::Fill(_)
+                | Command::Model(_)
+                | Command::Download(_)
+                | Command::User(_)
+                | Command::Session(_)
+                | Command::Member(_),
+            ) => note("fill"),
             (Ok(_), Command::Revert(_)) => note("revert"),
             (Ok(_), Command::Unlock(_)) => note("unlock"),
             (Ok(_), Command::Backup(_)) => note("backup"),

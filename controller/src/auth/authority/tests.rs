@@ -33,6 +33,7 @@ fn expired_tokens_are_refused() {
         exp: now - 50,
         jti: None,
         zone: None,
+        sid: None,
     };
     let token =
         jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &authority.encoding_key).unwrap();

@@ -23,11 +23,12 @@ fn session_inherits_the_proof_and_expiry_of_its_token() {
     assert!(expires <= unix_s() + LINK_LIFETIME_S);
     let linked = authenticator.verify_link(&link).unwrap();
     assert_eq!(linked.principal, principal);
-    let (session, expires) = authenticator.issue_session(&linked.principal, HOUR).unwrap();
+    let (session, expires) = authenticator.issue_session(&linked.principal.for_session(HOUR)).unwrap();
     assert!(expires <= principal.expires_unix_s, "it would outlive its token");
     assert_eq!(authenticator.authenticate_session(&session).unwrap().proof, proof);
     // A session from an external provider can be revoked like a built-in token.
-    let (session, expires) = authenticator.issue_session(&alice(Proof::Foreign, 7200), HOUR).unwrap();
+    let (session, expires) =
+        authenticator.issue_session(&alice(Proof::Foreign, 7200).for_session(HOUR)).unwrap();
     assert!(expires <= unix_s() + 3600);
     assert!(matches!(authenticator.authenticate_session(&session).unwrap().proof, Proof::Own { .. }));
 }
@@ -37,7 +38,7 @@ async fn token_kinds_are_not_interchangeable() {
     let authenticator = authenticator();
     let principal = alice(Proof::Foreign, 600);
     let (link, _) = authenticator.issue_link(&principal).unwrap();
-    let (session, _) = authenticator.issue_session(&principal, HOUR).unwrap();
+    let (session, _) = authenticator.issue_session(&principal.for_session(HOUR)).unwrap();
     let api = authenticator.authority.issue(TokenAudience::Api, "alice", HOUR).unwrap();
     for other in [&link, &api] {
         assert!(authenticator.authenticate_session(other).is_err());

@@ -22,6 +22,9 @@ fn check(method: Method, path: &str) -> String {
             Call::Orphans { .. } => "orphans".to_owned(),
             Call::Repair { host, uid, repair } => format!("{} {uid} {host}", repair.name()),
             Call::Adopt { host, uid, .. } => format!("adopt {uid} {host}"),
+            Call::Session(..) | Call::Login(..) | Call::Member(_) => {
+                unreachable!("only static routes make it")
+            }
             Call::SignIn { region, .. } => format!("sign in {region}"),
             Call::Workflow { urn, workflow, .. } => format!("{} {urn}", workflow.name()),
             Call::Batch { region, .. } => format!("batch {region}"),

@@ -6,29 +6,27 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State as Shared;
-use axum::http::{HeaderMap, Request as HttpRequest, header};
+use axum::http::{HeaderMap, Request as HttpRequest};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
+use rempart_api::Timestamp;
 use rempart_api::user::{
-    BeginCeremony, Ceremony, CredentialsResult, FinishCeremony, PasskeySupport, SUBJECT_PREFIX,
+    BeginCeremony, Ceremony, Confirmed, CredentialsResult, FinishCeremony, PasskeySupport,
 };
-use rempart_api::{Kind, Urn};
-use rempart_model::{SecretKind, StoredPasskey, TokenUse, UserEvent};
+use rempart_model::{SecretKind, State, StoredPasskey, TokenUse, UserDetail, UserEvent};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-use super::{Account, forbidden, read_json, recently_signed_in, relying_party, secrets};
-use crate::auth::{Assertion, Finished, PasskeyError, unix_s};
-use crate::http::HttpSettings;
+use super::invitations::find_secret;
+use super::{Account, confirmation, forbidden, read_json, relying_party, secrets};
+use crate::auth::{Assertion, CEREMONY_LIFETIME, Finished, PasskeyError, Proof, unix_s};
 use crate::http::cluster::method_not_allowed;
 use crate::http::credential::check_same_origin;
 use crate::http::middleware::{RequestContext, with_context};
 use crate::http::problem::{ApiError, StatusTable};
-use crate::http::session::{region, timestamp};
-use crate::service::Call;
-
-/// The same answer for an unknown account, so that nobody can find out which ones exist.
-const UNKNOWN_SECRET: &str = "this invitation or recovery code is wrong, has expired or has already been used; if you did not use it \
-                              yourself, tell your operator";
+use crate::http::session::{self, SignInMethod, timestamp};
+use crate::http::{HttpSettings, caller, uncached};
+use crate::service::Caller;
 
 pub(in crate::http) fn ceremonies() -> MethodRouter<Arc<HttpSettings>> {
     get(show_support).post(begin).fallback(|request| method_not_allowed(request, "GET, POST"))
@@ -45,11 +43,11 @@ enum Entitlement {
     Invitation(String),
     /// It has the recovery code with this digest.
     RecoveryCode(String),
-    /// Its user signed in at this Unix time.
-    Session(u64),
+    /// The session with this proof has a confirmation, which is good for one passkey.
+    Confirmation(Proof, TokenUse),
 }
 
-fn refused(error: PasskeyError) -> ApiError {
+pub(super) fn refused(error: PasskeyError) -> ApiError {
     if let PasskeyError::Rejected(why) = &error {
         tracing::info!(why, "rejected a passkey");
     }
@@ -67,7 +65,7 @@ async fn begin(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest
         let (head, body) = request.into_parts();
         let request = read_json(&head.headers, body).await?;
         let ceremony = begin_ceremony((settings, &context), &head.headers, request).await?;
-        Ok(([(header::CACHE_CONTROL, "no-store")], axum::Json(ceremony)).into_response())
+        Ok(uncached(ceremony))
     })
     .await
 }
@@ -75,35 +73,30 @@ async fn begin(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest
 async fn begin_ceremony(
     (settings, context): (&HttpSettings, &RequestContext),
     headers: &HeaderMap,
-    request: BeginCeremony,
+    Confirmed { request, confirmation }: Confirmed<BeginCeremony>,
 ) -> Result<Ceremony, ApiError> {
     let (party, tokens) = (relying_party(settings)?, &*settings.authenticator);
-    let read_state = async || settings.service.state_for_sign_in().await.map_err(ApiError::Service);
     let (account, entitlement, excluded) = match request {
         BeginCeremony::SignIn => return party.begin_sign_in(tokens).map_err(refused),
         BeginCeremony::Register { user, secret } => {
-            let (state, name) = (read_state().await?, user.trim().to_lowercase());
-            let user =
-                state.get(&Urn::global(Kind::User, name.strip_prefix(SUBJECT_PREFIX).unwrap_or(&name)));
-            let entitled = user.and_then(|user| {
-                let digest = secrets::digest_of(user.uid, &secret);
-                let entitlement =
-                    match state.secret_kind(user.credentials()?, &digest, timestamp(unix_s()))? {
-                        SecretKind::Invitation => Entitlement::Invitation(digest),
-                        SecretKind::RecoveryCode => Entitlement::RecoveryCode(digest),
-                    };
-                // A recovery excludes no authenticator, because the passkey that it holds may be the broken one.
-                Some((Account::of(user)?, entitlement, Vec::new()))
-            });
-            entitled.ok_or_else(|| forbidden(UNKNOWN_SECRET))?
+            let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+            let (account, kind, digest) = find_secret(&state, &user, &secret)?;
+            let entitlement = match kind {
+                SecretKind::Invitation => Entitlement::Invitation(digest),
+                SecretKind::RecoveryCode => Entitlement::RecoveryCode(digest),
+            };
+            // A recovery excludes no authenticator, because the passkey that it holds may be the broken one.
+            (account, entitlement, Vec::new())
         }
         BeginCeremony::AddPasskey => {
-            let (account, issued_unix_s) = recently_signed_in(settings, context, headers).await?;
-            let state = read_state().await?;
-            let passkeys =
-                state.by_uid(account.uid).and_then(|user| user.credentials()).map(|known| &known.passkeys);
-            let excluded = passkeys.into_iter().flatten().map(|(passkey, _)| passkey.id.clone()).collect();
-            (account, Entitlement::Session(issued_unix_s), excluded)
+            let caller = caller(settings, context, headers).await?;
+            let account = confirmation::verify(settings, context, &caller, confirmation).await?;
+            let excluded = confirmation::passkeys_of(settings, &caller).await?;
+            let once = TokenUse {
+                id: Uuid::now_v7(),
+                expires_at: timestamp(unix_s() + CEREMONY_LIFETIME.as_secs()),
+            };
+            (account, Entitlement::Confirmation(caller.proof, once), excluded)
         }
     };
     party
@@ -119,7 +112,8 @@ async fn finish(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReques
         // Prevents login CSRF: another site could sign the user in to the attacker's account.
         check_same_origin(&head.headers, false)?;
         match relying_party(settings)?.finish(&settings.authenticator, &request).map_err(refused)? {
-            Finished::SignIn(assertion) => sign_in((settings, &context), &assertion).await,
+            Finished::SignIn(assertion) => sign_in((settings, &context), &head.headers, &assertion).await,
+            Finished::Confirmation(..) => Err(refused(PasskeyError::Expired)),
             Finished::Registered { grant: (account, entitlement), id, credential } => {
                 let name = request
                     .name
@@ -128,7 +122,7 @@ async fn finish(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReques
                     .filter(|name| !name.is_empty())
                     .unwrap_or("Passkey");
                 let passkey = StoredPasskey { id, name: name.to_owned(), credential };
-                register((settings, &context), &account, entitlement, passkey).await
+                register((settings, &context), &head.headers, &account, entitlement, passkey).await
             }
         }
     })
@@ -137,56 +131,77 @@ async fn finish(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReques
 
 async fn sign_in(
     (settings, context): (&HttpSettings, &RequestContext),
+    headers: &HeaderMap,
     assertion: &Assertion,
 ) -> Result<Response, ApiError> {
     let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
-    let found = state.by_uid(assertion.user).and_then(|user| Some((Account::of(user)?, user.credentials()?)));
-    let (account, credentials) = found
-        .ok_or_else(|| forbidden("The account of this passkey has been deleted. Contact your operator."))?;
-    let Some((passkey, _)) =
-        credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id)
+    let uid =
+        assertion.user.ok_or_else(|| refused(PasskeyError::Rejected("it names no account".to_owned())))?;
+    let Some((account, credentials)) =
+        state.by_uid(uid).and_then(|user| Some((Account::of(user)?, user.credentials()?)))
     else {
-        // Only the account's passkeys know its uid, so this tells a stranger nothing.
-        let reset_at = credentials.resets.last().map(|reset| reset.at);
-        return Err(forbidden(match reset_at.max(credentials.recovered_at) {
-            Some(at) if Some(at) == reset_at => format!(
-                "This passkey no longer belongs to its account. An operator reset the account at {at}. If you did not ask for that, contact your operator."
-            ),
-            Some(at) => format!(
-                "This passkey no longer belongs to its account. A recovery code was used at {at}. If that was not you, contact your operator."
-            ),
-            None => "This passkey no longer belongs to its account. If you did not remove it, contact your operator.".to_owned(),
+        return Err(forbidden(match restore_of(&state, uid) {
+            Some(_) => ACCOUNT_NOT_RESTORED,
+            None => "The account of this passkey has been deleted. Contact your operator.",
         }));
     };
+    let passkey = credentials.passkeys.iter().find(|(passkey, _)| passkey.id == assertion.passkey_id);
+    let (passkey, _) =
+        passkey.ok_or_else(|| forbidden(explain_unknown_passkey(credentials, restore_of(&state, uid))))?;
     relying_party(settings)?.verify(assertion, &passkey.credential).map_err(refused)?;
-    let link = TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) };
-    let result = CredentialsResult::default();
-    account
-        .call_and_sign_in(
-            (settings, context),
-            unix_s(),
-            Call::SignIn { region: region(settings), link },
-            result,
-        )
-        .await
+    let (principal, once) =
+        (account.principal(), TokenUse { id: assertion.id, expires_at: timestamp(assertion.expires_unix_s) });
+    context.set_subject(&principal.subject);
+    let (cookie, _) =
+        session::begin(settings, context, headers, &principal, SignInMethod::Direct(Some(once))).await?;
+    Ok(([cookie], uncached(CredentialsResult::default())).into_response())
+}
+
+const ACCOUNT_NOT_RESTORED: &str = "The account of this passkey has been deleted, or is newer than the backup from which this cloud was \
+                                    restored. Ask your operator for an invitation.";
+
+/// Returns the time of a restore of the control plane that came after the creation of an account, which its uid records.
+fn restore_of(state: &State, uid: Uuid) -> Option<Timestamp> {
+    state.restored_since(timestamp(uid.get_timestamp().map_or(0, |at| at.to_unix().0)))
+}
+
+/// Names the latest event that can have removed a passkey. Only the account's passkeys know its uid, so this tells a stranger nothing.
+fn explain_unknown_passkey(credentials: &UserDetail, restored_at: Option<Timestamp>) -> String {
+    let reset_at = credentials.resets.last().map(|reset| reset.at);
+    match reset_at.max(credentials.recovered_at).max(restored_at) {
+        Some(at) if Some(at) == restored_at => format!(
+            "This passkey was removed, or is newer than the backup from which this cloud was restored at {at}. Use an older passkey or recovery code, or contact your operator."
+        ),
+        Some(at) if Some(at) == reset_at => format!(
+            "This passkey no longer belongs to its account. An operator reset the account at {at}. If you did not ask for that, contact your operator."
+        ),
+        Some(at) => format!(
+            "This passkey no longer belongs to its account. A recovery code was used at {at}. If that was not you, contact your operator."
+        ),
+        None => {
+            "This passkey no longer belongs to its account. If you did not remove it, contact your operator."
+                .to_owned()
+        }
+    }
 }
 
 async fn register(
-    request: (&HttpSettings, &RequestContext),
+    (settings, context): (&HttpSettings, &RequestContext),
+    headers: &HeaderMap,
     account: &Account,
     entitlement: Entitlement,
     passkey: StoredPasskey,
 ) -> Result<Response, ApiError> {
     let (codes, recovery_codes) = secrets::recovery_codes(account.uid)?;
-    let (event, issued_unix_s, codes) = match entitlement {
-        Entitlement::Invitation(digest) => {
-            (UserEvent::Accept { digest, passkey, recovery_codes }, unix_s(), codes)
+    let (event, codes) = match entitlement {
+        Entitlement::Invitation(digest) => (UserEvent::Accept { digest, passkey, recovery_codes }, codes),
+        Entitlement::RecoveryCode(digest) => (UserEvent::Recover { digest, passkey, recovery_codes }, codes),
+        Entitlement::Confirmation(proof, once) => {
+            // This is refused if the session has ended since the ceremony began.
+            let caller = Caller { subject: account.principal().subject.to_string(), proof, operates: false };
+            session::redeem(settings, context, caller, "confirmation", once).await?;
+            (UserEvent::AddPasskey(passkey), Vec::new())
         }
-        Entitlement::RecoveryCode(digest) => {
-            (UserEvent::Recover { digest, passkey, recovery_codes }, unix_s(), codes)
-        }
-        Entitlement::Session(issued_unix_s) => (UserEvent::AddPasskey(passkey), issued_unix_s, Vec::new()),
     };
-    let result = CredentialsResult { recovery_codes: codes };
-    account.call_and_sign_in(request, issued_unix_s, account.call(event), result).await
+    account.change((settings, context), headers, event, codes).await
 }

@@ -10,7 +10,7 @@ const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 const RECOVERY_CODES: usize = 8;
 
 /// Returns a new secret of `groups` times five characters.
-pub(super) fn generate(groups: usize) -> Result<String, ApiError> {
+pub(in crate::http) fn generate(groups: usize) -> Result<String, ApiError> {
     let mut random = vec![0; 5 * groups];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| ApiError::internal())?;
     let group = |bytes: &[u8]| {
@@ -19,10 +19,15 @@ pub(super) fn generate(groups: usize) -> Result<String, ApiError> {
     Ok(random.chunks(5).map(group).collect::<Vec<_>>().join("-"))
 }
 
-/// Returns the digest of an account's secret. Case, separators and letters that were mistaken for digits make no difference.
-pub(super) fn digest_of(user: Uuid, secret: &str) -> String {
+/// Returns a secret in a form in which case, separators and letters that were mistaken for digits make no difference.
+pub(in crate::http) fn normalise(secret: &str) -> String {
     let typed: String = secret.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect();
-    let text = format!("{user} {}", typed.replace('o', "0").replace(['i', 'l'], "1"));
+    typed.replace('o', "0").replace(['i', 'l'], "1")
+}
+
+/// Returns the digest of an account's secret.
+pub(super) fn digest_of(user: Uuid, secret: &str) -> String {
+    let text = format!("{user} {}", normalise(secret));
     digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -87,6 +87,7 @@ fn expected_permission(caller: &str, kind: Kind, scope_name: &str, operation: Op
     let planes = full_access || (acme && caller == REGION_ADMIN && (read || write));
     match kind {
         Kind::Region => read || (operates && write),
+        Kind::Session => false,
         Kind::Model => read || operates,
         Kind::Host
         | Kind::User

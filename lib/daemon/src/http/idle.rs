@@ -108,16 +108,21 @@ impl Drop for BusyGuard {
 }
 
 /// Wraps `service` so that `seat` is marked busy during each request.
-pub(super) fn track_activity<S, B>(service: S, registration: Arc<Registration>) -> TrackActivity<S>
+pub(super) fn track_activity<S, B>(
+    service: S,
+    peer: super::PeerAddress,
+    registration: Arc<Registration>,
+) -> TrackActivity<S>
 where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
 {
-    TrackActivity { service, registration }
+    TrackActivity { service, peer, registration }
 }
 
 /// See [`track_activity`].
 pub(super) struct TrackActivity<S> {
     service: S,
+    peer: super::PeerAddress,
     registration: Arc<Registration>,
 }
 
@@ -131,7 +136,8 @@ where
     type Error = Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
-    fn call(&self, request: Request<Incoming>) -> Self::Future {
+    fn call(&self, mut request: Request<Incoming>) -> Self::Future {
+        request.extensions_mut().insert(self.peer);
         let busy = BusyGuard::new(self.registration.clone());
         let answering = self.service.call(request);
         Box::pin(async move {

@@ -54,13 +54,14 @@ impl Tx {
             | Command::Model(_)
             | Command::Download(_)
             | Command::User(_)
+            | Command::Member(_)
             | Command::Place(_)
             | Command::Capture(_)
             | Command::WindDown(_)
             | Command::Expire(_)
             | Command::Adopt(_)
             | Command::Orphan(_) => Err(self.read_only(restored)),
-            // Observations, commands that operators need for recovery, and token redemption.
+            // Observations, commands that operators need for recovery, token redemption, and sessions.
             Command::Found(_)
             | Command::HostSeen(_)
             | Command::HostUnreachable(_)
@@ -69,6 +70,7 @@ impl Tx {
             | Command::Report(_)
             | Command::Enrol(_)
             | Command::Redeem(_)
+            | Command::Session(_)
             | Command::Host(_)
             | Command::Replica(_)
             | Command::Release(_)

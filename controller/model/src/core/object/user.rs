@@ -22,6 +22,9 @@ pub struct UserDetail {
     /// Time at which a recovery code was last used.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recovered_at: Option<Timestamp>,
+    /// The uid of the tenant whose invitation created the account.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub invited_by: Option<uuid::Uuid>,
 }
 
 /// A passkey that a controller has verified.

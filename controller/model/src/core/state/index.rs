@@ -84,6 +84,10 @@ impl State {
             if let Spec::TokenRevocation(revocation) = &old.spec {
                 self.revoked.remove(&(revocation.subject.as_str().into(), old.urn.clone()));
             }
+            if let Spec::Session(session) = &old.spec {
+                self.sessions.remove(&(session.subject.as_str().into(), old.uid));
+                self.session_expiries.remove(&(session.expires_at, old.uid));
+            }
             self.unindex_permissions(old);
             for claim in old.claims() {
                 self.claims.release(claim, &old.urn);
@@ -95,6 +99,10 @@ impl State {
         if let Some(new) = new {
             if let Spec::TokenRevocation(revocation) = &new.spec {
                 self.revoked.insert((revocation.subject.as_str().into(), new.urn.clone()));
+            }
+            if let Spec::Session(session) = &new.spec {
+                self.sessions.insert((session.subject.as_str().into(), new.uid));
+                self.session_expiries.insert((session.expires_at, new.uid));
             }
             self.index_permissions(new);
             for claim in new.claims() {

@@ -12,7 +12,7 @@ use rempart_api::{Kind, Phase, Urn};
 use uuid::Uuid;
 
 use crate::core::answer::{Answer, Outcome};
-use crate::core::command::{EnrolCommand, RedeemCommand, TokenUse};
+use crate::core::command::{EnrolCommand, TokenUse};
 use crate::core::object::{Detail, HostCredential};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Spec, check_digest, check_zone};
@@ -75,8 +75,8 @@ impl Tx {
         Ok(Answer::Accepted)
     }
 
-    /// Any other use of a one-time token.
-    pub(crate) fn redeem(&mut self, redeem: &RedeemCommand) -> Outcome {
+    /// Uses up any other one-time token. The resource that it is for, if any, must still exist.
+    pub(crate) fn redeem_for(&mut self, urn: Option<&Urn>, token: &TokenUse) -> Outcome {
         if self.state.core.redeemed.len() >= MAX_REDEEMED {
             self.forget_expired();
         }
@@ -85,13 +85,13 @@ impl Tx {
                 "too many one-time tokens were used recently; try again in a minute",
             ));
         }
-        if let Some(urn) = &redeem.urn {
+        if let Some(urn) = urn {
             let object = self.expect(urn)?;
             if object.is_deleting() {
                 return Err(Refusal::conflict(format!("{urn} is being deleted")));
             }
         }
-        self.consume_token(&redeem.token)?;
+        self.consume_token(token)?;
         Ok(Answer::Accepted)
     }
 

@@ -1,0 +1,73 @@
+//! `rempart session`: lists and ends the browsers and logins that are signed in as the caller.
+
+use clap::Subcommand;
+use rempart_api::session::{SessionClient, SessionInfo};
+use uuid::Uuid;
+
+use crate::plumbing::failure::Result;
+use crate::plumbing::output::{self, Format};
+use crate::plumbing::quantity::{age, now_ms};
+use crate::plumbing::session::Session;
+use crate::plumbing::table::{Cell, render};
+
+/// Subcommands of `session`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// List your sessions
+    #[command(visible_alias = "ls")]
+    List,
+    /// End one of your sessions, or all others
+    #[command(after_help = "Example: rempart session end --others")]
+    End {
+        /// ID of the session
+        #[arg(required_unless_present = "others", conflicts_with = "others")]
+        id: Option<Uuid>,
+        /// End all sessions except that of this command
+        #[arg(long)]
+        others: bool,
+    },
+}
+
+pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
+    let (ended, note) = match command {
+        Command::List => return list(session, format).await,
+        Command::End { id: Some(id), .. } => {
+            (session.client.end_session(*id).await, "The session has ended.")
+        }
+        Command::End { id: None, .. } => {
+            (session.client.end_other_sessions().await, "Your other sessions have ended.")
+        }
+    };
+    ended.map_err(|error| session.failed("end the session", &error))?;
+    session.screen.note(note);
+    if format == Format::Table {
+        Ok(())
+    } else {
+        output::value(session.screen, format, &serde_json::json!({ "ended": true }))
+    }
+}
+
+async fn list(session: &Session<'_>, format: Format) -> Result<()> {
+    let sessions =
+        session.client.sessions().await.map_err(|error| session.failed("list your sessions", &error))?.items;
+    if format != Format::Table {
+        return output::value(session.screen, format, &sessions);
+    }
+    let row = |SessionInfo { id, spec, created_at, current }: SessionInfo| -> Vec<Cell> {
+        vec![
+            if current { "*" } else { "" }.into(),
+            id.into(),
+            if spec.client == SessionClient::Cli { "CLI" } else { "browser" }.into(),
+            spec.device.into(),
+            spec.address.map(|address| address.to_string()).unwrap_or_default().into(),
+            age(created_at, now_ms()).into(),
+            age(rempart_api::Timestamp::from_unix_ms(now_ms()), spec.expires_at.unix_ms()).into(),
+        ]
+    };
+    let rows: Vec<_> = sessions.into_iter().map(row).collect();
+    session.screen.print(&render(
+        session.screen,
+        &["CURRENT", "ID", "CLIENT", "DEVICE", "ADDRESS", "AGE", "EXPIRES-IN"],
+        &rows,
+    ))
+}

@@ -1,0 +1,229 @@
+//! Onboarding, and the invitations of tenants. Each command combines writes of an account, a tenant and role assignments.
+//!
+//! Invariant: a tenant never changes the credentials of an existing account, and deletes only accounts that it has created.
+
+use std::sync::Arc;
+
+use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
+use rempart_api::member::DISPLAY_NAME;
+use rempart_api::tenancy::{Quota, TenantSpec};
+use rempart_api::user::{SUBJECT_PREFIX, UserSpec};
+use rempart_api::{ErrorCode, Kind, StringMap, Urn};
+use uuid::Uuid;
+
+use crate::core::answer::{Answer, Outcome};
+use crate::core::command::PutCommand;
+use crate::core::command::members::{InvitedAccount, MemberCommand, MemberEvent};
+use crate::core::object::{Detail, Object, UserDetail};
+use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::spec::Spec;
+use crate::core::state::canonical_tenant;
+use crate::core::tx::Tx;
+use crate::iam::users::SecretKind;
+
+fn put_of(urn: Urn, uid: Uuid, spec: impl Into<Spec>) -> PutCommand {
+    let (labels, annotations, extensions): (StringMap, StringMap, StringMap) = Default::default();
+    PutCommand {
+        urn,
+        if_unmodified_since: None,
+        labels,
+        annotations,
+        extensions,
+        spec: spec.into(),
+        uid,
+        host: None,
+    }
+}
+
+impl Tx {
+    pub(super) fn change_tenant_members(
+        &mut self,
+        MemberCommand { tenant, event }: &MemberCommand,
+    ) -> Outcome {
+        match event {
+            MemberEvent::Onboard { account, tenant_uid, quota } => {
+                self.onboard(account, tenant.name(), *tenant_uid, quota)?
+            }
+            MemberEvent::Invite { account, assignment_uid, role, workspaces, limit } => {
+                let tenant = self.tenant_open_to_members(tenant)?;
+                self.check_invitation(&tenant, role, workspaces, *limit)?;
+                self.create_invited(account, Some(tenant.uid))?;
+                let name = tenant.urn.name();
+                let scope = match workspaces.is_empty() {
+                    true => RoleScope { tenants: Some(vec![name.to_owned()]), ..RoleScope::default() },
+                    false => RoleScope { workspaces: Some(workspaces.clone()), ..RoleScope::default() },
+                };
+                let spec = RoleAssignmentSpec {
+                    roles: vec![role.clone()],
+                    subs: vec![account.subject()],
+                    scopes: vec![scope],
+                };
+                let mut put =
+                    put_of(Urn::in_tenant(Kind::RoleAssignment, name, &account.name), *assignment_uid, spec);
+                put.annotations
+                    .extend(account.display_name.clone().map(|text| (DISPLAY_NAME.to_owned(), text)));
+                self.create(&put, None)?;
+            }
+            MemberEvent::Join { user, digest } => {
+                self.join_tenant(&*self.tenant_open_to_members(tenant)?, *user, digest)?
+            }
+            MemberEvent::Remove { subject, is_operator } => {
+                self.remove_member(&*self.expect(tenant)?, subject, *is_operator)?
+            }
+        }
+        Ok(Answer::Accepted)
+    }
+
+    fn onboard(
+        &mut self,
+        account: &InvitedAccount,
+        tenant: &str,
+        uid: Uuid,
+        quota: &Quota,
+    ) -> Result<(), Refusal> {
+        let tenant = Urn::global(Kind::Tenant, canonical_tenant(tenant));
+        for urn in [&Urn::global(Kind::User, &account.name), &tenant] {
+            if self.state.get(urn).is_some() {
+                let why = format!(
+                    "{} {} already exists, so nothing was created; choose another name",
+                    urn.kind().noun(),
+                    urn.name()
+                );
+                return Err(Refusal::conflict(why).with_code(ErrorCode::AlreadyExists, [urn.clone()]));
+            }
+        }
+        self.create_invited(account, None)?;
+        let spec = TenantSpec {
+            owners: vec![account.subject()],
+            subjects: None,
+            suspended: false,
+            quota: quota.clone(),
+        };
+        self.create(&put_of(tenant, uid, spec), None).map(drop)
+    }
+
+    fn create_invited(&mut self, account: &InvitedAccount, invited_by: Option<Uuid>) -> Result<(), Refusal> {
+        let spec = UserSpec { display_name: account.display_name.clone() };
+        self.create(&put_of(Urn::global(Kind::User, &account.name), account.uid, spec), None)?;
+        let detail = UserDetail {
+            invitation: Some((account.digest.clone(), self.now)),
+            invited_by,
+            ..UserDetail::default()
+        };
+        self.change_object(account.uid, |_, user| user.detail = Detail::User(Box::new(detail)));
+        Ok(())
+    }
+
+    /// Returns a tenant, unless it is being deleted or only the operator chooses its members.
+    fn tenant_open_to_members(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+        self.check_parent(&Urn::in_tenant(Kind::RoleAssignment, urn.name(), ""))?;
+        let tenant = self.expect(urn)?;
+        if matches!(&tenant.spec, Spec::Tenant(spec) if spec.subjects.is_some()) {
+            return Err(Refusal::conflict(format!(
+                "the operator chooses who can join tenant {}; ask the operator for an invitation",
+                urn.name()
+            )));
+        }
+        Ok(tenant)
+    }
+
+    fn check_invitation(
+        &self,
+        tenant: &Object,
+        role: &str,
+        workspaces: &[String],
+        limit: u32,
+    ) -> Result<(), Refusal> {
+        let name = tenant.urn.name();
+        if limit == 0 {
+            return Err(Refusal::conflict(
+                "tenants cannot invite people in this installation; ask the operator for an invitation",
+            ));
+        }
+        if self.state.invitations_left(tenant.uid, limit) == 0 {
+            return Err(Refusal::conflict(format!(
+                "tenant {name} has reached its limit of invited accounts ({limit}); remove a member or an unused invitation, or ask the operator"
+            )));
+        }
+        // An ordinary assignment may name what does not exist yet. Here that is a typing error, which the invited person would pay for.
+        if !self.state.has_role(name, role) {
+            return Err(Refusal::not_found(&Urn::in_tenant(Kind::Role, name, role)));
+        }
+        workspaces.iter().try_for_each(|workspace| {
+            self.expect(&Urn::in_tenant(Kind::Workspace, name, workspace)).map(drop)
+        })
+    }
+
+    fn join_tenant(&mut self, tenant: &Object, user: Uuid, digest: &str) -> Result<(), Refusal> {
+        let is_open = |credentials: &UserDetail| {
+            credentials.inviting_tenant() == Some(tenant.uid)
+                && self.state.secret_kind(credentials, digest, self.now) == Some(SecretKind::Invitation)
+        };
+        let user = self.state.by_uid(user).filter(|user| user.credentials().is_some_and(is_open)).cloned();
+        let user = user.ok_or_else(|| {
+            Refusal::conflict("the invitation or recovery code has just been used or replaced")
+        })?;
+        let (name, actor) = (tenant.urn.name(), self.actor.clone());
+        if self.state.owns(name, &actor) {
+            return Err(Refusal::conflict(format!(
+                "you already own tenant {name}; send the link to the person whom it invites"
+            )));
+        }
+        self.replace_subject(name, &format!("{SUBJECT_PREFIX}{}", user.urn.name()), Some(&actor));
+        self.remove(&user.urn);
+        Ok(())
+    }
+
+    fn remove_member(&mut self, tenant: &Object, subject: &str, is_operator: bool) -> Result<(), Refusal> {
+        let name = tenant.urn.name();
+        if self.state.owns(name, subject) {
+            return Err(Refusal::conflict(format!(
+                "{subject} owns tenant {name}; only an operator can change its owners"
+            )));
+        }
+        let had_roles = self.replace_subject(name, subject, None);
+        let created =
+            self.state.user_of(subject).and_then(|user| Some((user.urn.clone(), user.credentials()?)));
+        match created.filter(|(_, credentials)| credentials.invited_by == Some(tenant.uid)) {
+            // An account that nobody has accepted always goes, or its link would stay valid.
+            Some((urn, credentials))
+                if credentials.inviting_tenant().is_some()
+                    || !is_operator && self.state.check_user_deletable(&urn).is_ok() =>
+            {
+                self.remove(&urn)
+            }
+            _ if had_roles => {}
+            _ => {
+                return Err(Refusal::new(
+                    RefusalClass::NotFound,
+                    format!("{subject} has no role in tenant {name}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces or removes a subject in all role assignments of a tenant, and returns whether there were any.
+    fn replace_subject(&mut self, tenant: &str, subject: &str, successor: Option<&str>) -> bool {
+        let names_it = |object: &&Arc<Object>| matches!(&object.spec, Spec::RoleAssignment(spec) if spec.subs.iter().any(|named| named == subject));
+        let assignments: Vec<_> =
+            self.state.of_tenant(Kind::RoleAssignment, tenant).filter(names_it).cloned().collect();
+        for assignment in &assignments {
+            let mut assignment = (**assignment).clone();
+            let Spec::RoleAssignment(spec) = &mut assignment.spec else { continue };
+            let subjects = &mut Arc::make_mut(spec).subs;
+            subjects.retain(|named| named != subject && Some(named.as_str()) != successor);
+            subjects.extend(successor.map(str::to_owned));
+            if subjects.is_empty() {
+                self.remove(&assignment.urn);
+            } else {
+                assignment.count_request(self.now);
+                self.write(assignment);
+            }
+        }
+        !assignments.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests;

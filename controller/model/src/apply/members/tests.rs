@@ -1,0 +1,149 @@
+use serde_json::json;
+
+use super::*;
+use crate::fixture::*;
+use crate::{Command, StoredPasskey, UserCommand, UserEvent};
+
+const VIEWER: &str = "seca.workspace-viewer";
+
+fn world() -> World {
+    let mut world = World::hostless();
+    world.upgrade(6);
+    world
+}
+
+fn user(name: &str) -> Urn {
+    Urn::global(Kind::User, name)
+}
+
+fn account(world: &mut World, name: &str) -> InvitedAccount {
+    InvitedAccount {
+        name: name.into(),
+        uid: world.token(1).id,
+        display_name: Some(name.to_uppercase()),
+        digest: name.into(),
+    }
+}
+
+fn change(world: &mut World, tenant: &str, event: MemberEvent) -> Result<(), String> {
+    let command = MemberCommand { tenant: Urn::global(Kind::Tenant, tenant), event };
+    world.apply(Command::Member(Box::new(command))).map(drop).map_err(|refusal| refusal.detail)
+}
+
+fn invite(world: &mut World, name: &str, role: &str) -> Result<(), String> {
+    let (account, assignment_uid) = (account(world, name), world.token(1).id);
+    change(
+        world,
+        "t1",
+        MemberEvent::Invite { account, assignment_uid, role: role.into(), workspaces: Vec::new(), limit: 2 },
+    )
+}
+
+fn remove(world: &mut World, name: &str) -> Result<(), String> {
+    change(world, "t1", MemberEvent::Remove { subject: format!("user:{name}"), is_operator: false })
+}
+
+fn credentials(world: &mut World, name: &str, event: UserEvent) -> Outcome {
+    let uid = world.get(&user(name)).uid;
+    world.apply(Command::User(Box::new(UserCommand { urn: user(name), uid, generation: 0, event })))
+}
+
+fn accept(world: &mut World, name: &str) -> Outcome {
+    let passkey = StoredPasskey { id: "a".into(), name: "laptop".into(), credential: "{}".into() };
+    credentials(world, name, UserEvent::Accept { digest: name.into(), passkey, recovery_codes: Vec::new() })
+}
+
+#[test]
+fn onboarding_creates_all_or_nothing() {
+    let mut world = world();
+    for (name, tenant, is_accepted) in
+        [("carol", "t1", false), ("carol", "seca", false), ("carol", "home", true), ("carol", "other", false)]
+    {
+        let event = MemberEvent::Onboard {
+            account: account(&mut world, name),
+            tenant_uid: world.token(1).id,
+            quota: Quota::new(),
+        };
+        assert_eq!(change(&mut world, tenant, event).is_ok(), is_accepted, "{tenant}");
+        assert_eq!(world.state.owns(tenant, "user:carol"), is_accepted);
+    }
+    accept(&mut world, "carol").unwrap();
+}
+
+#[test]
+fn the_limit_counts_accounts_for_as_long_as_they_exist() {
+    let mut world = world();
+    assert!(invite(&mut world, "a", "typo").unwrap_err().contains("typo"));
+    ["a", "b"].into_iter().try_for_each(|name| invite(&mut world, name, VIEWER)).unwrap();
+    accept(&mut world, "a").unwrap();
+    world.created(&Urn::global(Kind::Tenant, "own"), json!({"owners": ["user:a"]}));
+    remove(&mut world, "a").unwrap();
+    assert!(!world.is_gone(&user("a")) && !world.state.knows("t1", "user:a"));
+    assert!(invite(&mut world, "c", VIEWER).unwrap_err().contains("limit"));
+    remove(&mut world, "b").unwrap();
+    assert!(world.is_gone(&user("b")));
+    for (spec, expected) in [
+        (json!({"owners": ["alice"], "subjects": []}), "operator"),
+        (json!({"owners": ["alice"], "quota": {"resources": 1}}), "quota"),
+    ] {
+        world.updated(&Urn::global(Kind::Tenant, "t1"), spec);
+        assert!(invite(&mut world, "c", VIEWER).unwrap_err().contains(expected));
+    }
+}
+
+#[test]
+fn an_owner_learns_nothing_about_other_accounts_and_cannot_delete_them() {
+    let [absent, present] = [false, true].map(|exists| {
+        let mut world = world();
+        if exists {
+            world.created(&user("carol"), json!({"displayName": "Carol"}));
+        }
+        let unnamed = remove(&mut world, "carol");
+        let assignment = json!({"roles": [VIEWER], "subs": ["user:carol", "dave"], "scopes": [{}]});
+        world.created(&Urn::in_tenant(Kind::RoleAssignment, "t1", "probe"), assignment);
+        let seen = (unnamed, world.state.tenant_members("t1", 2), remove(&mut world, "carol"));
+        assert!(world.is_gone(&user("carol")) != exists && world.state.knows("t1", "dave"));
+        seen
+    });
+    assert_eq!(absent, present);
+}
+
+#[test]
+fn an_existing_user_takes_the_place_of_an_unused_account_only() {
+    let mut world = world();
+    ["a", "b"].into_iter().try_for_each(|name| invite(&mut world, name, VIEWER)).unwrap();
+    accept(&mut world, "b").unwrap();
+    credentials(&mut world, "b", UserEvent::Invite { digest: "b".into(), reset: true }).unwrap();
+    let [a, b] = ["a", "b"].map(|name| world.get(&user(name)).uid);
+    for (actor, user, digest, is_accepted) in [
+        ("alice", a, "a", false),
+        ("bob", a, "b", false),
+        ("bob", b, "b", false),
+        ("bob", a, "a", true),
+        ("eve", a, "a", false),
+    ] {
+        world.actor = actor.into();
+        assert_eq!(
+            change(&mut world, "t1", MemberEvent::Join { user, digest: digest.into() }).is_ok(),
+            is_accepted,
+            "{actor} {digest}"
+        );
+    }
+    let members = world.state.tenant_members("t1", 2).unwrap();
+    assert_eq!(
+        (&*members.items[1].subject, members.items[1].display_name.as_deref(), members.invitations_left),
+        ("bob", Some("A"), 1)
+    );
+}
+
+#[test]
+fn an_invitation_in_a_restored_backup_is_shown_as_expired() {
+    let mut world = world();
+    invite(&mut world, "a", VIEWER).unwrap();
+    world.restore(&world.state.clone());
+    let (status, now) = (world.status(&user("a")), json!(world.state.core.clock));
+    assert_eq!(
+        [&status["invitationExpiresAt"], &status["restoredAt"], &status["invitedBy"]],
+        [&now, &now, &json!("t1")]
+    );
+}

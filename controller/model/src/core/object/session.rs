@@ -1,0 +1,62 @@
+//! The stored part of a session that its user does not see, and the proofs that credentials carry.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// Internal state of a session.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SessionDetail {
+    /// The credential with which the user first signed in; never another session.
+    pub proof: Proof,
+    /// Whether a passkey or an identity provider started this very session.
+    pub is_direct: bool,
+    /// The session whose link started this one, and with which it ends.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub parent: Option<Uuid>,
+}
+
+/// The revocation check that State applies to a valid token. Its form is frozen: sessions store it, and tokens carry it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum Proof {
+    /// None: the external issuer is responsible for the token.
+    #[default]
+    Foreign,
+    /// A token of the built-in issuer, which may have been revoked.
+    Own {
+        /// Issue time, in Unix seconds.
+        issued_unix_s: u64,
+    },
+    /// The session of a user account, which may have been reset or deleted.
+    Passkey {
+        /// The account's uid.
+        uid: Uuid,
+        /// The account's generation.
+        generation: u32,
+        /// Time at which the user presented a passkey, in Unix seconds.
+        issued_unix_s: u64,
+    },
+    /// A service account token, whose key may have been removed from the account.
+    Account {
+        /// The account's tenant.
+        tenant: String,
+        /// The account.
+        name: String,
+        /// The key id.
+        kid: String,
+        /// The key, in base64url.
+        x: String,
+    },
+    /// A recorded session, which may have ended.
+    Session {
+        /// The session's uid.
+        id: Uuid,
+    },
+}
+
+impl Proof {
+    /// Returns the session that the credential belongs to, if any.
+    pub fn session_id(&self) -> Option<Uuid> {
+        if let Proof::Session { id } = self { Some(*id) } else { None }
+    }
+}

@@ -1,0 +1,194 @@
+//! Invitation links: how operators create them, and what their holders can do besides registering a passkey.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State as Shared};
+use axum::http::{Request as HttpRequest, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, post};
+use rempart_api::member::{InvitationInfo, InvitationSecret};
+use rempart_api::session::SignInLink;
+use rempart_api::user::{Invite, Onboarding, SUBJECT_PREFIX};
+use rempart_api::{Kind, ProblemType, Timestamp, Urn, check_name, check_short_name};
+use rempart_model::{
+    FieldError, INVITATION_LIFETIME_MS, InvitedAccount, MemberCommand, MemberEvent, Refusal, SecretKind,
+    State, UserEvent,
+};
+use uuid::Uuid;
+
+use super::{Account, forbidden, read_json, relying_party, secrets};
+use crate::http::cluster::method_not_allowed;
+use crate::http::middleware::with_context;
+use crate::http::problem::{ApiError, StatusTable};
+use crate::http::session::now;
+use crate::http::{HttpSettings, call_as, caller, read, uncached};
+use crate::service::{Call, ServiceError};
+
+/// The same answer for an unknown account, so that nobody can find out which ones exist.
+const UNKNOWN_SECRET: &str = "this invitation or recovery code is wrong, has expired or has already been used; if you did not use it \
+                              yourself, tell your operator";
+
+pub(in crate::http) fn invitation() -> MethodRouter<Arc<HttpSettings>> {
+    post(invite).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+pub(in crate::http) fn onboarding() -> MethodRouter<Arc<HttpSettings>> {
+    post(onboard).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+pub(in crate::http) fn invitations() -> MethodRouter<Arc<HttpSettings>> {
+    post(describe).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+pub(in crate::http) fn memberships() -> MethodRouter<Arc<HttpSettings>> {
+    post(join).fallback(|request| method_not_allowed(request, "POST"))
+}
+
+/// Creates the link for an account, and returns it with the digest of its secret.
+fn new_link(settings: &HttpSettings, name: &str, uid: Uuid) -> Result<(SignInLink, String), ApiError> {
+    if settings.authenticator.is_foreign(&format!("{SUBJECT_PREFIX}{name}")) {
+        let why =
+            "an identity provider has the prefix user, which accounts need; give it another prefix first";
+        return Err(ApiError::Custom(StatusCode::CONFLICT, ProblemType::ResourceConflict, why.to_owned()));
+    }
+    let (origin, secret) = (&relying_party(settings)?.origin, secrets::generate(6)?);
+    let expires_at = Timestamp::from_unix_ms(now().unix_ms() + INVITATION_LIFETIME_MS);
+    Ok((
+        SignInLink { url: format!("{origin}/sign-in#invitation={name}:{secret}"), expires_at },
+        secrets::digest_of(uid, &secret),
+    ))
+}
+
+/// Prepares a new account and its link.
+pub(super) fn new_account(
+    settings: &HttpSettings,
+    name: String,
+    display_name: Option<&str>,
+) -> Result<(InvitedAccount, SignInLink), ApiError> {
+    let display_name = display_name.map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "));
+    if let Some(length) =
+        display_name.as_ref().map(|text| text.chars().count()).filter(|length| !(1..=128).contains(length))
+    {
+        return Err(invalid("/displayName", format!("must have 1 to 128 characters; got {length}")));
+    }
+    let uid = Uuid::now_v7();
+    let (link, digest) = new_link(settings, &name, uid)?;
+    Ok((InvitedAccount { name, uid, display_name, digest }, link))
+}
+
+pub(super) fn invalid(pointer: &str, why: impl std::fmt::Display) -> ApiError {
+    ApiError::Service(Refusal::invalid(vec![FieldError::new(pointer, why.to_string())]).into())
+}
+
+/// Parses a body that holds no secret, so that the refusal can name the mistake.
+pub(super) fn parse<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(bytes)
+        .map_err(|error| ApiError::BadRequest(format!("cannot read the body: {error}")))
+}
+
+pub(super) fn member_call(tenant: &str, event: MemberEvent) -> Call {
+    Call::Member(Box::new(MemberCommand { tenant: Urn::global(Kind::Tenant, tenant), event }))
+}
+
+/// Returns the account to which a valid invitation or recovery code belongs, with the secret's kind and digest.
+pub(super) fn find_secret(
+    state: &State,
+    user: &str,
+    secret: &str,
+) -> Result<(Account, SecretKind, String), ApiError> {
+    let name = user.trim().to_lowercase();
+    let user = state.get(&Urn::global(Kind::User, name.strip_prefix(SUBJECT_PREFIX).unwrap_or(&name)));
+    let found = user.and_then(|user| {
+        let digest = secrets::digest_of(user.uid, secret);
+        Some((Account::of(user)?, state.secret_kind(user.credentials()?, &digest, now())?, digest))
+    });
+    found.ok_or_else(|| forbidden(UNKNOWN_SECRET))
+}
+
+/// Returns what a link invites to, and the event with which an existing user would accept it.
+async fn open(
+    settings: &HttpSettings,
+    link: &InvitationSecret,
+) -> Result<(InvitationInfo, MemberEvent), ApiError> {
+    let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+    let (account, _, digest) = find_secret(&state, &link.user, &link.secret)?;
+    let user = state.by_uid(account.uid);
+    let tenant = user.and_then(|user| state.by_uid(user.credentials()?.inviting_tenant()?));
+    let info = InvitationInfo {
+        display_name: user.and_then(|user| user.display_name()),
+        tenant: tenant.map(|tenant| tenant.urn.name().to_owned()),
+    };
+    Ok((info, MemberEvent::Join { user: account.uid, digest }))
+}
+
+async fn invite(
+    Shared(settings): Shared<Arc<HttpSettings>>,
+    Path(name): Path<String>,
+    request: HttpRequest<Body>,
+) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let (head, body) = request.into_parts();
+        let caller = caller(settings, &context, &head.headers).await?;
+        settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
+        let Invite { reset } = read_json(&head.headers, body).await?;
+        let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
+        let urn = Urn::global(Kind::User, &name);
+        let account = state.get(&urn).and_then(|user| Account::of(user));
+        let account = account.ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
+        let (link, digest) = new_link(settings, &name, account.uid)?;
+        call_as(settings, &context, caller, account.call(UserEvent::Invite { digest, reset })).await?;
+        Ok((StatusCode::CREATED, uncached(link)).into_response())
+    })
+    .await
+}
+
+async fn onboard(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let (head, body) = request.into_parts();
+        let caller = caller(settings, &context, &head.headers).await?;
+        settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
+        let Onboarding { user, display_name, tenant, quota } = parse(&read(&head.headers, body).await?)?;
+        check_name(&user).map_err(|why| invalid("/user", why))?;
+        check_short_name(&tenant).map_err(|why| invalid("/tenant", why))?;
+        let (account, link) = new_account(settings, user, display_name.as_deref())?;
+        call_as(
+            settings,
+            &context,
+            caller,
+            member_call(&tenant, MemberEvent::Onboard { account, tenant_uid: Uuid::now_v7(), quota }),
+        )
+        .await?;
+        Ok((StatusCode::CREATED, uncached(link)).into_response())
+    })
+    .await
+}
+
+async fn describe(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |_, request| async move {
+        let (head, body) = request.into_parts();
+        let link = read_json(&head.headers, body).await?;
+        Ok(uncached(open(settings, &link).await?.0))
+    })
+    .await
+}
+
+async fn join(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let (head, body) = request.into_parts();
+        let caller = caller(settings, &context, &head.headers).await?;
+        let link = read_json(&head.headers, body).await?;
+        let (info, event) = open(settings, &link).await?;
+        let tenant = info
+            .tenant
+            .as_ref()
+            .ok_or_else(|| forbidden("this invitation is for a new account; create a passkey with it"))?;
+        call_as(settings, &context, caller, member_call(tenant, event)).await?;
+        Ok(uncached(info))
+    })
+    .await
+}
