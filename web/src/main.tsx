@@ -8,10 +8,11 @@ import "./style/frame.css";
 import "./style/components.css";
 import "./style/phone.css";
 import { whenSignedOut } from "./api/call";
-import { redeem, remember, remembered, whoAmI, type Issuer, type Session, type SessionState } from "./api/session";
+import { INVITATION, RETURN_TO, keepInvitation, redeem, remember, remembered, whoAmI } from "./api/session";
+import type { Issuer, Session, SessionState } from "./api/session";
 import { useTick } from "./api/tick";
 import { routes } from "./pages/routes";
-import { SignIn, invitation } from "./pages/sign-in";
+import { SignIn } from "./pages/sign-in";
 import { errorMessage } from "./components/dialog";
 import { Frame, SessionContext, theme } from "./components/frame";
 import { navigate, match, redirectLegacyUrl, useUrl, usePage } from "./components/router";
@@ -25,13 +26,15 @@ const isSignInPage = location.pathname === "/sign-in" || Boolean(failure);
 async function initSession(): Promise<SessionState & { signInError?: string }> {
   if (!isSignInPage) return whoAmI();
   const link = location.hash;
-  history.replaceState(null, "", "/");
-  if (failure) return { ...(await whoAmI()), signInError: await localiseMessage(failure) };
-  if (!link || invitation) return whoAmI();
+  history.replaceState(null, "", sessionStorage.getItem(RETURN_TO) ?? "/");
+  // Always consume the response that the HTML preloads. A later check would otherwise get the session from before the link.
+  const before = await whoAmI();
+  if (failure) return { ...before, signInError: await localiseMessage(failure) };
+  if (!link) return before;
   try {
     return { session: await redeem(link) };
   } catch (error) {
-    return { ...(await whoAmI()), signInError: errorMessage(error) };
+    return { ...before, signInError: errorMessage(error) };
   }
 }
 
@@ -93,7 +96,7 @@ function App() {
     );
     initSession().then(
       (now) => {
-        if ("session" in now && !now.signInError && !invitation) return signedIn(now.session);
+        if ("session" in now && !now.signInError) return signedIn(now.session);
         remember(undefined);
         setSession(undefined);
         setProblem(now.signInError);
@@ -106,6 +109,7 @@ function App() {
   }, []);
   const signedIn = (session: Session) => {
     remember(session);
+    sessionStorage.removeItem(RETURN_TO);
     setSession(session);
     setIssuers(undefined);
     setProblem(undefined);
@@ -133,9 +137,11 @@ function App() {
 /** Shows the sign-in form as the whole page, or as a modal dialog over a page that is in use. */
 function SignInContainer({ over, children }: { over: boolean; children: preact.ComponentChildren }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => dialog.current?.showModal(), []);
+  const open = () => dialog.current?.showModal();
+  useEffect(open, []);
+  // Browsers close a dialog at the second Escape, even if it is cancelled.
   return over ? (
-    <dialog ref={dialog} aria-label={t.signInAgain} onCancel={(event) => event.preventDefault()}>
+    <dialog ref={dialog} aria-label={t.signInAgain} onCancel={(event) => event.preventDefault()} onClose={open}>
       {children}
     </dialog>
   ) : (
@@ -143,6 +149,17 @@ function SignInContainer({ over, children }: { over: boolean; children: preact.C
   );
 }
 
+const loadInvitation = () => import("./pages/account/sign-in").then((file) => file.Invitation);
+
+/** Shows an invitation instead of the application, because it needs no session. */
+function Invited() {
+  const Page = usePage(loadInvitation);
+  return <main>{Page && <Page params={{}} />}</main>;
+}
+
+if (keepInvitation(location.hash)) history.replaceState(null, "", INVITATION);
+// A pasted address that differs only in its fragment loads no page.
+addEventListener("hashchange", () => keepInvitation(location.hash) && location.replace(INVITATION));
 redirectLegacyUrl();
 theme();
-render(<App />, document.body);
+render(location.pathname === INVITATION ? <Invited /> : <App />, document.body);

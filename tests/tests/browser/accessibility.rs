@@ -28,6 +28,8 @@ pub(super) const TENANT_PAGES: &[&str] = &[
     "/t/acme/ssh-keys",
     "/t/acme/members",
     "/t/acme/activity",
+    "/account",
+    "/login",
 ];
 
 pub(super) const OPERATOR_PAGES: &[&str] = &[

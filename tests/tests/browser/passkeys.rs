@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 use super::chromium::{Browser, run_web_script};
 use super::forms::CLOSED;
 
+mod team;
+
 struct Fixture {
     browser: Browser,
     operator: Client,
@@ -18,6 +20,18 @@ struct Fixture {
 }
 
 impl Fixture {
+    async fn start() -> Fixture {
+        run_web_script(&[]);
+        let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a directory");
+        let layout = Layout::new(&dir.path().join("c"), 3).expect("ports");
+        let origin = layout.url(2).replace("127.0.0.1", "localhost");
+        let cluster =
+            Cluster::start_layout(layout, &[("REMPART_PUBLIC_URL", &origin)]).await.expect("a cluster");
+        cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
+        let operator = cluster.client(1, "operator").expect("a client");
+        Fixture { browser: Browser::open("en").await, operator, origin, cluster, dir }
+    }
+
     /// Runs `rempart user` as the operator, and returns the link that it prints.
     fn link(&self, line: &str) -> String {
         let mut command = tenant_command(&self.cluster, self.dir.path(), &format!("user {line}"));
@@ -71,14 +85,7 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
-    run_web_script(&[]);
-    let dir = tempfile::Builder::new().prefix("rp").tempdir_in("/tmp").expect("a directory");
-    let layout = Layout::new(&dir.path().join("c"), 3).expect("ports");
-    let origin = layout.url(2).replace("127.0.0.1", "localhost");
-    let cluster = Cluster::start_layout(layout, &[("REMPART_PUBLIC_URL", &origin)]).await.expect("a cluster");
-    cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
-    let operator = cluster.client(1, "operator").expect("a client");
-    let fixture = Fixture { browser: Browser::open("en").await, operator, origin, cluster, dir };
+    let fixture = Fixture::start().await;
     let browser = &fixture.browser;
     browser.go(&fixture.cluster.layout.url(1)).await;
     browser.sees(&format!("Passkeys work only at this address: {}", fixture.origin)).await;
@@ -88,8 +95,6 @@ async fn an_invited_user_signs_in_recovers_and_notices_a_reset() {
     fixture.operator.put(&Urn::global(Kind::Tenant, "acme"), &tenant).await.expect("a tenant");
     let laptop = browser.add_authenticator().await;
     fixture.open(&replaced).await;
-    browser.fill("Name of the passkey", "Laptop").await;
-    browser.click("Create a passkey").await;
     browser.sees("has expired or has already been used").await;
     let codes = fixture.accept(&link).await;
     browser.sees("Workspaces").await;
@@ -133,10 +138,17 @@ const TENANT: &str = "/providers/rempart.tenancy/v1/tenants/acme";
 
 async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, codes: &[String]) {
     let browser = &fixture.browser;
-    fixture.sign_out().await;
+    // The session ends while a page is in use, so the recovery starts in the dialog, which polls for a session.
+    fixture.fetch("DELETE", "/session", Value::Null).await;
+    browser.run("document.querySelector('.side [href$=images]').click()", json!([])).await.expect("it runs");
+    browser.sees("Sign in again").await;
     browser.use_authenticator(laptop, false).await;
     let other = browser.add_authenticator().await;
     fixture.recover(&codes[0]).await;
+    browser.wait_until("the poll to find the session", "return !document.querySelector('.sign-in')").await;
+    browser.types("\u{e00c}\u{e00c}").await; // Escape, twice.
+    browser.run("history.back()", json!([])).await.expect("it runs");
+    browser.sees("your user name: carol").await;
     browser.click("I have saved them").await;
     browser.sees("A recovery code was used").await;
 
@@ -144,9 +156,15 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
     browser.fill("Name of the passkey", "<b>Key").await;
     browser.click("Create a passkey").await;
     browser.sees("already has a passkey for your account").await;
+    // The existing passkey confirms, and the user then changes to another authenticator.
+    let pause = "const create = navigator.credentials.create.bind(navigator.credentials);
+        navigator.credentials.create = (options) => new Promise((go) => (window.resume = go)).then(() => create(options))";
+    browser.run(pause, json!([])).await.expect("it runs");
+    browser.click("Create a passkey").await;
+    browser.wait_until("the confirmation", "return Boolean(window.resume)").await;
     browser.use_authenticator(&other, false).await;
     let key = browser.add_authenticator().await;
-    browser.click("Create a passkey").await;
+    browser.run("window.resume()", json!([])).await.expect("it runs");
     browser.wait_until("the dialog to close", CLOSED).await;
     browser.sees("<b>Key").await;
     browser
@@ -154,7 +172,7 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
         .await;
     browser.sees("Remove the passkey Phone?").await;
     browser.click("Remove").await;
-    browser.wait_until("one passkey", "return document.querySelectorAll('tbody tr').length === 1").await;
+    browser.wait_until("one passkey", "return document.querySelector('tbody').rows.length === 1").await;
 
     // Whoever held the account before is locked out, and is told why.
     fixture.sign_out().await;

@@ -1,7 +1,7 @@
 // WebAuthn ceremonies. The server decides all options; this file only converts their binary values from and to base64url.
 
 import { call } from "./call";
-import type { BeginCeremony, Ceremony, ChangeCredentials, CredentialsResult } from "./resource";
+import type { BeginCeremony, Ceremony, CredentialsResult, FinishCeremony } from "./resource";
 
 export const CEREMONIES = "/session/ceremonies";
 
@@ -24,24 +24,27 @@ interface Options {
   challenge: string;
   user?: { id: string };
   excludeCredentials?: { id: string }[];
+  allowCredentials?: { id: string; type: "public-key" }[];
 }
 
-function askBrowser({ user, challenge, excludeCredentials = [], ...rest }: Options): Promise<Credential | null> {
+function askBrowser({ user, challenge, excludeCredentials = [], allowCredentials = [], ...rest }: Options): Promise<Credential | null> {
   const common = { ...rest, challenge: decode(challenge) };
-  if (!user) return navigator.credentials.get({ publicKey: common });
+  if (!user) return navigator.credentials.get({ publicKey: { ...common, allowCredentials: allowCredentials.map(withId) } });
   const publicKey = { ...common, user: withId(user), excludeCredentials: excludeCredentials.map(withId) };
   return navigator.credentials.create({ publicKey: publicKey as unknown as PublicKeyCredentialCreationOptions });
 }
 
-/** Runs a ceremony, which ends with a session. `name` is that of a new passkey. */
-export async function runCeremony(begin: BeginCeremony, name?: string): Promise<CredentialsResult> {
-  const { options, token } = await call<Ceremony>({ method: "POST", path: CEREMONIES, body: begin });
+/** Asks the user's passkey to answer a ceremony that the server has begun. */
+export async function answerCeremony({ options, token }: Ceremony): Promise<FinishCeremony> {
   const { id, rawId, type, response } = (await askBrowser(options as Options)) as PublicKeyCredential;
   const members = response as unknown as Record<string, ArrayBuffer | null>;
   const encoded = RESPONSE_MEMBERS.filter((key) => key in members).map((key) => [key, encode(members[key] ?? null)]);
   const credential = { id, rawId: encode(rawId), type, response: Object.fromEntries(encoded), extensions: {} };
-  return call({ method: "POST", path: "/session/passkeys", body: { token, credential, name } });
+  return { token, credential };
 }
 
-export const changeCredentials = (body: ChangeCredentials) =>
-  call<CredentialsResult>({ method: "POST", path: "/session/credentials", body });
+/** Runs a ceremony, which ends with a session. `name` is that of a new passkey. */
+export async function runCeremony(begin: BeginCeremony & { confirmation?: FinishCeremony }, name?: string): Promise<CredentialsResult> {
+  const answer = await answerCeremony(await call<Ceremony>({ method: "POST", path: CEREMONIES, body: begin }));
+  return call({ method: "POST", path: "/session/passkeys", body: { ...answer, name } });
+}

@@ -58,8 +58,29 @@ export async function redeem(text: string): Promise<Session> {
   return response.json() as Promise<Session>;
 }
 
+/** Ends the session on the server. If that fails, the user is still signed in. */
 export async function signOut(): Promise<void> {
+  const response = await fetchSession({ method: "DELETE", headers: { "x-rempart-web": "1" } });
+  if (!response.ok) throw await problemOf(response, await response.text());
   remember(undefined);
-  await fetch("/session", { method: "DELETE", headers: { "x-rempart-web": "1" } });
   location.assign("/");
 }
+
+/** The page of an invitation, and the storage key of its `USER:SECRET`. */
+export const INVITATION = "/invitation";
+
+/**
+ * Keeps the invitation in `link` for this tab, and returns whether there is one. It then survives a reload and a visit to an identity
+ * provider, without staying in the address bar.
+ */
+export function keepInvitation(link: string): boolean {
+  const invitation = /#invitation=(\S+)/.exec(link)?.[1];
+  if (invitation) sessionStorage.setItem(INVITATION, invitation);
+  return Boolean(invitation);
+}
+
+/** Returns whether the page asks for a decision, to which every way of signing in must return. */
+export const awaitsDecision = () => ["/login", "/join"].includes(location.pathname);
+
+/** The storage key of that page's address, for a sign-in link that is opened in the same tab. */
+export const RETURN_TO = "return to";

@@ -24,6 +24,15 @@ export const command = (...args: (string | false | undefined)[]) =>
     .map((item) => shellQuote(String(item)))
     .join(" ");
 
+/** The command that signs in the CLI, whose context Terraform uses too. */
+export const LOGIN_COMMAND = command("rempart", "login", location.origin);
+
+export const LoginHint = () => (
+  <small class="login-hint">
+    {t.loginFirst} <code>{LOGIN_COMMAND}</code>
+  </small>
+);
+
 export const scopeFlags = ({ tenant, workspace }: { tenant?: string; workspace?: string | undefined }) =>
   ["-t", tenant, "-w", workspace] as const;
 
@@ -136,7 +145,7 @@ export function Commands({ snippets, of }: { snippets: Snippets; of?: string }) 
   const [chosen, choose] = useState(available[0]?.[0]);
   const text = (available.find(([name]) => name === chosen) ?? available[0])?.[1] ?? "";
   return (
-    <CodeDisclosure summary={of ? `${of} · ${t.showSnippets}` : t.showSnippets} text={text}>
+    <CodeDisclosure summary={of ? `${of} · ${t.showSnippets}` : t.showSnippets} text={text} hint={chosen !== "curl" && <LoginHint />}>
       {available.map(([name]) => (
         <button key={name} type="button" class="tab" aria-pressed={name === chosen} onClick={() => choose(name)}>
           {name}
@@ -146,8 +155,16 @@ export function Commands({ snippets, of }: { snippets: Snippets; of?: string }) 
   );
 }
 
+interface DisclosureProps {
+  summary: string;
+  text: string;
+  /** What to do before running the code. */
+  hint?: ComponentChildren;
+  children?: ComponentChildren;
+}
+
 /** A collapsible code block with a copy button. The children are shown next to that button. */
-export function CodeDisclosure({ summary, text, children }: { summary: string; text: string; children?: ComponentChildren }) {
+export function CodeDisclosure({ summary, text, hint, children }: DisclosureProps) {
   return (
     <details class="commands">
       <summary>{summary}</summary>
@@ -157,6 +174,7 @@ export function CodeDisclosure({ summary, text, children }: { summary: string; t
           <CopyButton text={text} />
         </span>
       </div>
+      {hint}
       <pre tabIndex={0}>
         <code>{text}</code>
       </pre>

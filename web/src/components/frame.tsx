@@ -9,7 +9,9 @@ import { signOut, type Session } from "../api/session";
 import { useTick } from "../api/tick";
 import { useConnectionLost } from "../api/watch";
 import { languages, setLanguage, t } from "../locales";
+import { Button, ErrorNotice } from "./button";
 import { Confirmation } from "./confirmation";
+import { useTask } from "./dialog";
 import { Logo } from "./logo";
 import { Navigation, operatorMenu, pagesOf, tenantMenu } from "./navigation";
 import { Palette } from "./palette";
@@ -55,6 +57,7 @@ export function theme(chosen?: "light" | "dark"): "light" | "dark" {
 function Settings({ onLanguage }: { onLanguage: () => void }) {
   const { subject } = useSession();
   const [now, setNow] = useState(theme);
+  const { busy, problem, run } = useTask();
   const other = now === "dark" ? "light" : "dark";
   const menu = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
@@ -76,7 +79,9 @@ function Settings({ onLanguage }: { onLanguage: () => void }) {
         <p>
           {t.signedInAs} <b>{subject}</b>
         </p>
-        {subject.startsWith("user:") && <a href="/account">{t.yourAccount}</a>}
+        <a href="/account" onClick={() => (menu.current!.open = false)}>
+          {t.yourAccount}
+        </a>
         <button type="button" class="quiet" onClick={() => setNow(theme(other))}>
           {t.themes[other]}
         </button>
@@ -88,9 +93,10 @@ function Settings({ onLanguage }: { onLanguage: () => void }) {
         <a href="/docs" target="_blank" rel="noreferrer">
           {t.apiReference}
         </a>
-        <button type="button" class="quiet" onClick={() => void signOut()}>
+        <Button kind="quiet" busy={busy} onClick={() => void run(signOut).then((isDone) => (menu.current!.open = !isDone))}>
           {t.signOut}
-        </button>
+        </Button>
+        <ErrorNotice>{problem && t.signOutFailed}</ErrorNotice>
       </div>
     </details>
   );

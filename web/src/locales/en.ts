@@ -110,6 +110,8 @@ export const en = {
   yourAccount: "Your account",
   signedInAs: "Signed in as",
   signOut: "Sign out",
+  signOutFailed: "The server could not end your session, so you are still signed in. Try again.",
+  loginFirst: "Sign in first:",
   documentation: "Documentation",
   apiReference: "API reference",
   themes: { light: "Light theme", dark: "Dark theme" },
@@ -158,12 +160,6 @@ export const en = {
   signInLink: "Sign-in link",
   signInFailed: "Sign-in failed",
   continueAs: (subject: string) => `Continue as ${subject}`,
-  signedIn: "You are signed in.",
-  closeWindow: "You can close this window and return to the previous one.",
-  welcome: "Welcome",
-  noTenant:
-    "You are not a member of any tenant yet. Ask your operator to create one, or ask a tenant owner to assign you a role.",
-  yourSubject: "They will need your user ID:",
 
   // States
   states: {
@@ -212,28 +208,10 @@ export const en = {
     isProtected: "Deletion protection is enabled. Disable it first.",
     upgradeInProgress: "The platform is being upgraded. This operation will be available once the upgrade has finished.",
     planChanged: "Nothing was done, because the affected resources have changed. Review the updated list and confirm again.",
-    uploadNeedsTls: "Browser uploads require HTTPS. Open the console over HTTPS, or use the command below.",
-    roleAssigned: "This role is already assigned.",
     alreadyRunning: "The instance is already running.",
     notRunning: "The instance is not running.",
-    stopFirst: "Stop the instance first.",
-    sameSize: "The instance already has this size.",
     quotaExceeded: (what: string) => `Quota exceeded: ${what}.`,
     invalidYaml: "Fix the YAML errors first.",
-    passwordOrUserData:
-      "Your user data would replace the password. Clear the password option and set a password in the user data instead.",
-    noFreeVolume: "This workspace has no unattached volumes. Create one first.",
-    mustBeLarger: "The new size must be larger than the current size.",
-    volumeAttached: (instance: string) => `The volume is attached to ${instance}. Detach it first.`,
-    addressAttached: "The IP address is attached to an instance. Detach it first.",
-    noInstanceWithNic: "No instance has a network interface.",
-    notReady: "The resource is not ready yet.",
-    noFile: "Select a file.",
-    fileTooLarge: "Browser uploads are limited to 2 GiB. Use the command below.",
-    keysNeedTls: "Generating a key in the browser requires HTTPS. Open the console over HTTPS, or use openssl.",
-    alreadyLeader: "This controller is already the leader.",
-    noRecipient: "Enter at least one public key.",
-    notAVoter: "Only a voting controller can become the leader.",
   },
 
   // Overview
@@ -307,7 +285,6 @@ export const en = {
 
   // Members
   owners: "Owners",
-  subjectHint: "The subject in the token from your identity provider or from `rempart-controller token`.",
 
   // Activity
   accepted: "accepted",

@@ -115,6 +115,8 @@ export const fr: typeof en = {
   yourAccount: "Votre compte",
   signedInAs: "Connecté en tant que",
   signOut: "Se déconnecter",
+  signOutFailed: "Le serveur n’a pas pu fermer votre session, qui reste ouverte. Réessayez.",
+  loginFirst: "Connectez-vous d’abord :",
   documentation: "Documentation",
   apiReference: "Référence de l’API",
   themes: { light: "Thème clair", dark: "Thème sombre" },
@@ -163,12 +165,6 @@ export const fr: typeof en = {
   signInLink: "Lien de connexion",
   signInFailed: "Échec de la connexion",
   continueAs: (subject) => `Continuer en tant que ${subject}`,
-  signedIn: "Connexion réussie.",
-  closeWindow: "Vous pouvez fermer cette fenêtre et revenir à la précédente.",
-  welcome: "Bienvenue",
-  noTenant:
-    "Vous n’appartenez encore à aucune organisation. Demandez à votre opérateur d’en créer une, ou au propriétaire d’une organisation de vous attribuer un rôle.",
-  yourSubject: "Communiquez-lui votre identifiant :",
 
   // States
   states: {
@@ -220,29 +216,10 @@ export const fr: typeof en = {
       "La plateforme est en cours de mise à niveau. Cette opération sera disponible une fois la mise à niveau terminée.",
     planChanged:
       "Aucune action n’a été effectuée, car les ressources concernées ont changé. Vérifiez la liste, puis confirmez à nouveau.",
-    uploadNeedsTls:
-      "L’import depuis le navigateur nécessite HTTPS. Ouvrez la console en HTTPS ou utilisez la commande ci-dessous.",
-    roleAssigned: "Ce rôle est déjà attribué.",
     alreadyRunning: "L’instance est déjà allumée.",
     notRunning: "L’instance est éteinte.",
-    stopFirst: "Arrêtez d’abord l’instance.",
-    sameSize: "L’instance a déjà cette taille.",
     quotaExceeded: (what) => `Quota insuffisant : ${what}.`,
     invalidYaml: "Corrigez d’abord les erreurs du YAML.",
-    passwordOrUserData:
-      "Vos données utilisateur remplaceraient le mot de passe. Décochez l’option et définissez le mot de passe dans les données utilisateur.",
-    noFreeVolume: "Aucun volume n’est disponible dans cet espace de travail. Commencez par en créer un.",
-    mustBeLarger: "La nouvelle taille doit être supérieure à la taille actuelle.",
-    volumeAttached: (instance) => `Ce volume est attaché à ${instance}. Détachez-le d’abord.`,
-    addressAttached: "Cette adresse IP est attachée à une instance. Détachez-la d’abord.",
-    noInstanceWithNic: "Aucune instance ne dispose d’une interface réseau.",
-    notReady: "La ressource n’est pas encore disponible.",
-    noFile: "Sélectionnez un fichier.",
-    fileTooLarge: "L’import depuis le navigateur est limité à 2 Gio. Utilisez la commande ci-dessous.",
-    keysNeedTls: "La génération d’une clé dans le navigateur nécessite HTTPS. Ouvrez la console en HTTPS ou utilisez openssl.",
-    alreadyLeader: "Ce contrôleur est déjà le leader.",
-    noRecipient: "Saisissez au moins une clé publique.",
-    notAVoter: "Seul un contrôleur votant peut devenir leader.",
   },
 
   // Overview
@@ -319,7 +296,6 @@ export const fr: typeof en = {
 
   // Members
   owners: "Propriétaires",
-  subjectHint: "Le sujet du jeton émis par votre fournisseur d’identité ou par `rempart-controller token`.",
 
   // Activity
   accepted: "acceptée",

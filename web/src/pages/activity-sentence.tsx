@@ -9,13 +9,19 @@ import { describeRef, forPeople } from "../messages/present";
 /** The workflows whose effect is a creation. */
 const CREATIONS = ["launch", "create-network", "create-nat-gateway", "serve"];
 
+/** The actions whose subject is an id, which means nothing to people. */
+const WITHOUT_OBJECT = ["found", "sign-in", "approve-login", "sign-out"];
+
+/** The actions whose subject is `MEMBER: TENANT`, where the member need not be an account. */
+const ON_MEMBERS = ["invite-member", "remove-member"];
+
 /** Matches a ref at the end of a subject, which may begin with the purpose of a connection. */
 const REF = /(?:^|: )([a-z]+\.[a-z-]+\/v\d\w*\/\S+)$/;
 
 /** Returns the resource that an entry is about, if it names one. */
-export const refOf = ({ subject }: AuditEntry) =>
+export const refOf = ({ action, subject }: AuditEntry) =>
   // In a tenant's trail, an event of an account has the subject `user:NAME: TENANT`.
-  subject.startsWith("user:") ? `rempart.identity/v1/users/${subject.split(":")[1]}` : REF.exec(subject)?.[1];
+  subject.startsWith("user:") && action !== "join-tenant" ? `rempart.identity/v1/users/${subject.split(":")[1]}` : REF.exec(subject)?.[1];
 
 const nounOf = (ref: string) => kindLabel(metadataOf(ref).kind);
 const named = (words: string, ref: string) => (
@@ -25,15 +31,21 @@ const named = (words: string, ref: string) => (
 );
 
 function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; change: AuditChange }) {
-  const purpose = action === "redeem" ? entry.subject.split(": ")[0]! : "";
+  const purpose = ["redeem", "sign-out"].includes(action) ? entry.subject.split(": ")[0]! : "";
   const forms = t.verbs[purpose] ?? t.verbs[CREATIONS.includes(action) ? "create" : action];
   const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : entry.actor;
   if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
   const start = `${actor} ${entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}`;
+  if (ON_MEMBERS.includes(action))
+    return (
+      <div title={entry.subject}>
+        {start} <b>{entry.subject.replace(REF, "")}</b>
+      </div>
+    );
   const ref = refOf(entry);
   const withObject = (object: string) => named(t.contract(`${start} ${t.theKind(nounOf(object))}`), object);
-  // Sign-ins and plans are recorded against the region, and the cluster's id means nothing to people.
-  const hasNoObject = action === "found" || Boolean(purpose && ref?.startsWith("seca.region/"));
+  // Sign-ins and plans are recorded against the region.
+  const hasNoObject = WITHOUT_OBJECT.includes(action) || Boolean(purpose && ref?.startsWith("seca.region/"));
   return (
     <div title={entry.subject}>
       {hasNoObject ? start : ref ? withObject(resource ?? ref) : `${start} ${forPeople(entry.subject)}`}{" "}

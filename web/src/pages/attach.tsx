@@ -92,7 +92,7 @@ export function Attach({ view }: { view: Instance }) {
         label={t.volume}
         collection={volumes}
         filter={isFree}
-        none={t.errors.noFreeVolume}
+        none={t.noFreeVolume}
         required
         value={chosen}
         onValue={choose}

@@ -25,7 +25,7 @@ import { VolumeCost } from "./storage-class";
 import { timestampSuffix } from "./snapshots";
 
 const restoreBlocker = ({ metadata, status }: Backup) =>
-  metadata.deletedAt ? t.errors.deleting : status.storedMB === undefined && t.errors.notReady;
+  metadata.deletedAt ? t.errors.deleting : status.storedMB === undefined && t.notReady;
 
 const columns: () => Column<Backup>[] = () => [
   { title: t.name, cell: (view) => <ResourceLink view={view} /> },

@@ -1,18 +1,22 @@
-// Access control for a tenant: owners, role assignments, custom roles and service accounts.
+// Access control for a tenant: members, role assignments, custom roles and service accounts.
 
 import { useState } from "preact/hooks";
 import { asName, collection, tenantRef } from "../api/path";
-import type { Role, RoleAssignment, ServiceAccount, Tenant } from "../api/resource";
+import { usePolled } from "../api/poll";
+import type { Role, RoleAssignment, ServiceAccount, Tenant, TenantMemberList } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
 import { ErrorNotice } from "../components/button";
 import { CreateButton } from "../components/create-button";
+import { errorMessage } from "../components/dialog";
 import { asList, asText } from "../components/draft";
-import { Select, TextField } from "../components/field";
+import { Select } from "../components/field";
 import { formatList } from "../components/format";
 import { Table } from "../components/listing";
 import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales/tenant";
+import { DEFAULT_ROLE, People, RoleField, membersPath, roleTitle } from "./account/members";
+import { useSubjects, type Person } from "./account/subjects";
 import { AddKey, Keys, NewAccount } from "./service-accounts";
 import { NewRole } from "./role";
 
@@ -26,6 +30,9 @@ const deleteButton = (view: Role | RoleAssignment | ServiceAccount) => (
 export function Members({ params }: { params: Params }) {
   const { tenant = "" } = params;
   const { view } = useResource<Tenant>(tenantRef(tenant));
+  const { now: members, error } = usePolled<TenantMemberList>(membersPath(tenant), 5000);
+  const people = members?.items ?? [];
+  const labelOf = (subject: string) => people.find((person) => person.subject === subject)?.displayName ?? subject;
   const kinds = ["role-assignments", "service-accounts", "roles", "workspaces"] as const;
   const { items, current, problem } = useWatch(kinds.map((kind) => collection(kind, { tenant })));
   const of = <R,>(kind: string) => [...items.values()].filter((item) => item.metadata.kind === kind) as unknown as R[];
@@ -37,8 +44,9 @@ export function Members({ params }: { params: Params }) {
   return (
     <>
       <h1>{t.nav.members}</h1>
-      <ErrorNotice>{problem?.message}</ErrorNotice>
-      {view && (
+      <ErrorNotice>{problem?.message ?? (error ? errorMessage(error) : undefined)}</ErrorNotice>
+      {members && <People tenant={tenant} list={members} roles={roles} />}
+      {view && !members && Boolean(error) && (
         <section>
           <h2>{t.owners}</h2>
           <p>{formatList(view.spec.owners)}</p>
@@ -49,7 +57,7 @@ export function Members({ params }: { params: Params }) {
         <div class="row">
           <h2>{t.roles}</h2>
           <span class="end">
-            <AssignRole tenant={tenant} roles={roles} workspaces={workspaces} existing={assignments} />
+            <AssignRole tenant={tenant} roles={roles} workspaces={workspaces} people={people} existing={assignments} />
           </span>
         </div>
         {assignments.length ? (
@@ -58,8 +66,8 @@ export function Members({ params }: { params: Params }) {
             rows={assignments}
             keyOf={(item) => item.metadata.ref}
             columns={[
-              { title: t.subject, cell: (view) => <ResourceLink view={view}>{formatList(view.spec.subs)}</ResourceLink> },
-              { title: t.role, cell: ({ spec }) => spec.roles.map((role) => role.replace(/^seca\./, "")).join(", ") },
+              { title: t.name, cell: (view) => <ResourceLink view={view}>{formatList(view.spec.subs.map(labelOf))}</ResourceLink> },
+              { title: t.role, cell: ({ spec }) => spec.roles.map(roleTitle).join(", ") },
               {
                 title: t.scope,
                 cell: ({ spec }) => spec.scopes.map((scope) => scope.workspaces?.join(", ") || t.wholeTenant).join("; "),
@@ -139,44 +147,40 @@ interface AssignRoleProps {
   tenant: string;
   roles: string[];
   workspaces: string[];
+  people: readonly Person[];
   existing: RoleAssignment[];
 }
 
-function AssignRole({ tenant, roles, workspaces, existing }: AssignRoleProps) {
-  const [subject, setSubject] = useState("");
-  const [role, setRole] = useState("seca.workspace-editor");
+function AssignRole({ tenant, roles, workspaces, people, existing }: AssignRoleProps) {
+  const { subjects, setSubjects, field, disabledReason } = useSubjects(t.subject, people);
+  const [subject = ""] = subjects;
+  const [role, setRole] = useState(DEFAULT_ROLE);
   const [workspace, setWorkspace] = useState("");
   const stem = asName(`${subject}-${role.replace(/^seca\./, "")}-${workspace}`.slice(0, 56));
   // Different subjects, such as `a.b` and `a-b`, can have the same stem.
   let name = stem;
   for (let count = 2; existing.some(({ metadata }) => metadata.name === name); count++) name = `${stem}-${count}`;
   const isSame = ({ spec }: RoleAssignment) =>
-    spec.subs.includes(subject.trim()) &&
+    spec.subs.includes(subject) &&
     spec.roles.includes(role) &&
     spec.scopes.some((scope) => (scope.workspaces ?? []).join() === workspace);
   const ref = `${collection("role-assignments", { tenant })}/${name}`;
-  const body = { spec: { roles: [role], subs: [subject.trim()], scopes: [workspace ? { workspaces: [workspace] } : {}] } };
+  const body = { spec: { roles: [role], subs: [subject], scopes: [workspace ? { workspaces: [workspace] } : {}] } };
   return (
     <CreateButton
       label={t.assignRole}
-      kind="main"
       title={t.assignRole}
       confirm={t.assignRole}
       resource={{ ref, body }}
       read={(_, { subs, roles, scopes }) => {
-        setSubject(asText(asList(subs)[0]));
+        setSubjects([asText(asList(subs)[0])]);
         setRole(asText(asList(roles)[0]));
         setWorkspace(asText(asList((asList(scopes)[0] as { workspaces?: unknown } | null)?.workspaces)[0]));
       }}
-      disabledReason={existing.some(isSame) ? t.errors.roleAssigned : undefined}
+      disabledReason={existing.some(isSame) ? t.roleAssigned : disabledReason}
     >
-      <TextField label={t.subject} required maxLength={288} value={subject} onValue={setSubject} hint={t.subjectHint} />
-      <Select
-        label={t.role}
-        value={role}
-        onValue={setRole}
-        options={roles.map((item) => [item, t.roleDescriptions[item as keyof typeof t.roleDescriptions] ?? item])}
-      />
+      {field}
+      <RoleField roles={roles} value={role} onValue={setRole} />
       <Select
         label={t.scope}
         value={workspace}

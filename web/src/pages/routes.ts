@@ -64,8 +64,10 @@ const onDemand: readonly Route[] = [
   ["/region/controllers", () => region().then((file) => file.Controllers)],
   ["/region/resources", () => tenant().then((file) => file.Resources)],
   ["/region/audit", () => tenant().then((file) => file.Audit)],
-  ["/region/users", () => import("./account/users").then((file) => file.Users)],
-  ["/account", () => import("./account/page").then((file) => file.Account)],
+  ["/region/users", () => region().then((file) => file.Users)],
+  ["/account", () => tenant().then((file) => file.Account)],
+  ["/login", () => tenant().then((file) => file.Login)],
+  ["/join", () => tenant().then((file) => file.Join)],
   ["/welcome", () => tenant().then((file) => file.Welcome)],
   ["/signed-in", () => tenant().then((file) => file.SignedIn)],
 ];

@@ -13,7 +13,7 @@ import { t } from "../locales/tenant";
 
 async function makeKey(): Promise<{ x: string; pem: string }> {
   // Web Crypto is only available over TLS. Older browsers also lack Ed25519.
-  if (!globalThis.crypto?.subtle) throw new Error(t.errors.keysNeedTls);
+  if (!globalThis.crypto?.subtle) throw new Error(t.keysNeedTls);
   const pair = (await crypto.subtle.generateKey("Ed25519", true, ["sign", "verify"])) as CryptoKeyPair;
   const { x } = await crypto.subtle.exportKey("jwk", pair.publicKey);
   const bytes = new Uint8Array(await crypto.subtle.exportKey("pkcs8", pair.privateKey));

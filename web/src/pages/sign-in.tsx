@@ -1,17 +1,13 @@
 // Sign-in with a passkey, through an identity provider, or with a link from `rempart web`.
 
 import { useEffect, useState } from "preact/hooks";
-import { redeem, signInUrl, whoAmI, type Issuer, type Session } from "../api/session";
+import { INVITATION, RETURN_TO, awaitsDecision, keepInvitation, redeem, signInUrl, whoAmI } from "../api/session";
+import type { Issuer, Session } from "../api/session";
 import { useTask } from "../components/dialog";
 import { Button, ErrorNotice } from "../components/button";
 import { TextField } from "../components/field";
 import { Logo } from "../components/logo";
 import { t } from "../locales";
-
-/** The `NAME:SECRET` of an invitation link. It is read before the address bar is cleared. */
-export const invitation = /^#invitation=(.+)/.exec(location.hash)?.[1];
-
-let isInvitationOpen = Boolean(invitation);
 
 interface Props {
   issuers: readonly Issuer[];
@@ -29,37 +25,26 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
   const { busy, problem, run } = useTask();
   const [passkeys, setPasskeys] = useState<typeof import("./account/sign-in")>();
   const [hasPasskeys, setHasPasskeys] = useState(false);
-  const [isRegistering, setRegistering] = useState(isInvitationOpen);
-  useEffect(() => void import("./account/sign-in").then(setPasskeys, () => setRegistering(false)), []);
+  const [isRecovering, setRecovering] = useState(false);
+  useEffect(() => void import("./account/sign-in").then(setPasskeys, () => {}), []);
   const checkSession = async () => {
     const now = await whoAmI();
     if ("session" in now) onSession(now.session);
   };
   useEffect(() => {
-    if (!again) return;
+    if (awaitsDecision()) sessionStorage.setItem(RETURN_TO, location.pathname + location.search);
+    else if (!again) return;
+    // The user may sign in from another tab.
     const timer = setInterval(() => void checkSession().catch(() => {}), 2000);
     return () => clearInterval(timer);
   }, [again]);
   const submit = (event: Event) => {
     event.preventDefault();
-    void run(async () => onSession(await redeem(link)));
+    if (keepInvitation(link)) location.assign(INVITATION);
+    else void run(async () => onSession(await redeem(link)));
   };
   const next = again ? "/signed-in" : location.pathname + location.search;
-  if (isRegistering)
-    return (
-      <div class="sign-in">
-        <p class="logo">
-          <Logo />
-        </p>
-        {passkeys && (
-          <passkeys.Register
-            invitation={(isInvitationOpen && invitation) || ""}
-            onSignedIn={() => checkSession().then(() => void (isInvitationOpen = false))}
-            onBack={() => setRegistering((isInvitationOpen = false))}
-          />
-        )}
-      </div>
-    );
+  if (isRecovering && passkeys) return <passkeys.Recovery onSignedIn={checkSession} onBack={() => setRecovering(false)} />;
   return (
     <div class="sign-in">
       {!again && (
@@ -75,11 +60,12 @@ export function SignIn({ issuers, again, signInError, previousSession, onSession
         </Button>
       )}
       {again && <p>{t.sessionExpired}</p>}
+      {!again && passkeys && <passkeys.Purpose />}
       {passkeys && (
         <passkeys.PasskeySignIn
           onAvailable={() => setHasPasskeys(true)}
           onSignedIn={checkSession}
-          onRecover={() => setRegistering(true)}
+          onRecover={() => setRecovering(true)}
         />
       )}
       {issuers.map((issuer) => (

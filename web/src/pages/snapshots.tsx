@@ -100,7 +100,7 @@ function Restore({ view }: { view: Snapshot }) {
     <DialogButton
       label={t.restore}
       kind="quiet"
-      blocked={view.status?.state !== "active" ? t.errors.notReady : false}
+      blocked={view.status?.state !== "active" ? t.notReady : false}
       title={t.restoreTitle(name)}
       confirm={t.restore}
       danger
@@ -145,7 +145,7 @@ function Copy({ view }: { view: Snapshot }) {
     <CreateButton
       label={t.createVolume}
       kind="quiet"
-      blocked={view.status?.state !== "active" ? t.errors.notReady : false}
+      blocked={view.status?.state !== "active" ? t.notReady : false}
       title={t.createVolumeFrom(name)}
       disabledReason={problem}
       isPending={source?.metadata.ref !== original}

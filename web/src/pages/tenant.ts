@@ -1,5 +1,8 @@
 // The tenant pages outside the main bundle, as one chunk that is loaded on first use.
 
+export { Join } from "./account/invitation";
+export { Login } from "./account/login";
+export { Account } from "./account/page";
 export { Activity, Audit } from "./activity";
 export { Backups } from "./backups";
 export { Images } from "./images/list";

@@ -141,7 +141,7 @@ function Extend({ view }: { view: Volume }) {
       title={t.extendTitle(name)}
       confirm={t.extend}
       blocked={view.metadata.deletedAt ? t.errors.deleting : false}
-      disabledReason={Number(size) > now ? undefined : t.errors.mustBeLarger}
+      disabledReason={Number(size) > now ? undefined : t.mustBeLarger}
       snippets={{
         rempart: command("rempart", "grow", name, size, "-t", tenant, "-w", workspace),
         requests: [{ method: "PUT", path: apiPath(ref), body: grown(view) }],
@@ -168,7 +168,7 @@ function Extend({ view }: { view: Volume }) {
 function Delete({ view }: { view: Volume }) {
   const { name, tenant = "", workspace } = view.metadata;
   const user = resolve(view.status?.attachedTo, { tenant, workspace });
-  const blocked = user && t.errors.volumeAttached(nameOf(user));
+  const blocked = user && t.volumeAttached(nameOf(user));
   return (
     <DeleteButton view={view} kind="volume" blocked={blocked} typed={name}>
       {t.deleteVolumeHint}

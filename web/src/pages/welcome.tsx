@@ -1,7 +1,7 @@
 // Pages outside any tenant: for users who have none, and for the tab opened to sign in again.
 
 import { useSession } from "../components/frame";
-import { t } from "../locales";
+import { t } from "../locales/account";
 
 export function Welcome() {
   const { subject } = useSession();

@@ -7,8 +7,6 @@ export const account = {
     "Passkeys are not available, because this installation has no host name with a trusted certificate. An operator can set one up.",
   passkeysElsewhere: "Passkeys work only at this address:",
   passkeysUnsupported: "This browser does not support passkeys.",
-  passkeyNotGiven:
-    "The browser did not provide a passkey. Try again if you cancelled. Passkeys also fail if the browser does not trust this site’s certificate.",
   passkeyExists: "This device already has a passkey for your account. Use another device.",
   welcomeUser: (user: string) => `Welcome, ${user}`,
   invitationIntro:
@@ -37,7 +35,6 @@ export const account = {
   wasReset: (operator: string, date: string) =>
     `The operator ${operator} reset this account on ${date}. If you did not ask for that, check the activity of your tenants.`,
   noOwnAccount: "You signed in with a token or an identity provider, so there are no passkeys to manage.",
-  usersIntro: "Users sign in with passkeys. To give one access, name their subject as the owner or a member of a tenant.",
   noUsers: "No users yet. Invite someone, and send them the link.",
   inviteUser: "Invite a user",
   invite: "Invite",
@@ -57,4 +54,80 @@ export const account = {
     "All passkeys and recovery codes will be removed. First verify who asks for this. The user and their tenants will see that you reset the account.",
   sendLink: (user: string) => `Send this link only to ${user}. It is shown only now, and is valid once, for seven days.`,
   userStates: { active: "active", invited: "invited", closed: "no valid invitation" },
+  signedIn: "You are signed in.",
+  closeWindow: "You can close this window and return to the previous one.",
+  welcome: "Welcome",
+  noTenant:
+    "You are not a member of any tenant yet. Ask your operator to create one, or ask a tenant owner to invite you.",
+  yourSubject: "They will need your user ID:",
+  passkeyNotGiven:
+    "The browser did not provide a passkey. Try again if you cancelled. A security key needs a PIN: set one in the settings of your browser or system.",
+  siteNotTrusted:
+    "The browser refuses passkeys here, because it does not trust this site’s address or certificate. Tell your operator.",
+  confirmWithPasskey: "You will be asked to confirm with a passkey.",
+  subjectChanged: (subject: string) => `This browser is no longer signed in as ${subject}. Reload the page.`,
+  keepUserName: "You will also need your user name:",
+  wasRestored: (date: string) =>
+    `This account was restored from a backup on ${date}. Passkeys and codes that were removed after that backup work again, and newer ones do not. Check your passkeys, and create new codes.`,
+
+  // Sessions
+  sessionClients: { browser: "Browser", cli: "CLI" },
+  sessions: "Sessions",
+  device: "Device",
+  unknownDevice: "Unknown device",
+  signedInAt: "Signed in",
+  validUntil: "Valid until",
+  thisSession: "this session",
+  endSession: "End session",
+  endSessionHint: "This device will be signed out, and its open consoles will close.",
+  endOtherSessions: "End all other sessions",
+  endOtherSessionsHint: "Your other browsers and CLI logins will be signed out.",
+  noOtherSessions: "You have no other sessions.",
+
+  // Logins of the CLI
+  cliAndTerraform: "CLI and Terraform",
+  cliHint: "Run this command, and approve the login in your browser. Terraform then uses the same login.",
+  loginTitle: "Sign in to the CLI",
+  signInToApprove: "Sign in first. You can then review the CLI’s login.",
+  enterLoginCode: "Enter the code that this command shows:",
+  loginCode: "Code",
+  continue: "Continue",
+  unknownLogin: "No login is waiting with this code. Check the code, or run rempart login again.",
+  compareLoginCode: "Check that your terminal shows the same code:",
+  claimedDevice: "Device (not verified)",
+  requestedAt: "Requested",
+  signsInAs: "Signs in as",
+  loginWarning:
+    "Approve only a login that you started yourself: it gets all your permissions. If someone sent you this link or code, deny it.",
+  approve: "Approve",
+  deny: "Deny",
+  loginApproved: "The login is approved. You can close this page and return to your terminal.",
+  loginDenied: "The login is denied. That device has no access.",
+  seeSessions: "See your sessions",
+
+  // Invitations
+  usersIntro: "Users sign in with passkeys. Invite one with a tenant of their own; they can then invite their colleagues.",
+  withNewTenant: "Create a tenant that this user owns",
+  tenantName: "Name of the tenant",
+  invitedBy: "Invited by",
+  invitation: "Invitation",
+  invitationLink: "Invitation link",
+  linkCopied: "I have copied it",
+  invitationMissing: "The invitation is missing or incomplete. Open the whole link again.",
+  invalidInvitationHint: "If you have already accepted it, sign in. Otherwise, the person who invited you can send a new link.",
+  invitedTo: (tenant: string) => `You are invited to join the tenant ${tenant}.`,
+  haveAccount: "I already have an account",
+  signInToJoin: "Sign in with the account that should accept the invitation.",
+  joinAs: (subject: string) => `Join as ${subject}`,
+  orNewAccount: "Or create a separate account, with its own passkey.",
+  notNow: "Not now",
+
+  // Subjects
+  person: "Person",
+  choosePerson: "Choose, or enter an ID below",
+  subjectHint: "People find their ID under “Your account”, such as user:carol.",
+  notAnAccount: (entered: string, account: string) =>
+    `“${entered}” gives access only to a token with exactly that subject. Did you mean the account ${account}?`,
+  useSubject: (subject: string) => `Use ${subject}`,
+  keepSubject: (subject: string) => `Keep ${subject}`,
 };

@@ -28,4 +28,7 @@ export const images = {
   refreshNow: "Update",
   retryDownload: "Try again",
   refreshNowHint: (host: string) => `Downloads the image from ${host} if a new version has been published.`,
+  uploadNeedsTls: "Browser uploads require HTTPS. Open the console over HTTPS, or use the command below.",
+  noFile: "Select a file.",
+  fileTooLarge: "Browser uploads are limited to 2 GiB. Use the command below.",
 };

@@ -31,4 +31,8 @@ export const images: typeof en = {
   refreshNow: "Mettre à jour",
   retryDownload: "Réessayer",
   refreshNowHint: (host: string) => `Télécharge l’image depuis ${host} si une nouvelle version a été publiée.`,
+  uploadNeedsTls:
+    "L’import depuis le navigateur nécessite HTTPS. Ouvrez la console en HTTPS ou utilisez la commande ci-dessous.",
+  noFile: "Sélectionnez un fichier.",
+  fileTooLarge: "L’import depuis le navigateur est limité à 2 Gio. Utilisez la commande ci-dessous.",
 };

@@ -215,4 +215,7 @@ export const region = {
   storageClasses: "Storage classes",
   networkClasses: "Network classes",
   resource: "Resource",
+  alreadyLeader: "This controller is already the leader.",
+  noRecipient: "Enter at least one public key.",
+  notAVoter: "Only a voting controller can become the leader.",
 };

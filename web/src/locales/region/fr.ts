@@ -234,4 +234,7 @@ export const region: typeof en = {
   storageClasses: "Classes de stockage",
   networkClasses: "Classes de réseau",
   resource: "Ressource",
+  alreadyLeader: "Ce contrôleur est déjà le leader.",
+  noRecipient: "Saisissez au moins une clé publique.",
+  notAVoter: "Seul un contrôleur votant peut devenir leader.",
 };

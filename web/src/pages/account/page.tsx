@@ -1,51 +1,53 @@
-// The signed-in user's account: its passkeys, its recovery codes, and the record of resets.
+// The signed-in user's account: its passkeys, recovery codes and sessions, and the record of resets.
 
 import { useState } from "preact/hooks";
-import { Problem } from "../../api/call";
-import { changeCredentials } from "../../api/passkeys";
+import { call } from "../../api/call";
 import { apiPath } from "../../api/path";
 import { usePolled } from "../../api/poll";
-import type { PasskeyInfo, User } from "../../api/resource";
-import { whoAmI } from "../../api/session";
+import type { ChangeCredentials, CredentialsResult, PasskeyInfo, User } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
+import { CopyButton, LOGIN_COMMAND } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
 import { t } from "../../locales/account";
-import { PasskeyName, RecoveryCodes, ceremony } from "./parts";
-
-/** Runs a change, and asks for a passkey first if the server finds the sign-in too old. */
-async function confirmed<T>(subject: string, change: () => Promise<T>): Promise<T> {
-  try {
-    return await change();
-  } catch (error) {
-    if (!(error instanceof Problem && error.status === 403)) throw error;
-    await ceremony({ purpose: "sign-in" });
-    const now = await whoAmI();
-    // The user may have chosen the passkey of another account, which must not be changed instead.
-    if ("session" in now && now.session.subject === subject) return change();
-    location.reload();
-    throw error;
-  }
-}
+import { PasskeyName, ceremony, confirmAs, userOf } from "./parts";
+import { showRecoveryCodes } from "./secrets";
+import { Sessions } from "./sessions";
 
 export function Account() {
   const { subject } = useSession();
   return (
     <>
       <h1>{t.yourAccount}</h1>
-      {subject.startsWith("user:") ? <Credentials subject={subject} /> : <p>{t.noOwnAccount}</p>}
+      <p>
+        {t.ownSubject} <code>{subject}</code>
+      </p>
+      {userOf(subject) ? <Credentials key={subject} subject={subject} /> : <p>{t.noOwnAccount}</p>}
+      <Sessions />
+      <section>
+        <h2>{t.cliAndTerraform}</h2>
+        <p>{t.cliHint}</p>
+        <p>
+          <code>{LOGIN_COMMAND}</code> <CopyButton text={LOGIN_COMMAND} />
+        </p>
+      </section>
     </>
   );
 }
 
 function Credentials({ subject }: { subject: string }) {
-  const { now: user, error } = usePolled<User>(apiPath(`rempart.identity/v1/users/${subject.replace("user:", "")}`), 60_000);
+  const { now: user, error } = usePolled<User>(apiPath(`rempart.identity/v1/users/${userOf(subject)}`), 60_000);
   const [name, setName] = useState("");
-  const [codes, setCodes] = useState<string[]>();
   if (!user) return error ? <ErrorNotice>{errorMessage(error)}</ErrorNotice> : <p class="waiting">{t.loading}</p>;
-  const { passkeys, resets, recoveredAt, recoveryCodes } = user.status;
+  const { passkeys, resets, recoveredAt, restoredAt, recoveryCodes } = user.status;
+  const change = async (body: ChangeCredentials) =>
+    call<CredentialsResult>({ method: "POST", path: "/session/credentials", body: { ...body, confirmation: await confirmAs(subject) } });
+  const replaceCodes = async () => {
+    const { recoveryCodes } = await change({ action: "replace-recovery-codes" });
+    void showRecoveryCodes(user.metadata.name, recoveryCodes);
+  };
   const remove = ({ id, name }: PasskeyInfo) => (
     <DialogButton
       label={t.removePasskey}
@@ -54,16 +56,15 @@ function Credentials({ subject }: { subject: string }) {
       blocked={passkeys.length === 1 && t.lastPasskey}
       title={t.removePasskeyTitle(name)}
       confirm={t.removePasskey}
-      task={() => confirmed(subject, () => changeCredentials({ action: "remove-passkey", id }))}
+      task={() => change({ action: "remove-passkey", id })}
     >
       <p>{t.removePasskeyHint}</p>
+      <small>{t.confirmWithPasskey}</small>
     </DialogButton>
   );
   return (
     <>
-      <p>
-        {t.ownSubject} <code>{subject}</code>
-      </p>
+      {restoredAt && <p class="notice busy">{t.wasRestored(dateTime(restoredAt))}</p>}
       {resets.map(({ at, by }) => (
         <p key={at} class="notice busy">
           {t.wasReset(by, dateTime(at))}
@@ -79,7 +80,7 @@ function Credentials({ subject }: { subject: string }) {
               title={t.addPasskey}
               confirm={t.createPasskey}
               onOpen={() => setName("")}
-              task={() => confirmed(subject, () => ceremony({ purpose: "add-passkey" }, name))}
+              task={async () => ceremony({ purpose: "add-passkey", confirmation: await confirmAs(subject) }, name)}
             >
               <p>{t.addPasskeyHint}</p>
               <PasskeyName value={name} onValue={setName} />
@@ -99,23 +100,13 @@ function Credentials({ subject }: { subject: string }) {
       </section>
       <section>
         <h2>{t.recoveryCodes}</h2>
-        {codes ? (
-          <RecoveryCodes codes={codes} onSaved={() => setCodes(undefined)} />
-        ) : (
-          <div class="row">
-            {t.codesLeft(recoveryCodes)}
-            <DialogButton
-              label={t.replaceCodes}
-              title={t.replaceCodes}
-              confirm={t.replaceCodes}
-              task={async () =>
-                setCodes((await confirmed(subject, () => changeCredentials({ action: "replace-recovery-codes" }))).recoveryCodes)
-              }
-            >
-              <p>{t.replaceCodesHint}</p>
-            </DialogButton>
-          </div>
-        )}
+        <div class="row">
+          {t.codesLeft(recoveryCodes)}
+          <DialogButton label={t.replaceCodes} title={t.replaceCodes} confirm={t.replaceCodes} task={replaceCodes}>
+            <p>{t.replaceCodesHint}</p>
+            <small>{t.confirmWithPasskey}</small>
+          </DialogButton>
+        </div>
       </section>
     </>
   );

@@ -1,38 +1,51 @@
 // The parts that signing in and the account page share.
 
-import { runCeremony } from "../../api/passkeys";
-import { Button } from "../../components/button";
-import { CopyButton } from "../../components/commands";
-import { download } from "../../components/download";
+import type { ComponentChildren } from "preact";
+import { call } from "../../api/call";
+import { answerCeremony, runCeremony } from "../../api/passkeys";
+import type { Ceremony, FinishCeremony } from "../../api/resource";
+import { whoAmI } from "../../api/session";
 import { TextField } from "../../components/field";
+import { Logo } from "../../components/logo";
 import { t } from "../../locales/account";
 
-/** Runs a ceremony, and explains the browser's refusals, whose own messages are written for developers. */
-export const ceremony: typeof runCeremony = (begin, name) =>
-  runCeremony(begin, name).catch((error: unknown) => {
-    if (!(error instanceof DOMException)) throw error;
-    throw new Error(error.name === "InvalidStateError" ? t.passkeyExists : t.passkeyNotGiven);
-  });
+/** Returns the name of a built-in account, or `undefined` for any other subject. */
+export const userOf = (subject: string) => /^user:(.+)/.exec(subject)?.[1];
+
+/** Explains the browser's refusals, whose own messages are written for developers. */
+function explainRefusal(error: unknown): never {
+  if (!(error instanceof DOMException)) throw error;
+  if (error.name === "InvalidStateError") throw new Error(t.passkeyExists);
+  // For privacy, browsers report a security key without a PIN exactly like a cancellation.
+  throw new Error(error.name === "SecurityError" || /certificate/i.test(error.message) ? t.siteNotTrusted : t.passkeyNotGiven);
+}
+
+export const ceremony: typeof runCeremony = (begin, name) => runCeremony(begin, name).catch(explainRefusal);
+
+/** Fails unless the browser is still signed in as `subject`. Another tab may have replaced the session that this page shows. */
+export async function checkSubject(subject: string): Promise<void> {
+  const now = await whoAmI();
+  if (!("session" in now && now.session.subject === subject)) throw new Error(t.subjectChanged(subject));
+}
+
+/** Asks for a passkey of `subject`, and returns the confirmation for one request. */
+export async function confirmAs(subject: string): Promise<FinishCeremony> {
+  const begun = await call<Ceremony>({ method: "POST", path: "/session/confirmations" });
+  await checkSubject(subject);
+  return answerCeremony(begun).catch(explainRefusal);
+}
 
 export const PasskeyName = (field: { value: string; onValue: (name: string) => void }) => (
   <TextField label={t.passkeyName} hint={t.passkeyNameHint} required maxLength={64} autocomplete="off" {...field} />
 );
 
-export function RecoveryCodes({ codes, onSaved }: { codes: readonly string[]; onSaved: () => void }) {
-  const text = codes.join("\n");
-  return (
-    <>
-      <p>{t.saveCodesHint}</p>
-      <pre>{text}</pre>
-      <div class="row">
-        <CopyButton text={text} />
-        <Button kind="quiet" onClick={() => download(`${location.hostname}-recovery-codes.txt`, `${text}\n`, "text/plain")}>
-          {t.downloadCodes}
-        </Button>
-      </div>
-      <Button kind="main" onClick={onSaved}>
-        {t.codesSaved}
-      </Button>
-    </>
-  );
-}
+/** The layout of the forms that need no session. */
+export const SignInPanel = ({ title, children }: { title: string; children: ComponentChildren }) => (
+  <div class="sign-in">
+    <p class="logo">
+      <Logo />
+    </p>
+    <h1>{title}</h1>
+    {children}
+  </div>
+);

@@ -1,15 +1,22 @@
 // The passkey parts of the sign-in page: signing in, accepting an invitation, and using a recovery code.
 
 import { useEffect, useState } from "preact/hooks";
-import { find, get } from "../../api/call";
+import { get } from "../../api/call";
 import { CEREMONIES } from "../../api/passkeys";
-import type { PasskeySupport, User } from "../../api/resource";
+import type { PasskeySupport } from "../../api/resource";
+import { awaitsDecision } from "../../api/session";
 import { Button, ErrorNotice } from "../../components/button";
 import { useTask } from "../../components/dialog";
 import { TextField } from "../../components/field";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/account";
-import { PasskeyName, RecoveryCodes, ceremony } from "./parts";
+import { PasskeyName, SignInPanel, ceremony } from "./parts";
+import { showRecoveryCodes } from "./secrets";
+
+export { Invitation } from "./invitation";
+
+/** Tells a user who came to make a decision why they must sign in first. */
+export const Purpose = () => (awaitsDecision() ? <p>{location.pathname === "/join" ? t.signInToJoin : t.signInToApprove}</p> : null);
 
 interface Props {
   onAvailable: () => void;
@@ -47,54 +54,34 @@ export function PasskeySignIn({ onAvailable, onSignedIn, onRecover }: Props) {
   );
 }
 
-interface RegisterProps {
-  /** `NAME:SECRET` from an invitation link; empty for a recovery. */
-  invitation: string;
-  onSignedIn: () => Promise<void>;
-  onBack: () => void;
-}
-
-export function Register({ invitation, onSignedIn, onBack }: RegisterProps) {
-  const [invited = "", invitedSecret = ""] = invitation.split(/:|%3A/i);
-  const [user, setUser] = useState(invited);
-  const [secret, setSecret] = useState(invitedSecret);
+export function Recovery({ onSignedIn, onBack }: { onSignedIn: () => Promise<void>; onBack: () => void }) {
+  const [user, setUser] = useState("");
+  const [secret, setSecret] = useState("");
   const [name, setName] = useState("");
-  const [codes, setCodes] = useState<string[]>();
   const { busy, problem, run } = useTask();
-  const enter = async () => {
-    // After a recovery or a reset, the account's page shows its record. A link can hold either secret, so the server decides.
-    const status = invited ? (await find<User>(`rempart.identity/v1/users/${invited}`))?.status : undefined;
-    if (!status || status.resets.length || status.recoveredAt) navigate("/account");
+  const recover = async () => {
+    const account = user.trim().toLowerCase().replace(/^user:/, "");
+    const { recoveryCodes } = await ceremony({ purpose: "register", user: account, secret }, name);
+    await showRecoveryCodes(account, recoveryCodes);
+    // The account's page shows the record of the recovery.
+    if (!awaitsDecision()) navigate("/account");
     await onSignedIn();
   };
-  const submit = (event: Event) => {
-    event.preventDefault();
-    void run(async () => {
-      setCodes((await ceremony({ purpose: "register", user, secret }, name)).recoveryCodes);
-    });
-  };
-  if (codes)
-    return (
-      <>
-        <h1>{t.saveCodes}</h1>
-        <RecoveryCodes codes={codes} onSaved={() => void run(enter)} />
-        <ErrorNotice>{problem}</ErrorNotice>
-      </>
-    );
   return (
-    <form onSubmit={submit}>
-      <h1>{invited ? t.welcomeUser(invited) : t.recoverAccount}</h1>
-      <p>{invited ? t.invitationIntro : t.recoveryIntro}</p>
-      {!invited && <TextField label={t.userName} required spellcheck={false} value={user} onValue={setUser} />}
-      {!invited && <TextField label={t.recoveryCode} required autocomplete="off" spellcheck={false} value={secret} onValue={setSecret} />}
-      <PasskeyName value={name} onValue={setName} />
-      <ErrorNotice>{problem}</ErrorNotice>
-      <Button type="submit" kind="main" busy={busy} disabledReason={!navigator.credentials && t.passkeysUnsupported}>
-        {t.createPasskey}
-      </Button>
-      <Button kind="quiet" onClick={onBack}>
-        {t.backToSignIn}
-      </Button>
-    </form>
+    <SignInPanel title={t.recoverAccount}>
+      <form onSubmit={(event) => (event.preventDefault(), void run(recover))}>
+        <p>{t.recoveryIntro}</p>
+        <TextField label={t.userName} required spellcheck={false} value={user} onValue={setUser} />
+        <TextField label={t.recoveryCode} required autocomplete="off" spellcheck={false} value={secret} onValue={setSecret} />
+        <PasskeyName value={name} onValue={setName} />
+        <ErrorNotice>{problem}</ErrorNotice>
+        <Button type="submit" kind="main" busy={busy} disabledReason={!navigator.credentials && t.passkeysUnsupported}>
+          {t.createPasskey}
+        </Button>
+        <Button kind="quiet" onClick={onBack}>
+          {t.backToSignIn}
+        </Button>
+      </form>
+    </SignInPanel>
   );
 }

@@ -72,7 +72,7 @@ const imageOf = (volume: string, cpuArchitecture: string): Body => ({
 async function upload(tenant: string, name: string, architecture: string, file: File, onProgress: (progress: number) => void) {
   const image = `${collection("images", { tenant })}/${name}`;
   if (await find(image)) throw new Error(t.errors.nameTaken(name));
-  if (!crypto.subtle) throw new Error(t.errors.uploadNeedsTls);
+  if (!crypto.subtle) throw new Error(t.uploadNeedsTls);
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", await file.arrayBuffer()));
   const sha256 = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   const { workspace, volume, content } = await planUpload(tenant, file);
@@ -114,7 +114,7 @@ export function Upload({ tenant }: { tenant: string }) {
     load(file);
     if (file && !name) setName(asName(file.name.replace(/\.(qcow2|raw|img)$/i, "")));
   };
-  const disabledReason = !file ? t.errors.noFile : file.size > MAX_BYTES ? t.errors.fileTooLarge : undefined;
+  const disabledReason = !file ? t.noFile : file.size > MAX_BYTES ? t.fileTooLarge : undefined;
   return (
     <DialogButton
       label={t.uploadImage}

@@ -1,7 +1,7 @@
 // How to connect to an instance: the command that works with its addresses, keys and security groups, and its open ports.
 
 import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/resource";
-import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { CopyButton, LoginHint, command, scopeFlags } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
 import { SETS_KEY, SETS_PASSWORD } from "./access";
@@ -45,6 +45,7 @@ export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: re
       {(hasKey || !hasPassword) && nics.length > 0 && (
         <>
           <p>{direct ? t.connectDirectly : exposed.length ? t.connectPortClosed : t.connectThroughApi}</p>
+          {!direct && <LoginHint />}
           <Copyable text={direct ? command("ssh", `${user}@${direct.address}`) : tunnelled} />
         </>
       )}

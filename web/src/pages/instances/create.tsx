@@ -126,7 +126,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const bootGB = source === "bootVolume" ? 0 : Number(fields.sizeGB) || (image ? defaultGigabytes(image) : 0);
   const loginProblem =
     usesPassword && fields.userData
-      ? t.errors.passwordOrUserData
+      ? t.passwordOrUserData
       : needsCredentials(image) && !hasCredentials(launch)
         ? t.nobodyCanLogIn
         : undefined;

@@ -109,7 +109,7 @@ function DetachNic({ view, nic }: { view: Instance; nic: string }) {
     <DialogButton
       label={t.detach}
       kind="quiet"
-      blocked={deletedAt ? t.errors.deleting : view.status.powerState === "on" && t.errors.stopFirst}
+      blocked={deletedAt ? t.errors.deleting : view.status.powerState === "on" && t.stopFirst}
       title={t.detachTitle(nic, name)}
       confirm={t.detach}
       requires={writePermission(ref)}

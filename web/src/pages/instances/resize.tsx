@@ -26,7 +26,7 @@ export function Resize({ view, size }: { view: Instance; size: Sku | undefined }
       requires={{ method: "POST", path: actionPath(ref, "resize") }}
       title={t.resizeTitle(name)}
       confirm={t.resize}
-      disabledReason={sku === now ? t.errors.sameSize : undefined}
+      disabledReason={sku === now ? t.sameSize : undefined}
       snippets={{
         rempart: command("rempart", "resize", name, "--sku", sku, ...scopeFlags(view.metadata)),
         requests: [request],

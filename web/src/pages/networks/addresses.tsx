@@ -138,7 +138,7 @@ function Move({ view }: { view: PublicIp }) {
         label={t.instance}
         collection={collection("instances", { tenant, workspace })}
         filter={({ spec }) => Boolean(spec.primaryNicRef)}
-        none={t.errors.noInstanceWithNic}
+        none={t.noInstanceWithNic}
         hint={attachedTo && t.movePublicIpHint}
         required
         value={instance}
@@ -158,7 +158,7 @@ function Detach({ view }: { view: PublicIp }) {
 
 function Delete({ view }: { view: PublicIp }) {
   const { name } = view.metadata;
-  const blocked = gatewayBlocker(view) ?? (view.status.attachedTo && t.errors.addressAttached);
+  const blocked = gatewayBlocker(view) ?? (view.status.attachedTo && t.addressAttached);
   return (
     <DeleteButton view={view} kind="public-ip" blocked={blocked} title={t.deleteTitle(view.status?.ipAddress ?? name)}>
       {t.deletePublicIpHint}

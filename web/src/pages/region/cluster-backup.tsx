@@ -25,7 +25,7 @@ export function ClusterBackup() {
       label={t.downloadBackup}
       title={t.downloadBackup}
       confirm={t.downloadBackup}
-      disabledReason={recipients.length ? undefined : t.errors.noRecipient}
+      disabledReason={recipients.length ? undefined : t.noRecipient}
       snippets={{
         rempart: command(
           "rempart",

@@ -66,7 +66,7 @@ export function Controllers() {
 function TransferLeadership({ replica }: { replica: Replica }) {
   const path = `/providers/rempart.cluster/v1/replicas/${replica.id}/lead`;
   const blocked =
-    replica.status.role === "leader" ? t.errors.alreadyLeader : replica.status.role !== "voter" ? t.errors.notAVoter : false;
+    replica.status.role === "leader" ? t.alreadyLeader : replica.status.role !== "voter" ? t.notAVoter : false;
   return (
     <DialogButton
       label={t.transferLeadership}

@@ -11,7 +11,7 @@ import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { Explanation } from "../../components/state";
 import { t } from "../../locales/region";
-import { COUNTED, Quota, Suspend, TenantState } from "./tenants";
+import { COUNTED, Owners, Quota, Suspend, TenantState } from "./tenants";
 
 const POLL_MS = 2000;
 
@@ -26,6 +26,7 @@ export function TenantDetail({ params: { name = "" } }: { params: Params }) {
           <>
             <TenantState view={view} />
             <span class="end row">
+              <Owners view={view} />
               <Quota view={view} />
               <Suspend view={view} />
             </span>

@@ -12,7 +12,8 @@ import { formatList, number } from "../../components/format";
 import { Listing, type Column } from "../../components/listing";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/region";
-import { bodyOf, change } from "../../api/change";
+import { bodyOf, change, merged } from "../../api/change";
+import { useAccounts, useSubjects } from "../account/subjects";
 
 export const COUNTED: Countable[] = [
   "instances",
@@ -78,15 +79,18 @@ export function Tenants() {
   );
 }
 
+/** The quota that forms propose for a new tenant. */
+export const DEFAULT_AMOUNTS: Record<string, string> = { instances: "20", vCPU: "64", ramGB: "256", storageGB: "2000", publicIps: "8" };
+
 /** Converts form values to a quota. An empty field means no limit. */
-const quotaOf = (amounts: Record<string, string>) =>
+export const quotaOf = (amounts: Record<string, string>) =>
   Object.fromEntries(
     Object.entries(amounts)
       .filter(([, amount]) => amount !== "")
       .map(([what, amount]) => [what, Number(amount)]),
   );
 
-function Amounts({
+export function Amounts({
   amounts,
   onAmount,
 }: {
@@ -94,7 +98,7 @@ function Amounts({
   onAmount: (what: Countable, amount: string) => void;
 }) {
   return (
-    <fieldset class="columns">
+    <fieldset class="columns amounts">
       <legend>{t.quota}</legend>
       {COUNTED.map((what) => (
         <TextField
@@ -113,40 +117,48 @@ function Amounts({
 
 function NewTenant() {
   const [name, setName] = useState("");
-  const [owners, setOwners] = useState("");
-  const [amounts, setAmounts] = useState<Record<string, string>>({
-    instances: "20",
-    vCPU: "64",
-    ramGB: "256",
-    storageGB: "2000",
-    publicIps: "8",
-  });
+  const owners = useSubjects(t.owners, useAccounts(), true);
+  const [amounts, setAmounts] = useState(DEFAULT_AMOUNTS);
   const ref = tenantRef(name || "acme");
-  const body = {
-    spec: {
-      owners: owners
-        .split(",")
-        .map((item) => item.trim())
-        .filter(Boolean),
-      quota: quotaOf(amounts),
-    },
-  };
+  const body = { spec: { owners: owners.subjects, quota: quotaOf(amounts) } };
   return (
     <CreateButton
       label={t.createTenant}
       kind="main"
       title={t.createTenant}
       resource={{ ref, body }}
+      disabledReason={owners.disabledReason}
       read={(name, spec) => {
         setName(name);
-        setOwners(asList(spec.owners).map(asText).join(", "));
+        owners.setSubjects(asList(spec.owners).map(asText));
         setAmounts(Object.fromEntries(Object.entries(spec.quota ?? {}).map(([what, amount]) => [what, asText(amount)])));
       }}
     >
       <NameField label={t.name} value={name} onValue={setName} />
-      <TextField label={t.owners} required value={owners} onValue={setOwners} placeholder="alice, bob" hint={t.subjectHint} />
+      {owners.field}
       <Amounts amounts={amounts} onAmount={(what, amount) => setAmounts({ ...amounts, [what]: amount })} />
     </CreateButton>
+  );
+}
+
+export function Owners({ view }: { view: Tenant }) {
+  const { name, ref } = view.metadata;
+  const owners = useSubjects(t.owners, useAccounts(), true);
+  const [opened, setOpened] = useState(view.spec.owners);
+  // Apply only this form's additions and removals, so that another operator's concurrent changes are preserved.
+  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, owners: merged(opened, now.spec.owners, owners.subjects) } });
+  return (
+    <DialogButton
+      label={t.owners}
+      title={t.labelled(t.owners, name)}
+      confirm={t.save}
+      onOpen={() => (setOpened(view.spec.owners), owners.setSubjects(view.spec.owners))}
+      disabledReason={owners.disabledReason}
+      snippets={writeSnippets("tenant", ref, edit(view))}
+      task={() => change<Tenant>(ref, edit)}
+    >
+      {owners.field}
+    </DialogButton>
   );
 }
 

@@ -1,0 +1,133 @@
+// The members of a tenant, whom its owners invite and remove.
+
+import { useState } from "preact/hooks";
+import { call, type Request } from "../../api/call";
+import { createPermission } from "../../api/dry-run";
+import { apiPath, collection } from "../../api/path";
+import type { MemberInvitation, TenantMember, TenantMemberList } from "../../api/resource";
+import { NameChoices } from "../../components/choices";
+import { command } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { Select, TextField } from "../../components/field";
+import { dateTime } from "../../components/format";
+import { useSession } from "../../components/frame";
+import { Table } from "../../components/listing";
+import { Badge } from "../../components/state";
+import { t } from "../../locales/tenant";
+import { showInvitationLink } from "./secrets";
+
+export const membersPath = (tenant: string) => apiPath(`rempart.identity/v1/tenants/${tenant}/members`);
+
+export const DEFAULT_ROLE = "seca.workspace-editor";
+
+const describeRole = (role: string) => t.roleDescriptions[role as keyof typeof t.roleDescriptions] ?? role;
+
+/** Returns the title of a role, which is its description up to the colon. */
+export const roleTitle = (role: string) => describeRole(role).replace(/\s?:.*/, "");
+
+export const RoleField = ({ roles, ...field }: { roles: readonly string[]; value: string; onValue: (role: string) => void }) => (
+  <Select label={t.role} options={roles.map((role) => [role, describeRole(role)])} {...field} />
+);
+
+interface ActionProps {
+  tenant: string;
+  blocked: string | false;
+}
+
+function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: readonly string[]; left: number }) {
+  const [name, setName] = useState("");
+  const [role, setRole] = useState(DEFAULT_ROLE);
+  const [workspaces, setWorkspaces] = useState<string[]>([]);
+  const displayName = name.trim();
+  const request: Request = { method: "POST", path: membersPath(tenant), body: { displayName, role, workspaces } };
+  const scope = workspaces.flatMap((workspace) => ["--in-workspace", workspace]);
+  return (
+    <DialogButton
+      label={t.inviteMember}
+      kind="main"
+      title={t.inviteMember}
+      confirm={t.invite}
+      isSilent
+      blocked={blocked || (left === 0 && t.noInvitationsLeft)}
+      requires={createPermission(collection("role-assignments", { tenant }))}
+      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]))}
+      snippets={{
+        rempart: command("rempart", "member", "invite", displayName || "Bob Martin", "--role", role, ...scope, "-t", tenant),
+        requests: [request],
+      }}
+      task={async () => showInvitationLink(displayName, (await call<MemberInvitation>(request)).url)}
+    >
+      <p>{t.inviteMemberHint(left)}</p>
+      <TextField label={t.name} required maxLength={128} placeholder="Bob Martin" autocomplete="off" value={name} onValue={setName} />
+      <RoleField roles={roles} value={role} onValue={setRole} />
+      <NameChoices label={t.workspaces} collection={collection("workspaces", { tenant })} value={workspaces} onValue={setWorkspaces} />
+      <small>{workspaces.length ? t.roleInWorkspaces : t.roleInTenant}</small>
+    </DialogButton>
+  );
+}
+
+function RemoveMember({ tenant, blocked, member }: ActionProps & { member: TenantMember }) {
+  const { subject, displayName = subject, invitationExpiresAt } = member;
+  const request: Request = { method: "DELETE", path: `${membersPath(tenant)}?subject=${encodeURIComponent(subject)}` };
+  return (
+    <DialogButton
+      label={t.removeFromTenant}
+      kind="quiet"
+      danger
+      title={t.removeFromTenantTitle(displayName)}
+      confirm={t.removeFromTenant}
+      isSilent
+      blocked={blocked}
+      requires={createPermission(collection("role-assignments", { tenant }))}
+      snippets={{ rempart: command("rempart", "member", "remove", subject, "-t", tenant), requests: [request] }}
+      task={() => call(request)}
+    >
+      <p>{invitationExpiresAt ? t.withdrawInvitationHint : t.removeFromTenantHint}</p>
+    </DialogButton>
+  );
+}
+
+function InvitationState({ until }: { until: string }) {
+  const isOpen = Date.parse(until) > Date.now();
+  return (
+    <div title={dateTime(until)}>
+      <Badge tone={isOpen ? "busy" : "off"}>{isOpen ? t.invitationPending : t.invitationExpired}</Badge>
+    </div>
+  );
+}
+
+export function People({ tenant, list, roles }: { tenant: string; list: TenantMemberList; roles: readonly string[] }) {
+  const { subject } = useSession();
+  const blocked = !list.items.some((member) => member.owner && member.subject === subject) && t.ownersOnly;
+  return (
+    <section>
+      <div class="row">
+        <h2>{t.people}</h2>
+        <span class="end">
+          <InviteMember {...{ tenant, blocked, roles }} left={list.invitationsLeft} />
+        </span>
+      </div>
+      <Table<TenantMember>
+        caption={t.people}
+        // The tenant's service accounts have their own section.
+        rows={list.items.filter(({ subject, owner }) => owner || !subject.startsWith(`sa:${tenant}/`))}
+        keyOf={({ subject }) => subject}
+        columns={[
+          {
+            title: t.name,
+            cell: ({ subject, displayName = subject, invitationExpiresAt }) => (
+              <>
+                {displayName}
+                {invitationExpiresAt && <InvitationState until={invitationExpiresAt} />}
+              </>
+            ),
+          },
+          { title: t.subject, cell: ({ subject }) => <code>{subject}</code> },
+          { title: t.roles, cell: ({ owner, roles }) => (owner ? t.owner : roles.map(roleTitle).join(", ")) },
+          { title: "", cell: (member) => !member.owner && <RemoveMember {...{ tenant, blocked, member }} /> },
+        ]}
+      />
+      <small>{t.ownersHint}</small>
+    </section>
+  );
+}
