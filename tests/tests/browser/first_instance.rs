@@ -70,4 +70,19 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
     fixture.go("/t/acme/w/w/new-instance").await;
     browser.sees("alice-laptop").await;
     browser.sees("As debian, with an SSH key").await;
+
+    // The form pulls a distribution itself, and pulls it again after a failure.
+    browser.fill("Name", "third").await;
+    browser.fill("Debian 12", "").await;
+    browser.fill("Network", "No network").await;
+    browser.click("Create").await;
+    browser.sees("could not be downloaded").await;
+    let (file, name) = (tiny_image().expect("it is built").file, "debian-12-generic-amd64.qcow2");
+    let sum = rempart_tests::stdout_of(std::process::Command::new("sha512sum").arg(&file));
+    mirror.put(name, &std::fs::read(file).expect("read"));
+    mirror.put("SHA512SUMS", format!("{}  {name}\n", &sum[..128]).as_bytes());
+    browser.click("Create").await;
+    browser.sees("Keep this page open").await;
+    browser.sees("third-boot").await;
+    assert!(spec(&fixture, &volume("third-boot")).await["sourceImageRef"].to_string().contains("debian-12"));
 }

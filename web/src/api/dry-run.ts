@@ -32,7 +32,8 @@ const MAX_BATCH = 1000;
 const BATCH_MS = 40;
 let batch: { requests: RequiredPermission[]; answers: Promise<Verdict[]> } | undefined;
 
-async function checkPermission({ method, path }: RequiredPermission): Promise<string | undefined> {
+/** Returns the reason if the user lacks this permission. */
+export async function checkPermission({ method, path }: RequiredPermission): Promise<string | undefined> {
   if (!batch || batch.requests.length === MAX_BATCH) {
     const requests: RequiredPermission[] = [];
     const send = () => {

@@ -269,6 +269,8 @@ export const tenant = {
   image: "Image",
   noImages: "No image is available yet.",
   addDistribution: "Add a distribution",
+  pulledOnLaunch: "To be downloaded",
+  launchAfterPull: "Keep this page open. The instance is created once its image has been downloaded.",
   operatingSystem: "Operating system",
   sizeAndDisk: "Size and disk",
   disk: "Disk",

@@ -289,6 +289,8 @@ export const tenant: typeof en = {
   image: "Image",
   noImages: "Aucune image n’est encore disponible.",
   addDistribution: "Ajouter une distribution",
+  pulledOnLaunch: "À télécharger",
+  launchAfterPull: "Gardez cette page ouverte : l’instance sera créée dès que son image sera téléchargée.",
   operatingSystem: "Système d’exploitation",
   sizeAndDisk: "Taille et disque",
   disk: "Disque",

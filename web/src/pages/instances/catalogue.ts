@@ -5,9 +5,11 @@ import { collection, tenantRef } from "../../api/path";
 import type { Image, Network, Region, SecurityGroup, Sku, SshKey, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { DEFAULT_NETWORK } from "../../api/workflow";
+import { listPullable, needsPull } from "./distributions";
 import { smallestFirst } from "./sizes";
 
 export interface Catalogue {
+  /** The bootable images, followed by the distributions that must be pulled first. */
   images: Image[];
   skus: Sku[];
   storageSkus: StorageSku[];
@@ -21,10 +23,20 @@ export interface Catalogue {
   isNew: boolean;
 }
 
-/** Lists the bootable images, the tenant's own first. */
-export async function listImages(tenant: string): Promise<Image[]> {
+async function listAllImages(tenant: string): Promise<Image[]> {
   const lists = await Promise.all([tenant, "public"].map((tenant) => listFirstOrEmpty<Image>(collection("images", { tenant }))));
-  return lists.flat().filter((image) => image.status.state === "active");
+  return lists.flat();
+}
+
+const bootable = (images: readonly Image[]) => images.filter((image) => !needsPull(image));
+
+/** Lists the bootable images, the tenant's own first. */
+export const listImages = (tenant: string) => listAllImages(tenant).then(bootable);
+
+async function listImagesAndDistributions(tenant: string): Promise<Image[]> {
+  const existing = await listAllImages(tenant);
+  // The existing images remain usable without the catalogue.
+  return [...bootable(existing), ...(await listPullable(tenant, existing).catch(() => []))];
 }
 
 /** Returns the name by which a workflow finds an image. A tenant's image hides a shared one of the same name. */
@@ -36,7 +48,7 @@ export function imageName({ metadata: { name, ref } }: Image, all: readonly Imag
 export async function loadCatalogue(tenant: string, workspace: string): Promise<Catalogue> {
   const scope = { tenant, workspace };
   const [images, sizes, storageSkus, regions, networks, groups, keys, owner, existing] = await Promise.all([
-    listImages(tenant),
+    listImagesAndDistributions(tenant),
     listSkus<Sku>("instances", tenant),
     listSkus<StorageSku>("block-storages", tenant),
     listFirst<Region>("seca.region/v1/regions"),

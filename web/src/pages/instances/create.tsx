@@ -1,6 +1,7 @@
 // The form that launches an instance. Every option has a default, and the server creates the instance with all its parts or nothing.
 
 import { useEffect, useState } from "preact/hooks";
+import { find } from "../../api/call";
 import { collection } from "../../api/path";
 import { defaultOf } from "../../api/skus";
 import { DEFAULT_NETWORK, runWorkflow, workflowRequest } from "../../api/workflow";
@@ -19,6 +20,7 @@ import { classLabel } from "../storage-class";
 import { PasswordNotice, hasCredentials, keepKeys, lastKeyNames, needsCredentials } from "./access";
 import { createInstancePermission } from "./actions";
 import { imageName, loadCatalogue, type Catalogue } from "./catalogue";
+import { needsPull, usePull, withPull } from "./distributions";
 import { GroupPreview } from "./groups";
 import { ImageCards, defaultGigabytes, minimumGigabytes } from "./images";
 import { KeyFields, privateKeyError } from "./keys";
@@ -82,6 +84,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const [wantsPassword, setWantsPassword] = useState(false);
   const [storesKeys, setStoresKeys] = useState(true);
   const { busy, problem, run } = useTask();
+  const { pull, progress } = usePull();
   const set = (changes: Partial<LaunchFields>) => setFields((before) => ({ ...before, ...changes }));
   /** Returns the props that bind a control to a field. */
   const bind = <K extends keyof LaunchFields>(key: K) => ({
@@ -113,7 +116,16 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
     event.preventDefault();
     if (busy || submitDisabledReason) return;
     void run(async () => {
-      const { warnings = [] } = await runWorkflow(request);
+      const sized = { ...launch };
+      if (image && needsPull(image)) {
+        // A download takes minutes, so report the most likely refusal before it.
+        if (await find(ref)) throw new Error(t.errors.nameTaken(name));
+        const pulled = await pull(image);
+        if (!pulled) return;
+        // The default size was proposed before the image's own size was known.
+        if (launch.sizeGB === defaultGigabytes(image)) sized.sizeGB = defaultGigabytes(pulled);
+      }
+      const { warnings = [] } = await runWorkflow({ ...request, body: sized });
       confirmRequest(request);
       if (!(await keepKeys(tenant, launch, catalogue.keys, storesKeys))) warnings.push(t.keysNotStored);
       launchNotes.set(ref, { warnings, password: hasPassword ? password.text : undefined });
@@ -143,7 +155,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
   const options = (names: string[]) => names.map((item) => [item, item] as const);
   return (
     <form class="launch" onSubmit={submit}>
-      <div class="choose">
+      <div class="choose" inert={Boolean(progress)}>
         <NameField label={t.name} value={name} onValue={setName} placeholder="web-1" hint={t.instanceNameHint} />
         <DraftViews draft={draft}>
           <section>
@@ -243,7 +255,10 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
           </details>
         </DraftViews>
         <Commands
-          snippets={{ ...(!draft.extras.length && { rempart: launchCommand(shownName, launch, scope) }), requests: [request] }}
+          snippets={withPull(image, {
+            ...(!draft.extras.length && { rempart: launchCommand(shownName, launch, scope) }),
+            requests: [request],
+          })}
         />
       </div>
       <section class="summary">
@@ -264,6 +279,7 @@ function Form({ catalogue, tenant, workspace }: { catalogue: Catalogue; tenant: 
         >
           {t.create}
         </Button>
+        {progress}
       </section>
     </form>
   );

@@ -4,6 +4,7 @@ import type { Image } from "../../api/resource";
 import { t } from "../../locales/tenant";
 import { ImageCard, osOf, proposedGigabytes } from "../images/card";
 import { imageName } from "./catalogue";
+import { needsPull } from "./distributions";
 
 export const minimumGigabytes = (image: Image | undefined) => Math.max(1, Math.ceil((image?.status.sizeMB ?? 1) / 1024));
 
@@ -27,7 +28,7 @@ export function ImageCards({ images, tenant, value, onValue }: Props) {
           <ImageCard
             key={name}
             title={os ?? image.metadata.name}
-            detail={detail.filter(Boolean).join(" · ")}
+            detail={needsPull(image) ? t.pulledOnLaunch : detail.filter(Boolean).join(" · ")}
             checked={name === value}
             onChange={() => onValue(name, image)}
           />
