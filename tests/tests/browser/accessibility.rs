@@ -58,6 +58,10 @@ const AUDIT_SCRIPT: &str = "return (async () => {
     };
     await look(document);
     if (document.documentElement.scrollWidth > innerWidth) found.push('it is wider than the window');
+    for (const button of document.querySelectorAll('.facts button:not(dialog *)')) {
+        const excess = button.getBoundingClientRect().right - button.closest('.facts > *').getBoundingClientRect().right;
+        if (excess > 1) found.push(`${button.textContent} is wider than its column`);
+    }
     const openers = [...document.querySelectorAll('main [aria-haspopup=dialog]:not([aria-disabled=true])')];
     for (const opener of arguments[0] ? new Map(openers.map((one) => [one.textContent, one])).values() : []) {
         opener.click();

@@ -22,7 +22,7 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
         &[("REMPART_TENANT_DOWNLOAD_NETWORKS", NETWORK), ("REMPART_IMAGE_CATALOGUE", &catalogue)],
     )
     .await;
-    let fixture = Fixture { lab, browser: Browser::open("en").await, replica: 1 };
+    let fixture = Fixture { lab, browser: Browser::open("en-GB").await, replica: 1 };
     let (browser, lab) = (&fixture.browser, &fixture.lab);
     lab.cluster.wait_for_version(rempart_model::ClusterVersion::NEWEST.0).await;
     browser.go(&fixture.sign_in_link("alice").await).await;
@@ -63,8 +63,24 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
     browser.fill("Public IP", "").await;
     browser.fill("Allow web traffic", "").await;
     browser.sees("HTTP, HTTPS").await;
+    let record =
+        "new MutationObserver(() => (window.shown += document.querySelector('.connect')?.textContent))
+        .observe(document.body, { subtree: true, childList: true, characterData: true })";
+    browser.run(record, json!([])).await.expect("it runs");
     fixture.launch_stopped("second", "").await;
     browser.sees("tcp 443").await;
+    browser
+        .wait_until(
+            "only true advice",
+            "return shown.includes('rempart ssh') && !shown.includes('no network')",
+        )
+        .await;
+    browser
+        .wait_until(
+            "a British date",
+            r"return /^\d+ \w+ \d{4}/.test(document.querySelector('dd[title]').title)",
+        )
+        .await;
     assert!(spec(&fixture, &instance("second")).await["userData"].is_null());
     assert!(spec(&fixture, &in_workspace(Kind::Nic, "second")).await.to_string().contains("allow-web"));
     fixture.go("/t/acme/w/w/new-instance").await;

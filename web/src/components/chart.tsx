@@ -1,7 +1,7 @@
 // A line chart over time. Pointing at it shows the values of one moment; otherwise the legend has the latest ones.
 
 import { useState } from "preact/hooks";
-import { language } from "../locales";
+import { locale } from "../locales";
 
 interface Props<P> {
   title: string;
@@ -37,7 +37,7 @@ export function Chart<P extends { at: string }>({ title, points, lines, from, to
   const isStale = pointed === undefined && nearest && Date.parse(to) - Date.parse(nearest.at) > (stepSeconds + 60) * 1000;
   const shown = isStale ? undefined : nearest;
   const time = (at: number, isExact = false) =>
-    new Date(at).toLocaleString(language, {
+    new Date(at).toLocaleString(locale, {
       ...(span > DAY_MS && { day: "numeric", month: "short" }),
       ...((span <= DAY_MS || isExact) && { hour: "numeric", minute: "2-digit" }),
     });

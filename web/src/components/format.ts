@@ -1,6 +1,6 @@
 // Locale-aware formatting of numbers, sizes and times.
 
-import { language, t } from "../locales";
+import { locale, t } from "../locales";
 
 const STEPS: [Intl.RelativeTimeFormatUnit, number][] = [
   ["day", 86_400],
@@ -13,19 +13,19 @@ export function ago(moment: string | undefined): string {
   if (!moment) return "";
   const seconds = Math.round((Date.parse(moment) - Date.now()) / 1000);
   const [unit, length] = STEPS.find(([, length]) => Math.abs(seconds) >= length) ?? ["second", 1];
-  return new Intl.RelativeTimeFormat(language, { numeric: "auto", style: "short" }).format(Math.trunc(seconds / length), unit);
+  return new Intl.RelativeTimeFormat(locale, { numeric: "auto", style: "short" }).format(Math.trunc(seconds / length), unit);
 }
 
 /** Formats the time since `moment` as a duration, such as `39 sec`. */
 export function elapsed(moment: string): string {
   const seconds = Math.max(0, Math.round((Date.now() - Date.parse(moment)) / 1000));
   const [unit, length] = STEPS.find(([, length]) => seconds >= length) ?? ["second", 1];
-  return new Intl.NumberFormat(language, { style: "unit", unit }).format(Math.trunc(seconds / length));
+  return new Intl.NumberFormat(locale, { style: "unit", unit }).format(Math.trunc(seconds / length));
 }
 
-export const dateTime = (at: string) => new Date(at).toLocaleString(language, { dateStyle: "medium", timeStyle: "medium" });
+export const dateTime = (at: string) => new Date(at).toLocaleString(locale, { dateStyle: "medium", timeStyle: "medium" });
 
-export const number = (value: number) => value.toLocaleString(language);
+export const number = (value: number) => value.toLocaleString(locale);
 
 /** Formats a size in MiB with a suitable unit. */
 export function mebibytes(value: number): string {
@@ -35,7 +35,7 @@ export function mebibytes(value: number): string {
       : value >= 1024
         ? [value / 1024, t.units.GiB]
         : [value, t.units.MiB];
-  return `${amount.toLocaleString(language, { maximumFractionDigits: 1 })} ${unit}`;
+  return `${amount.toLocaleString(locale, { maximumFractionDigits: 1 })} ${unit}`;
 }
 
 /** Formats a nominal size in GB, without converting the unit. */
@@ -46,8 +46,8 @@ export const gigabytes = (value: number) => mebibytes(value * 1024);
 /** Formats hours in the largest unit that divides them evenly. */
 export function duration(hours: number): string {
   const [amount, unit] = hours % 168 === 0 ? [hours / 168, "week"] : hours % 24 === 0 ? [hours / 24, "day"] : [hours, "hour"];
-  return new Intl.NumberFormat(language, { style: "unit", unit, unitDisplay: "long" }).format(amount);
+  return new Intl.NumberFormat(locale, { style: "unit", unit, unitDisplay: "long" }).format(amount);
 }
 
 export const formatList = (items: readonly string[]) =>
-  new Intl.ListFormat(language, { type: "conjunction" }).format(items) || t.none;
+  new Intl.ListFormat(locale, { type: "conjunction" }).format(items) || t.none;

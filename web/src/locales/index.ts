@@ -11,12 +11,15 @@ export const languages = [
 ] as const;
 
 export let language = "en";
+/** The language with the browser's region for it, such as `en-GB`, which decides the formats of dates and numbers. */
+export let locale = language;
 export let t = en;
 
 export function setLanguage(chosen?: string): void {
   if (chosen) localStorage.setItem("language", chosen);
   const wanted = [localStorage.getItem("language"), ...navigator.languages].map((one) => one?.slice(0, 2) ?? "");
   language = wanted.find((one) => LOCALES[one]) ?? "en";
+  locale = navigator.languages.map((one) => /^\w\w-[a-z]{2}\b/i.exec(one)?.[0]).find((one) => one?.startsWith(language)) ?? language;
   t = LOCALES[language]!;
   document.documentElement.lang = language;
 }

@@ -1,7 +1,7 @@
 // Cost estimates from the prices that the operator sets as SKU annotations. Nothing is metered or billed.
 
 import type { Resource } from "../api/resource";
-import { language, t } from "../locales";
+import { locale, t } from "../locales";
 
 /** The price annotations of instance sizes and storage classes. Values have the form `12.50 EUR`. */
 export const PRICE_KEYS = { instance: "rempart.monthly-price", gigabyte: "rempart.monthly-price-per-gb" } as const;
@@ -26,7 +26,7 @@ export const sum = (a: Price | undefined, b: Price | undefined): Price | undefin
   a && a.currency === b?.currency ? { ...a, amount: a.amount + b.amount } : undefined;
 
 const money = ({ amount, currency }: Price, exact: boolean) =>
-  amount.toLocaleString(language, { style: "currency", currency, ...(exact && { maximumFractionDigits: 6 }) });
+  amount.toLocaleString(locale, { style: "currency", currency, ...(exact && { maximumFractionDigits: 6 }) });
 
 /** Formats the unit price. */
 export function rate(sku: Priced, unit: Unit): string | undefined {

@@ -12,7 +12,7 @@ import { osOf } from "./card";
 import { Pull, Refresh } from "./pull";
 import { Upload } from "./upload";
 
-const COLUMNS: Column<Image>[] = [
+const columns = (): Column<Image>[] => [
   { title: t.name, cell: (view) => <ResourceLink view={view} /> },
   { title: t.state, cell: (view) => <State view={view} /> },
   { title: t.system, cell: (view) => [osOf(view), view.spec.cpuArchitecture].filter(Boolean).join(" · "), wide: true },
@@ -39,7 +39,7 @@ export function OwnImages({ tenant, caption }: { tenant: string; caption: string
     <Listing<Image>
       collection={collection("images", { tenant })}
       caption={caption}
-      columns={[...COLUMNS, ACTIONS]}
+      columns={[...columns(), ACTIONS]}
       empty={<p>{t.noOwnImages}</p>}
     >
       <Upload tenant={tenant} />
@@ -58,7 +58,7 @@ export function Images({ params }: { params: Params }) {
       <Listing<Image>
         collection={collection("images", { tenant: "public" })}
         caption={t.sharedImages}
-        columns={COLUMNS}
+        columns={columns()}
         short
         empty={<p>{t.noSharedImages}</p>}
       />

@@ -1,10 +1,11 @@
 // How to connect to an instance: the command that works with its addresses, keys and security groups, and its open ports.
 
-import type { EffectiveRule, Instance, Nic, SecurityGroup } from "../../api/resource";
+import type { EffectiveRule, Instance, SecurityGroup } from "../../api/resource";
 import { CopyButton, LoginHint, command, scopeFlags } from "../../components/commands";
 import { t } from "../../locales/tenant";
 import { exposure, trafficOf } from "../networks/rules";
 import { SETS_KEY, SETS_PASSWORD } from "./access";
+import { nicsOf } from "./actions";
 
 /** A value with a button that copies it. */
 export const Copyable = ({ text }: { text: string }) => (
@@ -25,13 +26,22 @@ const admitsSsh = ({ protocol, ports }: EffectiveRule) =>
 const openRules = ({ address, groups = [] }: Exposed) =>
   groups.flatMap((group) => group.status?.effectiveRules ?? []).filter((rule) => exposure(rule, address));
 
-export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: readonly Nic[]; exposed: readonly Exposed[] }) {
+interface Props {
+  view: Instance;
+  exposed: readonly Exposed[];
+  /** Whether the NICs, addresses or security groups are still being loaded, so that `exposed` may be incomplete. */
+  isLoading: boolean;
+}
+
+export function HowToConnect({ view, exposed, isLoading }: Props) {
+  const hasNic = nicsOf(view).length > 0;
   const { metadata, spec, status, annotations } = view;
   const user = annotations?.["rempart.login-name"] ?? "root";
   const direct = exposed.find((item) => !item.groups || openRules(item).some(admitsSsh));
   const tunnelled = command("rempart", "ssh", metadata.name, ...scopeFlags(metadata));
   const hasKey = Boolean(spec.sshKeys?.length) || SETS_KEY.test(spec.userData ?? "");
   const hasPassword = SETS_PASSWORD.test(spec.userData ?? "");
+  const offersSsh = hasNic && (hasKey || !hasPassword);
   const ports = exposed.flatMap((item) =>
     openRules(item).map((rule) => trafficOf(rule) + (exposure(rule, item.address) === "some" ? ` (${t.listedOnly})` : "")),
   );
@@ -41,8 +51,9 @@ export function HowToConnect({ view, nics, exposed }: { view: Instance; nics: re
       <h2>{t.howToConnect}</h2>
       {status?.powerState !== "on" && <p>{t.startToConnect}</p>}
       {!hasKey && <p>{hasPassword ? t.noKeyUseConsole(user) : t.noCredentialsGiven}</p>}
-      {hasKey && !nics.length && <p>{t.noNicUseConsole}</p>}
-      {(hasKey || !hasPassword) && nics.length > 0 && (
+      {hasKey && !hasNic && <p>{t.noNicUseConsole}</p>}
+      {offersSsh && isLoading && <p class="waiting">{t.loading}</p>}
+      {offersSsh && !isLoading && (
         <>
           <p>{direct ? t.connectDirectly : exposed.length ? t.connectPortClosed : t.connectThroughApi}</p>
           {!direct && <LoginHint />}

@@ -38,7 +38,7 @@ export function InstanceDetail({ params }: { params: Params }) {
   const scope = { tenant, workspace };
   const ref = `${collection("instances", scope)}/${name}`;
   const [parts, setParts] = useState<string[]>([]);
-  const { items, current, problem } = useWatch([ref, ...parts]);
+  const { items, refs, current, problem } = useWatch([ref, ...parts]);
   const view = items.get(ref) as unknown as Instance | undefined;
   const nicRefs = view ? nicsOf(view) : [];
   const volumeRefs = view ? volumesOf(view) : [];
@@ -122,7 +122,7 @@ export function InstanceDetail({ params }: { params: Params }) {
         </div>
       )}
       {!on && !manager && <Commands of={t.powerActions.start} snippets={powerSnippets("start", view)} />}
-      {!manager && <HowToConnect view={view} nics={nics} exposed={exposed} />}
+      {!manager && <HowToConnect view={view} exposed={exposed} isLoading={wanted.some((item) => !refs.has(item) && !volumeRefs.includes(item))} />}
       <Facts
         view={view}
         nics={nics}
@@ -150,7 +150,7 @@ export function InstanceDetail({ params }: { params: Params }) {
               title: t.name,
               cell: (item) => <a href={`/t/${tenant}/w/${workspace}/volumes?search=${nameOf(item)}`}>{nameOf(item)}</a>,
             },
-            { title: t.size, cell: (item) => gigabytes((items.get(item) as unknown as Volume | undefined)?.status?.sizeGB ?? 0) },
+            { title: t.size, cell: (item) => sizeOf(items.get(item) as unknown as Volume | undefined) },
             { title: t.devicePath, cell: (item) => <DiskPath view={items.get(item) as unknown as Volume | undefined} /> },
             {
               title: "",
@@ -182,6 +182,9 @@ export function InstanceDetail({ params }: { params: Params }) {
     </>
   );
 }
+
+/** Returns the size of a volume, which is the requested one until its disk exists. */
+const sizeOf = (view: Volume | undefined) => view && gigabytes(view.status?.sizeGB || view.spec.sizeGB);
 
 function DiskPath({ view }: { view: Volume | undefined }) {
   const serial = view?.status?.serial;

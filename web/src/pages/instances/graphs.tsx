@@ -6,16 +6,16 @@ import type { Instance, MetricsHistory, MetricsPoint, Period } from "../../api/r
 import { Button } from "../../components/button";
 import { Chart } from "../../components/chart";
 import { errorMessage } from "../../components/dialog";
-import { language } from "../../locales";
+import { locale } from "../../locales";
 import { t } from "../../locales/tenant";
 
 const PERIODS: readonly Period[] = ["hour", "day", "week", "month"];
 
-const percent = (value: number) => (value / 100).toLocaleString(language, { style: "percent", maximumFractionDigits: 1 });
+const percent = (value: number) => (value / 100).toLocaleString(locale, { style: "percent", maximumFractionDigits: 1 });
 
 function bytes(value: number): string {
   const power = Math.min(t.byteUnits.length - 1, Math.floor(Math.log2(Math.max(1, value)) / 10));
-  return `${(value / 1024 ** power).toLocaleString(language, { maximumFractionDigits: 1 })} ${t.byteUnits[power]}`;
+  return `${(value / 1024 ** power).toLocaleString(locale, { maximumFractionDigits: 1 })} ${t.byteUnits[power]}`;
 }
 
 const rate = { format: (value: number) => `${bytes(value)}/s`, topOf: (largest: number) => 2 ** Math.ceil(Math.log2(Math.max(1024, largest))) };
