@@ -109,6 +109,11 @@ pub(super) async fn mobile_french_has_no_violations(fixture: &Fixture, axe: &str
     ] {
         check(fixture, axe, path, false).await;
     }
+    browser.click("Menu").await;
+    check_open_page(browser, axe, "the menu", false).await;
+    browser.click("Volumes").await;
+    let is_closed = "return location.pathname.endsWith('/volumes') && !document.querySelector('.side a').checkVisibility()";
+    browser.wait_until("the menu to close", is_closed).await;
     browser.is_dark_phone(false).await;
     browser.click("alice · Compte et paramètres").await;
     browser.click("English").await;

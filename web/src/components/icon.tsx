@@ -1,6 +1,8 @@
 // Line icons on a grid of 16 by 16. They are decorative, and always accompany a label.
 
 const PATHS = {
+  menu: "M2 4h12M2 8h12M2 12h12",
+  search: "M7 2.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9M10.5 10.5 14 14",
   overview: "M2 7.5 8 2.5l6 5V14H10v-4H6v4H2z",
   instance: "M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h.1M4.5 11.25h.1",
   image: "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2M8 6.5a1.5 1.5 0 1 0 0 3 1.5 1.5 0 0 0 0-3",

@@ -1,6 +1,6 @@
 // The main menu: the pages of a tenant or of the region, in groups.
 
-import { useEffect } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { t } from "../locales";
 import { kindTitle } from "../locales/kinds";
 import { Icon, type IconName } from "./icon";
@@ -91,10 +91,21 @@ export function Navigation({ menu, path }: { menu: Menu; path: string }) {
     .map(([address]) => address)
     .filter((address) => at === address || at.startsWith(`${address}/`))
     .sort((a, b) => b.length - a.length)[0];
-  // On a phone, the navigation is a horizontal strip that is wider than the screen.
-  useEffect(() => document.querySelector(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }), [here]);
+  // On a phone, the entries are hidden until the user opens the menu.
+  const [isOpen, setOpen] = useState(false);
+  const toggle = useRef<HTMLButtonElement>(null);
+  useEffect(() => setOpen(false), [path]);
   return (
-    <nav class="side" aria-label={t.mainNavigation}>
+    <nav
+      class="side"
+      aria-label={t.mainNavigation}
+      onClick={(event) => (event.target as Element).closest("a") && setOpen(false)}
+      onKeyDown={(event) => event.key === "Escape" && (setOpen(false), toggle.current?.focus())}
+    >
+      <button type="button" class="quiet" ref={toggle} aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        <Icon name="menu" />
+        {t.menu}
+      </button>
       {menu.map(({ title, entries }) => (
         <div key={title} role={title ? "group" : undefined} aria-label={title}>
           {title && <span aria-hidden="true">{title}</span>}

@@ -5,6 +5,7 @@ import { get } from "../api/call";
 import { apiPath, collection } from "../api/path";
 import type { Instance, Page } from "../api/resource";
 import { t } from "../locales";
+import { Icon } from "./icon";
 import { navigate } from "./router";
 
 interface Props {
@@ -72,8 +73,9 @@ export function Palette(props: Props) {
   };
   return (
     <>
-      <button type="button" class="find" onClick={open}>
-        {t.search} <kbd>Ctrl K</kbd>
+      <button type="button" class="find" title={t.search} onClick={open}>
+        <Icon name="search" />
+        <span class="wide">{t.search}</span> <kbd>Ctrl K</kbd>
       </button>
       <dialog ref={dialog} class="palette" aria-label={t.search}>
         <input

@@ -102,6 +102,7 @@ export const en = {
   // Frame
   home: "Rempart home",
   skipToContent: "Skip to content",
+  menu: "Menu",
   mainNavigation: "Main navigation",
   tenant: "Tenant",
   workspace: "Workspace",

@@ -107,6 +107,7 @@ export const fr: typeof en = {
   // Frame
   home: "Accueil Rempart",
   skipToContent: "Aller au contenu",
+  menu: "Menu",
   mainNavigation: "Navigation principale",
   tenant: "Organisation",
   workspace: "Espace de travail",
