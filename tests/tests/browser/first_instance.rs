@@ -83,6 +83,10 @@ async fn a_pulled_distribution_boots_and_always_has_a_login() {
         .await;
     assert!(spec(&fixture, &instance("second")).await["userData"].is_null());
     assert!(spec(&fixture, &in_workspace(Kind::Nic, "second")).await.to_string().contains("allow-web"));
+    browser.click("Create volume").await;
+    browser.fill("Name", "photos").await;
+    fixture.confirm("Create and attach").await;
+    browser.sees("photos\t10 GiB").await;
     fixture.go("/t/acme/w/w/new-instance").await;
     browser.sees("alice-laptop").await;
     browser.sees("As debian, with an SSH key").await;

@@ -47,15 +47,16 @@ async function createVolume({ ref, body }: ResourceWrite, instance: string): Pro
 export function useNewVolume(
   createCommand: string,
   resource: ResourceWrite,
-  instanceName: string,
+  target: Instance | string,
   read: (name: string, spec: Body["spec"]) => void,
 ) {
   const { tenant = "", workspace } = metadataOf(resource.ref);
+  const [instanceName, known] = typeof target === "string" ? [target] : [target.metadata.name, target];
   const instance = instanceName && `${collection("instances", { tenant, workspace })}/${instanceName}`;
-  const [found, setFound] = useState<Instance>();
+  const [found = known, setFound] = useState<Instance>();
   useEffect(() => {
     let stale = false;
-    if (instance)
+    if (instance && !known)
       void find<Instance>(instance).then(
         (view) => stale || setFound(view),
         () => {},

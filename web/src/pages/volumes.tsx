@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import { bodyOf, change } from "../api/change";
 import { apiPath, collection, nameOf, resolve } from "../api/path";
-import type { Volume } from "../api/resource";
+import type { Instance, Volume } from "../api/resource";
 import { DialogButton } from "../components/dialog";
 import { command } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
@@ -76,7 +76,8 @@ function AttachedInstance({ reference }: { reference: string | undefined }) {
   return <a href={`/t/${found[1]}/w/${found[2]}/instances/${found[3]}`}>{found[3]}</a>;
 }
 
-function NewVolume({ tenant, workspace }: { tenant: string; workspace: string }) {
+/** Creates a volume. It is attached to `instance` if that is given, and otherwise to the one that the user chooses. */
+export function NewVolume({ tenant, workspace, instance }: { tenant: string; workspace: string; instance?: Instance }) {
   const [name, setName] = useState("");
   const [size, setSize] = useState("10");
   const [sku, setSku] = useState("");
@@ -99,7 +100,7 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
     workspace,
   );
   const ref = `${collection("block-storages", scope)}/${shown}`;
-  const volume = useNewVolume(createCommand, { ref, body }, instanceName, (name, spec) => {
+  const volume = useNewVolume(createCommand, { ref, body }, instance ?? instanceName, (name, spec) => {
     setName(name);
     setSize(asText(spec.sizeGB));
     setSku(asTarget(spec.skuRef));
@@ -107,22 +108,28 @@ function NewVolume({ tenant, workspace }: { tenant: string; workspace: string })
   return (
     <DialogButton
       label={t.createVolume}
-      kind="main"
+      kind={instance ? undefined : "main"}
       title={t.createVolume}
-      confirm={t.create}
+      confirm={instance ? t.createAndAttach : t.create}
+      blocked={Boolean(instance?.metadata.deletedAt) && t.errors.deleting}
+      onDone={() => setName("")}
       disabledReason={sku ? undefined : t.loading}
       {...volume}
     >
       <NameField label={t.name} value={name} onValue={setName} />
       <TextField label={t.sizeGB} type="number" min={1} max={1_000_000} required value={size} onValue={setSize} />
       <StorageClass tenant={tenant} value={sku} onValue={setSku} />
-      <ResourcePicker
-        label={t.attachedTo}
-        collection={collection("instances", scope)}
-        placeholder={t.noneSelected}
-        value={instanceName}
-        onValue={setInstanceName}
-      />
+      {instance ? (
+        <p>{t.attachHint}</p>
+      ) : (
+        <ResourcePicker
+          label={t.attachedTo}
+          collection={collection("instances", scope)}
+          placeholder={t.noneSelected}
+          value={instanceName}
+          onValue={setInstanceName}
+        />
+      )}
       <RemainingQuota tenant={tenant} wanted={{ volumes: 1, storageGB: Number(size) }} />
       <VolumeCost tenant={tenant} sku={sku} sizeGB={Number(size)} />
     </DialogButton>

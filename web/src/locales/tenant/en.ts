@@ -64,6 +64,7 @@ export const tenant = {
   sizeGB: "Size (GB)",
   attach: "Attach",
   attachTitle: (name: string) => `Attach a volume to ${name}`,
+  createAndAttach: "Create and attach",
   attachHint: "The new disk appears in the guest within a second.",
   detach: "Detach",
   detachTitle: (volume: string, instance: string) => `Detach ${volume} from ${instance}?`,

@@ -68,6 +68,7 @@ export const tenant: typeof en = {
   sizeGB: "Taille (Go)",
   attach: "Attacher",
   attachTitle: (name) => `Attacher un volume à ${name}`,
+  createAndAttach: "Créer et attacher",
   attachHint: "Le nouveau disque apparaît dans le système en moins d’une seconde.",
   detach: "Détacher",
   detachTitle: (volume, instance) => `Détacher ${volume} de ${instance} ?`,

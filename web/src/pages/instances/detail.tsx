@@ -19,6 +19,7 @@ import { RecentActivity } from "../activity";
 import { Attach, Detach } from "../attach";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { TakeSnapshot } from "../snapshots";
+import { NewVolume } from "../volumes";
 import { PasswordNotice } from "./access";
 import { canStop, powerSnippets, consolePermission, nicsOf, volumesOf } from "./actions";
 import { InstanceBackups } from "./backups";
@@ -138,6 +139,7 @@ export function InstanceDetail({ params }: { params: Params }) {
             <span class="end row">
               <TakeSnapshot of={view} />
               <Attach view={view} />
+              <NewVolume {...scope} instance={view} />
             </span>
           )}
         </div>
