@@ -143,6 +143,11 @@ async fn the_web_console_works_end_to_end() {
     fixture.browser.sees("Status").await;
     forms::operator_sets_prices_and_quota(&fixture).await;
     accessibility::axe_reports_no_violations(&fixture, &axe, accessibility::OPERATOR_PAGES).await;
+    fixture.go("/region/hosts/h1").await;
+    fixture
+        .browser
+        .wait_until("the host's load", "return Boolean(document.querySelector('.chart .line'))")
+        .await;
     permissions::buttons_show_missing_permissions(&fixture).await;
     log_step("rights");
     accessibility::axe_reports_no_violations(&fixture, &axe, accessibility::TENANT_PAGES).await;

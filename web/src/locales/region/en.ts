@@ -93,6 +93,8 @@ export const region = {
   unreachableSince: "Unreachable since",
   virtualisation: "Virtualisation",
   accelerations: { kvm: "KVM", emulation: "Software emulation (slow)" },
+  hostLoad: "Measured load",
+  noHostLoad: "No measurements for this period. Agents of release 0.4.0 and earlier do not send any.",
   freeDiskSpace: "Free disk space",
   storagePools: "Storage pools",
   tunnelAddress: "Tunnel address",

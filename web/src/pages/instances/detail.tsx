@@ -17,6 +17,7 @@ import { Warnings } from "../../components/warnings";
 import { t } from "../../locales/tenant";
 import { RecentActivity } from "../activity";
 import { Attach, Detach } from "../attach";
+import { Graphs } from "../graphs";
 import { AllowedTraffic, groupRefsOf } from "../networks/rules";
 import { TakeSnapshot } from "../snapshots";
 import { NewVolume } from "../volumes";
@@ -26,7 +27,6 @@ import { InstanceBackups } from "./backups";
 import { Copyable, HowToConnect } from "./connect";
 import { Delete } from "./delete";
 import { Facts } from "./facts";
-import { Graphs } from "./graphs";
 import { launchNotes } from "./launch";
 import { loginName } from "./login";
 import { MaintenanceEvents } from "./maintenance";
@@ -131,7 +131,7 @@ export function InstanceDetail({ params }: { params: Params }) {
         size={size}
         boot={items.get(volumeRefs[0] ?? "") as unknown as Volume | undefined}
       />
-      <Graphs view={view} memoryGB={size?.spec.ram} />
+      <Graphs of={ref} memoryGB={size?.spec.ram} />
       <section>
         <div class="row">
           <h2>{t.nav.volumes}</h2>

@@ -32,6 +32,7 @@ interface HostStatus extends Status {
   since?: string;
   host: {
     agentVersion: string;
+    memoryMiB: number;
     virtualization: { acceleration: "kvm" | "emulation"; hypervisorVersion: string; libvirtVersion: string };
     disk?: { freeMiB: number; sizeMiB: number };
     network?: { tunnelAddress: string };

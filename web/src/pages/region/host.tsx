@@ -1,4 +1,4 @@
-// The page of one host: its capacity, the progress of its drain or failover, and its instances and volumes.
+// The page of one host: its capacity and load, the progress of its drain or failover, and its instances and volumes.
 
 import { apiPath } from "../../api/path";
 import { usePolled } from "../../api/poll";
@@ -11,6 +11,7 @@ import { ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
+import { Graphs } from "../graphs";
 import { DrainButton, DrainProgress } from "./drain";
 import { FailoverActions, FailoverProgress } from "./failover";
 import { Capacity, Cordon, HOSTS, HostExplanation, HostState, type Host } from "./host-status";
@@ -59,6 +60,7 @@ export function HostDetail({ params: { name = "" } }: { params: Params }) {
           )}
           {failover && <FailoverProgress failover={failover} />}
           {drain && <DrainProgress drain={drain} events={view.status?.drainEvents ?? []} />}
+          <Graphs of={view.metadata.ref} title={t.hostLoad} empty={t.noHostLoad} memoryGB={(view.status?.host.memoryMiB ?? 0) / 1024} />
           <HostedResources host={name} />
           <p>
             <ResourceLink view={view}>{t.editYaml}</ResourceLink>

@@ -1,13 +1,13 @@
-// The graphs of an instance: CPU, memory, disk and network over a period.
+// The graphs of an instance or a host: CPU, memory, disk and network over a period.
 
 import { useState } from "preact/hooks";
-import { usePolled } from "../../api/poll";
-import type { Instance, MetricsHistory, MetricsPoint, Period } from "../../api/resource";
-import { Button } from "../../components/button";
-import { Chart } from "../../components/chart";
-import { errorMessage } from "../../components/dialog";
-import { locale } from "../../locales";
-import { t } from "../../locales/tenant";
+import { usePolled } from "../api/poll";
+import type { MetricsHistory, MetricsPoint, Period } from "../api/resource";
+import { Button } from "../components/button";
+import { Chart } from "../components/chart";
+import { errorMessage } from "../components/dialog";
+import { locale } from "../locales";
+import { t } from "../locales/tenant";
 
 const PERIODS: readonly Period[] = ["hour", "day", "week", "month"];
 
@@ -20,15 +20,25 @@ function bytes(value: number): string {
 
 const rate = { format: (value: number) => `${bytes(value)}/s`, topOf: (largest: number) => 2 ** Math.ceil(Math.log2(Math.max(1024, largest))) };
 
-export function Graphs({ view, memoryGB = 0 }: { view: Instance; memoryGB?: number | undefined }) {
+interface Props {
+  /** The `ref` of the instance or host. */
+  of: string;
+  /** The top of the memory graph. */
+  memoryGB?: number | undefined;
+  title?: string;
+  /** The text for a period without samples. */
+  empty?: string;
+}
+
+export function Graphs({ of, memoryGB = 0, title = t.metrics, empty = t.noMetrics }: Props) {
   const [period, setPeriod] = useState<Period>("hour");
-  const path = `/providers/rempart.metrics/v1/${view.metadata.ref.split("/").slice(2).join("/")}/history?period=${period}`;
+  const path = `/providers/rempart.metrics/v1/${of.split("/").slice(2).join("/")}/history?period=${period}`;
   const { now: history, error } = usePolled<MetricsHistory>(path, 60_000);
   const line = (label: string, field: Exclude<keyof MetricsPoint, "at">) => ({ label, valueOf: (point: MetricsPoint) => point[field] });
   return (
     <section>
       <div class="row">
-        <h2>{t.metrics}</h2>
+        <h2>{title}</h2>
         <span class="end row" role="group" aria-label={t.period}>
           {PERIODS.map((item) => (
             <Button key={item} kind="tab" pressed={item === period} onClick={() => setPeriod(item)}>
@@ -67,7 +77,7 @@ export function Graphs({ view, memoryGB = 0 }: { view: Instance; memoryGB?: numb
           />
         </div>
       ) : (
-        <div class="empty">{error ? errorMessage(error) : history ? t.noMetrics : t.loading}</div>
+        <div class="empty">{error ? errorMessage(error) : history ? empty : t.loading}</div>
       )}
     </section>
   );
