@@ -16,7 +16,7 @@ export const images = {
   imageUrl: "URL of the disk file",
   pull: "Add",
   imageUrlHint:
-    "An amd64 cloud image with cloud-init that boots with UEFI, and is not compressed. For others, use rempart image pull.",
+    "An amd64 cloud image with cloud-init that boots with UEFI. It may be compressed with gzip, xz or zstd. For others, use rempart image pull.",
   format: "Format",
   loginName: "Login name",
   loginNameHint: "The image’s default user, such as debian or ubuntu.",

@@ -19,7 +19,7 @@ export const images: typeof en = {
   imageUrl: "URL du fichier de disque",
   pull: "Ajouter",
   imageUrlHint:
-    "Une image cloud amd64 non compressée, avec cloud-init, qui démarre en UEFI. Pour les autres, utilisez rempart image pull.",
+    "Une image cloud amd64 avec cloud-init, qui démarre en UEFI, éventuellement compressée avec gzip, xz ou zstd. Pour les autres, utilisez rempart image pull.",
   format: "Format",
   loginName: "Identifiant de connexion",
   loginNameHint: "L’utilisateur par défaut de l’image, par exemple debian ou ubuntu.",

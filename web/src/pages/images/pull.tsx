@@ -21,7 +21,8 @@ function RefreshField(field: { value: string; onValue: (value: string) => void }
 }
 
 const refreshOf = (interval: string) => (interval === "never" ? undefined : interval);
-const pathOf = (url: string) => url.split("?")[0] ?? "";
+/** Returns a URL without its query, and without the extension of a compressed file. */
+const pathOf = (url: string) => url.replace(/(\.(gz|xz|zstd?))?(\?.*)?$/i, "");
 const hostOf = (url = "") => url.split("/")[2] ?? "";
 
 export function Pull({ tenant, onDone }: { tenant: string; onDone?: () => void }) {
