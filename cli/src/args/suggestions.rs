@@ -8,7 +8,7 @@ use crate::plumbing::failure::Failure;
 use crate::plumbing::kinds;
 
 /// Unknown commands, with the commands to suggest for them.
-const COMMAND_SUGGESTIONS: [(&[&str], &str); 40] = [
+const COMMAND_SUGGESTIONS: [(&[&str], &str); 41] = [
     (&["ps", "instances", "vms"], "rempart list vms"),
     (&["describe", "inspect", "info"], "rempart explain KIND NAME, or rempart get KIND NAME -o yaml"),
     (&["show", "view", "cat"], "rempart get KIND NAME"),
