@@ -229,6 +229,15 @@ pub struct BlobOptions {
     /// The same for the images of tenants. Every tenant can make a controller send GET requests to these networks.
     #[arg(long, env = "REMPART_TENANT_DOWNLOAD_NETWORKS", value_delimiter = ',')]
     pub tenant_download_networks: Vec<ipnet::IpNet>,
+    /// HTTP proxy for downloads of images and models from public addresses: `http://HOST:PORT`, optionally with a user and a password.
+    #[arg(long, env = "REMPART_DOWNLOAD_PROXY", hide_env_values = true)]
+    pub download_proxy: Option<rempart_outbound::Proxy>,
+    /// Send host names to that proxy, instead of addresses that the controller has checked. The proxy must then refuse internal addresses.
+    #[arg(long, env = "REMPART_DOWNLOAD_PROXY_RESOLVES")]
+    pub download_proxy_resolves: bool,
+    /// Maximum size of a compressed image's content, in bytes.
+    #[arg(long, env = "REMPART_DECOMPRESS_MAX_BYTES", default_value_t = 64 << 30)]
+    pub decompress_max_bytes: u64,
     /// TOML file that replaces the built-in catalogue of distributions.
     #[arg(long, env = "REMPART_IMAGE_CATALOGUE")]
     pub image_catalogue: Option<PathBuf>,

@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use rempart_api::image::{DISK_SIZE_GB, Distribution, DistributionList, ImageSource, OS, no_volume};
 use rempart_api::login;
 use rempart_api::storage::{BlobFormat, BootMode, CpuArchitecture, ImageSpec, Initializer};
+use rempart_model::State;
 use serde::Deserialize;
 
 const BUILT_IN: &str = include_str!("distributions.toml");
@@ -29,10 +30,39 @@ struct Entry {
     format: Option<BlobFormat>,
     architecture: Option<CpuArchitecture>,
     boot: Option<BootMode>,
+    #[serde(default)]
+    needs_x86_64_v3: bool,
+}
+
+/// The distributions, each with whether it needs x86-64-v3.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Catalogue(Vec<(Distribution, bool)>);
+
+impl Catalogue {
+    /// Returns the distributions, without those that no host could run.
+    pub(crate) fn offered(&self, state: &State) -> DistributionList {
+        let lacks_v3 = state.lacks_x86_64_v3();
+        DistributionList {
+            items: self
+                .0
+                .iter()
+                .filter(|(_, needs_v3)| !(*needs_v3 && lacks_v3))
+                .map(|(entry, _)| entry.clone())
+                .collect(),
+        }
+    }
+
+    /// Returns whether this is exactly the URL of a distribution's file or checksum file.
+    pub(crate) fn lists(&self, url: &str) -> bool {
+        self.0
+            .iter()
+            .filter_map(|(entry, _)| entry.spec.source.as_ref())
+            .any(|source| source.url == url || source.checksum == url)
+    }
 }
 
 /// Reads the operator's catalogue, or else the built-in one.
-pub(crate) fn load(path: Option<&Path>) -> anyhow::Result<DistributionList> {
+pub(crate) fn load(path: Option<&Path>) -> anyhow::Result<Catalogue> {
     let Some(path) = path else { return parse(BUILT_IN) };
     let text = std::fs::read_to_string(path).map_err(anyhow::Error::from);
     text.and_then(|text| parse(&text)).with_context(|| {
@@ -40,12 +70,12 @@ pub(crate) fn load(path: Option<&Path>) -> anyhow::Result<DistributionList> {
     })
 }
 
-fn parse(text: &str) -> anyhow::Result<DistributionList> {
-    let mut items: Vec<Distribution> = Vec::new();
+fn parse(text: &str) -> anyhow::Result<Catalogue> {
+    let mut items: Vec<(Distribution, bool)> = Vec::new();
     for entry in toml::from_str::<CatalogueFile>(text)?.distribution {
         let name = entry.name;
         rempart_api::check_name(&name).with_context(|| format!("{name:?} is not a valid name"))?;
-        ensure!(items.iter().all(|earlier| earlier.name != name), "{name} is listed more than once");
+        ensure!(items.iter().all(|(earlier, _)| earlier.name != name), "{name} is listed more than once");
         ensure!(login::is_valid(&entry.login_name), "the login name of {name} is not valid");
         let annotations = [
             (OS, entry.os),
@@ -66,13 +96,10 @@ fn parse(text: &str) -> anyhow::Result<DistributionList> {
             initializer: Some(Initializer::CloudInit22),
             source: Some(source),
         };
-        items.push(Distribution {
-            name,
-            annotations: annotations.map(|(key, value)| (key.to_owned(), value)).into(),
-            spec,
-        });
+        let annotations = annotations.map(|(key, value)| (key.to_owned(), value)).into();
+        items.push((Distribution { name, annotations, spec }, entry.needs_x86_64_v3));
     }
-    Ok(DistributionList { items })
+    Ok(Catalogue(items))
 }
 
 #[cfg(test)]
@@ -81,7 +108,7 @@ mod tests {
 
     #[test]
     fn built_in_entries_use_tls_and_can_be_refreshed() {
-        for Distribution { name, spec, .. } in load(None).unwrap().items {
+        for Distribution { name, spec, .. } in load(None).unwrap().offered(&State::default()).items {
             let source = spec.source.unwrap();
             assert!(source.url.starts_with("https://") && source.checksum.starts_with("https://"), "{name}");
         }

@@ -7,14 +7,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ipnet::IpNet;
-use reqwest::header::{LOCATION, RANGE};
+use rempart_outbound::Proxy;
+use reqwest::header::{HeaderMap, HeaderValue, LOCATION, RANGE, USER_AGENT};
 use reqwest::{Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-const MAX_REDIRECTS: usize = 5;
+const MAX_REDIRECTS: usize = 10;
 const MAX_DOCUMENT_BYTES: usize = 8 << 20;
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time that a server has to begin its response. The redirectors of distributions can take most of a minute.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The number of times that a redirector is asked at once for another mirror.
+const OTHER_MIRRORS: usize = 4;
 /// The pauses, in seconds, before each further attempt. They start again whenever new data has arrived.
 const RETRY_PAUSES: [u64; 4] = [1, 2, 4, 8];
 /// Each report of progress is a log entry, so reports are limited both in time and in number.
@@ -43,11 +48,16 @@ pub(crate) enum DownloadError {
 }
 
 impl DownloadError {
+    pub(crate) fn silent(url: &Url) -> DownloadError {
+        DownloadError::Unreachable { host: host_of(url), why: "it does not answer in time".to_owned() }
+    }
+
     fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { why, .. } => !why.starts_with(REFUSED_TO_TENANTS),
             Self::Status { status, .. } => {
-                status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
+                status.is_server_error()
+                    || matches!(*status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
             }
             _ => false,
         }
@@ -71,54 +81,80 @@ pub(crate) struct Downloader {
     /// The networks that may be reached in addition to public addresses.
     allowed: Vec<IpNet>,
     refusal: &'static str,
+    proxy: Option<Proxy>,
 }
 
 impl Downloader {
-    pub(crate) fn for_operators(allowed: &[IpNet]) -> Downloader {
-        Downloader { allowed: allowed.into(), refusal: REFUSED }
+    pub(crate) fn for_operators(allowed: &[IpNet], proxy: Option<Proxy>) -> Downloader {
+        Downloader { allowed: allowed.into(), refusal: REFUSED, proxy }
     }
 
-    pub(crate) fn for_tenants(allowed: &[IpNet]) -> Downloader {
-        Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS }
+    pub(crate) fn for_tenants(allowed: &[IpNet], proxy: Option<Proxy>) -> Downloader {
+        Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS, proxy }
     }
 
-    /// Starts a download, and repeats the request after a transient failure.
-    async fn get_with_retries(&self, url: &Url) -> Result<Response, DownloadError> {
-        for pause in RETRY_PAUSES {
-            match self.get(url.clone(), 0).await {
-                Err(error) if error.is_transient() => tokio::time::sleep(Duration::from_secs(pause)).await,
-                outcome => return outcome,
+    /// Starts a download, and returns whether it was redirected. It repeats the request after a transient failure, and after any
+    /// failure of a mirror, because the redirector may choose another one.
+    async fn get_with_retries(&self, url: &Url) -> Result<(Response, bool), DownloadError> {
+        let (mut pauses, mut other_mirrors) = (RETRY_PAUSES.into_iter(), 0..OTHER_MIRRORS);
+        loop {
+            let mut last_hop = url.clone();
+            match self.get(&mut last_hop, 0).await {
+                Ok(response) => return Ok((response, last_hop != *url)),
+                // A mirror that lacks the file may also catch up.
+                Err(error)
+                    if error.is_transient()
+                        || (last_hop != *url && matches!(error, DownloadError::Status { .. })) =>
+                {
+                    tokio::time::sleep(Duration::from_secs(pauses.next().ok_or(error)?)).await
+                }
+                Err(_) if last_hop != *url && other_mirrors.next().is_some() => {}
+                Err(error) => return Err(error),
             }
         }
-        self.get(url.clone(), 0).await
     }
 
-    async fn get(&self, mut url: Url, offset: u64) -> Result<Response, DownloadError> {
+    /// Follows redirects, and leaves the last hop in `url`.
+    async fn get(&self, url: &mut Url, offset: u64) -> Result<Response, DownloadError> {
         for _ in 0..=MAX_REDIRECTS {
-            let client = rempart_outbound::client_for(&url, &self.allowed, self.refusal)
-                .map_err(|why| DownloadError::Unreachable { host: host_of(&url), why: why.to_owned() })?;
-            let client =
-                client.user_agent("rempart").connect_timeout(SILENCE_TIMEOUT).read_timeout(SILENCE_TIMEOUT);
-            let mut request = client.build().map_err(|error| failed(&url, error))?.get(url.clone());
-            if offset > 0 {
-                request = request.header(RANGE, format!("bytes={offset}-"));
-            }
-            let response = request.send().await.map_err(|error| failed(&url, error))?;
+            let response = timeout(RESPONSE_TIMEOUT, self.send(url, offset))
+                .await
+                .map_err(|_| DownloadError::silent(url))??;
             let location =
                 response.headers().get(LOCATION).and_then(|target| url.join(target.to_str().ok()?).ok());
             match (response.status(), location) {
                 (status, _) if status.is_success() => return Ok(response),
-                (status, Some(target)) if status.is_redirection() => url = target,
-                (status, _) => return Err(DownloadError::Status { host: host_of(&url), status }),
+                (status, Some(target)) if status.is_redirection() => *url = target,
+                (status, _) => return Err(DownloadError::Status { host: host_of(url), status }),
             }
         }
-        Err(DownloadError::TooManyRedirects(host_of(&url)))
+        Err(DownloadError::TooManyRedirects(host_of(url)))
+    }
+
+    async fn send(&self, url: &Url, offset: u64) -> Result<Response, DownloadError> {
+        let unreachable = |why: String| DownloadError::Unreachable { host: host_of(url), why };
+        let mut headers = HeaderMap::from_iter([(USER_AGENT, HeaderValue::from_static("rempart"))]);
+        headers.extend(
+            HeaderValue::try_from(format!("bytes={offset}-"))
+                .ok()
+                .filter(|_| offset > 0)
+                .map(|range| (RANGE, range)),
+        );
+        if let Some(proxy) = &self.proxy
+            && let Some(outcome) = Box::pin(proxy.get(url, &self.allowed, headers.clone())).await
+        {
+            return outcome.map_err(|error| unreachable(error.to_string()));
+        }
+        let client = rempart_outbound::client_for(url, &self.allowed, self.refusal)
+            .map_err(|why| unreachable(why.to_owned()))?;
+        let client = client.connect_timeout(SILENCE_TIMEOUT).build().map_err(|error| failed(url, error))?;
+        client.get(url.clone()).headers(headers).send().await.map_err(|error| failed(url, error))
     }
 
     /// Downloads a small file into memory.
     pub(crate) async fn document(&self, url: &Url) -> Result<Vec<u8>, DownloadError> {
-        let (mut response, mut body) = (self.get_with_retries(url).await?, Vec::new());
-        while let Some(chunk) = response.chunk().await.map_err(|error| failed(url, error))? {
+        let (mut file, mut body) = (self.file(url.clone(), None).await?, Vec::new());
+        while let Some(chunk) = file.next().await? {
             body.extend_from_slice(&chunk);
             if body.len() > MAX_DOCUMENT_BYTES {
                 return Err(DownloadError::UnexpectedDocument(host_of(url)));
@@ -135,12 +171,13 @@ impl Downloader {
     /// Starts to download a file, whose size defaults to the one that the server states. The caller must verify the content, which may
     /// come from several responses.
     pub(crate) async fn file(&self, url: Url, size: Option<u64>) -> Result<FileDownload<'_>, DownloadError> {
-        let response = self.get_with_retries(&url).await?;
+        let (response, is_redirected) = self.get_with_retries(&url).await?;
         Ok(FileDownload {
             downloader: self,
             url,
             size: size.or(response.content_length()),
             response: Some(response),
+            is_redirected,
             received: 0,
             repeated: 0,
             reported: (0, Instant::now()),
@@ -153,6 +190,8 @@ pub(crate) struct FileDownload<'a> {
     downloader: &'a Downloader,
     url: Url,
     response: Option<Response>,
+    /// Whether the file comes from another URL, so that a second download might come from a third.
+    pub(crate) is_redirected: bool,
     /// `None` until the end of a response that does not state its length.
     pub(crate) size: Option<u64>,
     pub(crate) received: u64,
@@ -193,7 +232,7 @@ impl FileDownload<'_> {
             let pause = pauses.next().ok_or(DownloadError::Interrupted(self.received))?;
             tokio::time::sleep(Duration::from_secs(pause)).await;
             // The original URL is used, because the target of its redirect may have expired.
-            self.response = self.downloader.get(self.url.clone(), self.received).await.ok();
+            self.response = self.downloader.get(&mut self.url.clone(), self.received).await.ok();
             let is_range = self
                 .response
                 .as_ref()
@@ -206,7 +245,8 @@ impl FileDownload<'_> {
     /// Returns new bytes of the current response; `None` if it has ended or failed.
     async fn read(&mut self) -> Option<Bytes> {
         loop {
-            let Some(bytes) = self.response.as_mut()?.chunk().await.ok()? else {
+            let Some(bytes) = timeout(SILENCE_TIMEOUT, self.response.as_mut()?.chunk()).await.ok()?.ok()?
+            else {
                 self.size.get_or_insert(self.received);
                 return None;
             };

@@ -12,13 +12,13 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::CommandFactory as _;
 use rempart_controller::auth::TokenAudience;
-use rempart_controller::backup;
 use rempart_controller::config::{
     BackupArgs, BackupKey, Cli, Command, InitArgs, JoinArgs, JoinTokenOptions, PROGRAM, RestoreArgs,
     TokenArgs, TokenKind, VolumeKey,
 };
 use rempart_controller::pki::token::{JoinScope, mint};
 use rempart_controller::pki::{self, ClusterDir, ClusterIdentity, FIRST_CERTIFICATE_LIFETIME};
+use rempart_controller::{backup, decompressor};
 use rempart_daemon::log::LogSettings;
 use rempart_daemon::settings::{self, Invocation, SettingsError, Sources};
 use rempart_daemon::{files, log, memory};
@@ -30,6 +30,10 @@ const LOG_FILTER: &str = "info,openraft=error,sqlx=warn";
 
 fn main() -> ExitCode {
     memory::disable_huge_pages();
+    // This comes first, so that the process never reads a setting.
+    if std::env::args_os().nth(1).is_some_and(|command| command == decompressor::COMMAND) {
+        return decompressor::main();
+    }
     let invocation = match settings::load(Cli::command(), PROGRAM, std::env::args_os()) {
         Ok(invocation) => invocation,
         Err(error) => return ExitCode::from(error.report("rempart-controller")),

@@ -25,6 +25,11 @@ pub fn has_own_network(prepare: impl FnOnce()) -> bool {
     is_unshared(&["--net"])
 }
 
+/// Does the same with both a network and a mount namespace.
+pub fn has_own_network_and_mounts() -> bool {
+    is_unshared(&["--net", "--mount"])
+}
+
 fn is_unshared(flags: &[&str]) -> bool {
     if std::env::var_os(IN_NAMESPACE_VARIABLE).is_some() {
         return true;

@@ -10,7 +10,7 @@ use axum::routing::{MethodRouter, get};
 
 use super::cluster::method_not_allowed;
 use super::middleware::with_context;
-use super::problem::StatusTable;
+use super::problem::{ApiError, StatusTable};
 use super::{HttpSettings, caller};
 
 pub(super) fn route() -> MethodRouter<Arc<HttpSettings>> {
@@ -20,8 +20,9 @@ pub(super) fn route() -> MethodRouter<Arc<HttpSettings>> {
 async fn list(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<Body>) -> Response {
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
-        caller(settings, &context, request.headers()).await?;
-        Ok(axum::Json(&settings.distributions).into_response())
+        let caller = caller(settings, &context, request.headers()).await?;
+        let state = settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
+        Ok(axum::Json(settings.distributions.offered(&state)).into_response())
     })
     .await
 }

@@ -111,7 +111,7 @@ pub struct HttpSettings {
     /// Directory with the web console's files.
     pub web_dir: PathBuf,
     /// The catalogue of distributions.
-    pub distributions: rempart_api::image::DistributionList,
+    pub distributions: crate::distributions::Catalogue,
     /// Lifetime of a browser session.
     pub session_lifetime: Duration,
     /// Number of accounts that one tenant can create by invitation.

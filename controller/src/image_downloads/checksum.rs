@@ -3,6 +3,7 @@
 //! Deliberately absent: MD5 and SHA-1, and OpenPGP signatures. A checksum file is trusted because TLS authenticates its server.
 
 use aws_lc_rs::digest::{Context, SHA256, SHA512};
+use base64::Engine as _;
 use rempart_api::image::parse_digest;
 use reqwest::Url;
 
@@ -12,23 +13,63 @@ pub(super) fn file_name(url: &Url) -> String {
     percent_encoding::percent_decode_str(name).decode_utf8_lossy().replace(char::is_control, "")
 }
 
-/// Returns the digest that a checksum file gives for the file `name`, in lower case.
-pub(super) fn find(file: &[u8], name: &str) -> Option<String> {
+/// The start of the names of other algorithms whose digests are as long as ours.
+const OTHER_ALGORITHMS: [&str; 7] = ["blake", "sha3-", "sha3_", "sha512/", "sha512t", "sm3", "whirlpool"];
+
+fn hexadecimal(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the digest and the path in a line: `DIGEST  PATH`, `SHA256 (PATH) = DIGEST`, or the same words in another order.
+fn entry(line: &str) -> Option<(String, String)> {
+    if let Some((left, digest)) = line.rsplit_once(") =").or_else(|| line.rsplit_once(")=")) {
+        let (algorithm, path) = left.split_once('(')?;
+        let of_base64 = || {
+            parse_digest(&hexadecimal(&base64::engine::general_purpose::STANDARD.decode(digest.trim()).ok()?))
+        };
+        // In base64, a SHA-256 and a SHA-512 both end in padding.
+        let digest = if digest.ends_with('=') { of_base64() } else { parse_digest(digest) };
+        return Some((digest.filter(|_| !is_other_algorithm(algorithm))?, path.to_owned()));
+    }
+    // GNU's tools begin the line with a backslash if the path has one.
+    let mut words: Vec<&str> = line.trim_start_matches('\\').split_whitespace().collect();
+    let digest = parse_digest(words.remove(words.iter().position(|word| parse_digest(word).is_some())?))?;
+    let is_label = |word: &str| {
+        word.parse::<u64>().is_ok()
+            || ["sha256", "sha512"].contains(&word.to_lowercase().trim_end_matches(':'))
+    };
+    let path = if words.len() > 1 && is_label(words[0]) { &words[1..] } else { &words[..] };
+    Some((digest, path.join(" ").trim_start_matches('*').trim_end_matches(':').to_owned()))
+}
+
+fn is_other_algorithm(label: &str) -> bool {
+    OTHER_ALGORITHMS.iter().any(|name| label.trim().to_lowercase().starts_with(name))
+}
+
+/// Returns the digest that a checksum file gives for the file at `url`, in lower case.
+pub(super) fn find(file: &[u8], url: &Url) -> Option<String> {
     // Without its zero bytes and its byte order mark, UTF-16 from Windows reads like ASCII.
     let text = String::from_utf8_lossy(file).replace(['\0', '\u{feff}', '\u{fffd}'], "");
-    let of_line = |line: &str| {
-        // BSD writes `SHA256 (NAME) = DIGEST`, and GNU writes `DIGEST  NAME` or `DIGEST *NAME`.
-        let (digest, path) = match line.rsplit_once('=').filter(|_| line.starts_with("SHA")) {
-            Some((left, digest)) if !line.starts_with("SHA3") => {
-                (digest, left.split_once('(')?.1.trim_end().strip_suffix(')')?)
-            }
-            _ => line.split_once(char::is_whitespace)?,
-        };
-        let listed = path.trim_start_matches([' ', '\t', '*']).rsplit(['/', '\\']).next()?;
-        parse_digest(digest).filter(|_| listed == name)
+    let (mut entries, mut is_in_other_section) = (Vec::new(), false);
+    for line in text.split(['\r', '\n']).map(str::trim) {
+        match line.strip_prefix('#') {
+            // Gentoo and Flatcar have a section for each algorithm, such as `# SHA512 HASH`.
+            Some(comment) => is_in_other_section = is_other_algorithm(comment),
+            None if is_in_other_section => {}
+            None => entries.extend(entry(line)),
+        }
+    }
+    // A file may list one name in several directories, so the entry that shares the most segments with the URL wins.
+    let wanted = percent_encoding::percent_decode_str(url.path()).decode_utf8_lossy();
+    let rank = |path: &str| {
+        let segments = || path.rsplit(['/', '\\']).filter(|segment| *segment != ".");
+        let shared = segments().zip(wanted.rsplit('/')).take_while(|(listed, own)| listed == own).count();
+        (shared, shared == segments().count())
     };
-    // A file with nothing but a digest belongs to one download.
-    parse_digest(&text).or_else(|| text.lines().map(str::trim).find_map(of_line))
+    let (digest, path) = entries.iter().rev().max_by_key(|(_, path)| rank(path))?;
+    // The checksum file of a link such as `latest` often names only the dated file behind it.
+    let is_only_file = entries.iter().all(|(other, other_path)| other == digest || other_path == path);
+    (rank(path).0 > 0 || is_only_file).then(|| digest.clone())
 }
 
 /// Compares data with a SHA-256 or a SHA-512.
@@ -46,16 +87,16 @@ impl Verifier<'_> {
         self.context.update(bytes);
     }
 
-    pub(super) fn matches(self) -> bool {
-        let actual: String =
-            self.context.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-        actual == self.expected
+    pub(super) fn matches(&self) -> bool {
+        hexadecimal(self.context.clone().finish().as_ref()) == self.expected
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::find;
+    fn find(file: &[u8]) -> Option<String> {
+        super::find(file, &"https://example.org/amd64/my%20disk.img?x=1".parse().unwrap())
+    }
 
     #[test]
     fn a_digest_is_found_in_every_usual_layout() {
@@ -68,12 +109,25 @@ mod tests {
             format!("Hash: SHA256\n# my disk.img: 9 bytes\nSHA3-256 (my disk.img) = {other}\nSHA256 (my disk.img) = {wanted}").into_bytes(),
             format!("SHA2-256(my disk.img)= {wanted}\n").into_bytes(),
             format!("{wanted}\n").into_bytes(),
+            format!("# BLAKE2B HASH\n{other}{other}  my disk.img\n# SHA256 HASH\n{wanted}  my disk.img").into_bytes(),
+            format!("{other}  arm64/my disk.img\n{wanted}  amd64/my disk.img").into_bytes(),
+            format!("{other}  old/my disk.img\n{wanted}  ./my disk.img").into_bytes(),
+            format!("# disk-10.1.img: 9 bytes\nSHA256 (disk-10.1.img) = {wanted}").into_bytes(),
+            format!("a.img {other}\nmy disk.img {wanted}").into_bytes(),
+            format!(" {other} 1 a.img\n {wanted} 9 my disk.img").into_bytes(),
+            format!("Algorithm Hash Path\nSHA256 {other} C:\\a\nSHA256 {wanted} C:\\my disk.img").into_bytes(),
+            format!("SHA256 hash of my disk.img:\r\n{wanted}\r\nCertUtil: done").into_bytes(),
+            format!("SHA256 (my disk.img) = {}q6s=", "q6ur".repeat(10)).into_bytes(),
             utf16(format!("\u{feff}{wanted}  my disk.img\r\n")),
         ] {
-            assert_eq!(find(&file, "my disk.img").as_ref(), Some(&wanted), "{}", String::from_utf8_lossy(&file));
+            assert_eq!(find(&file).as_ref(), Some(&wanted), "{}", String::from_utf8_lossy(&file));
         }
-        for file in [format!("{other}  other.img"), "<html>my disk.img</html>".to_owned(), String::new()] {
-            assert_eq!(find(file.as_bytes(), "my disk.img"), None);
+        for file in [
+            format!("{other}  other.img\n{wanted}  third.img"),
+            "<html>my disk.img</html>".to_owned(),
+            String::new(),
+        ] {
+            assert_eq!(find(file.as_bytes()), None);
         }
     }
 }

@@ -89,23 +89,9 @@ impl RunningController {
             record_membership(replica.clone(), rollback_guard, cluster_dir.clone()),
         );
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
-        let downloads = ModelDownloads {
-            node: node.clone(),
-            replica: replica.clone(),
-            blobs: services.blobs.clone(),
-            downloader: Downloader::for_operators(&settings.blobs.download_networks),
-            max_bytes: settings.blobs.upload_max_bytes,
-        };
-        background.spawn("model downloads", downloads.run());
-        let downloads = ImageDownloads {
-            node: node.clone(),
-            replica: replica.clone(),
-            blobs: services.blobs.clone(),
-            for_operators: Downloader::for_operators(&settings.blobs.download_networks),
-            for_tenants: Downloader::for_tenants(&settings.blobs.tenant_download_networks),
-            max_bytes: settings.blobs.upload_max_bytes,
-        };
-        background.spawn("image downloads", downloads.run());
+        let (models, images) = downloads(&settings.blobs, &node, &replica, &services);
+        background.spawn("model downloads", models.run());
+        background.spawn("image downloads", images.run());
         let orders = CertificateOrders {
             node: node.clone(),
             replica: replica.clone(),
@@ -340,4 +326,35 @@ async fn projection_failed(projection: &Projection) -> String {
         Ok(Health::Failed { why }) => why.to_string(),
         _ => "the projection ended".to_owned(),
     }
+}
+
+/// Returns the leader's downloads, each with the networks that its URLs may reach.
+fn downloads(
+    options: &crate::config::BlobOptions,
+    node: &Node,
+    replica: &Replica,
+    services: &Services,
+) -> (ModelDownloads, ImageDownloads) {
+    let proxy =
+        || options.download_proxy.clone().map(|proxy| proxy.resolving_names(options.download_proxy_resolves));
+    let (of_operators, of_tenants) = (&options.download_networks[..], &options.tenant_download_networks[..]);
+    let models = ModelDownloads {
+        node: node.clone(),
+        replica: replica.clone(),
+        blobs: services.blobs.clone(),
+        downloader: Downloader::for_operators(of_operators, proxy()),
+        max_bytes: options.upload_max_bytes,
+    };
+    let images = ImageDownloads {
+        node: node.clone(),
+        replica: replica.clone(),
+        blobs: services.blobs.clone(),
+        for_operators: Downloader::for_operators(of_operators, proxy()),
+        for_tenants: Downloader::for_tenants(of_tenants, proxy()),
+        for_catalogue: Downloader::for_operators(&[of_operators, of_tenants].concat(), proxy()),
+        catalogue: services.http.distributions.clone(),
+        max_bytes: options.upload_max_bytes,
+        max_decompressed_bytes: options.decompress_max_bytes,
+    };
+    (models, images)
 }

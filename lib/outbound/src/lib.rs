@@ -1,7 +1,9 @@
 //! Protection against server-side request forgery, for URLs that a tenant or a foreign server has supplied.
 //!
 //! A client connects only to public addresses with TLS, or to explicitly allowed ones. A host name is checked on every resolution, by the
-//! addresses that are then dialled. Proxies and redirects are disabled; to follow a redirect, create a client for its URL.
+//! addresses that are then dialled. Redirects are disabled; to follow one, create a client for its URL. The environment cannot set a proxy.
+
+mod proxy;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,6 +11,8 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{ClientBuilder, Url};
+
+pub use proxy::{Proxy, ProxyError};
 
 /// The globally routable blocks, except for [`SPECIAL`].
 const UNICAST: &str = "0.0.0.0/0 2000::/3";

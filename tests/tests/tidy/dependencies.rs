@@ -20,6 +20,7 @@ const CRATES: &[(&str, &[&str])] = &[
     // The API and the model are for its tests only: they simulate the garbage collector against the real state machine.
     ("rempart-vault", &["rempart-api", "rempart-model", "rempart-outbound"]),
     ("rempart-outbound", &[]),
+    ("rempart-decompress", &[]),
     ("rempart-test-runner", &[]),
     // It uses no code of these crates, and only enables their features.
     (
@@ -41,6 +42,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "rempart-api",
             "rempart-daemon",
+            "rempart-decompress",
             "rempart-identity",
             "rempart-image-format",
             "rempart-mcp",
@@ -66,7 +68,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("rempart-model-gateway", &["rempart-api", "rempart-daemon"]),
     ("rempart-dependence", &[]),
     ("rempart-mcp", &["rempart-api"]),
-    ("rempart-cli", &["rempart-api", "rempart-dependence", "rempart-mcp"]),
+    ("rempart-cli", &["rempart-api", "rempart-decompress", "rempart-dependence", "rempart-mcp"]),
     ("rempart-terraform", &["rempart-api"]),
     ("rempart-lab", &["rempart-agent", "rempart-api", "rempart-ceph"]),
     ("rempart-demo", &["rempart-api", "rempart-lab"]),
@@ -134,7 +136,10 @@ const CONTROLLER: &str = "controller/src/";
 
 /// The controller's modules, each with the modules that it may use.
 const MODULES: &[(&str, &[&str])] = &[
-    ("http", &["service", "blob", "auth", "console", "backup", "audit_trail", "instance_metrics"]),
+    (
+        "http",
+        &["service", "blob", "auth", "console", "backup", "audit_trail", "instance_metrics", "distributions"],
+    ),
     ("instance_metrics", &["pki", "replica"]),
     ("audit_trail", &["service", "store"]),
     ("backup", &["service", "blob", "pki", "store", "raft", "replica"]),
@@ -152,7 +157,8 @@ const MODULES: &[(&str, &[&str])] = &[
     ("telemetry", &["raft", "replica", "store", "fleet"]),
     ("volume_backups", &["pki", "raft", "replica"]),
     ("model_downloads", &["blob", "download", "raft", "replica"]),
-    ("image_downloads", &["blob", "download", "raft", "replica"]),
+    ("decompressor", &[]),
+    ("image_downloads", &["blob", "decompressor", "distributions", "download", "raft", "replica"]),
     ("certificate_orders", &["fleet", "pki", "raft", "replica"]),
     ("distributions", &[]),
     ("download", &[]),

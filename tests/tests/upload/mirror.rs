@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpListener;
 
 /// The network of every mirror.
 pub(crate) const NETWORK: &str = "127.0.0.2/32";
 
-/// Serves files by their last path segment. `/to/URL` redirects, and `/unsized/NAME` omits the length.
+/// Serves files by their last path segment. `/to/URL` redirects, `/any/NAME` redirects to the next of `targets`, `/slow/NAME` answers
+/// after 40 seconds, and `/unsized/NAME` omits the length.
 #[derive(Default)]
 pub(crate) struct Mirror {
     pub(crate) url: String,
@@ -20,6 +21,8 @@ pub(crate) struct Mirror {
     pub(crate) downloads: AtomicUsize,
     /// Whether those requests stop halfway until their client leaves.
     pub(crate) stalls: AtomicBool,
+    /// The targets of redirects, last first.
+    pub(crate) targets: Mutex<Vec<&'static str>>,
 }
 
 impl Mirror {
@@ -59,13 +62,22 @@ impl Mirror {
         self.put("SHA512SUMS", sums.as_bytes());
     }
 
-    async fn answer(self: Arc<Self>, mut stream: BufReader<TcpStream>) -> std::io::Result<()> {
+    pub(super) async fn answer(
+        self: Arc<Self>,
+        mut stream: BufReader<impl AsyncRead + AsyncWrite + Unpin>,
+    ) -> std::io::Result<()> {
         let mut head = String::new();
         while stream.read_line(&mut head).await? > 2 {}
         let path = head.split([' ', '?']).nth(1).unwrap_or_default();
         let file =
             self.files.lock().expect("no panic").get(path.rsplit('/').next().unwrap_or_default()).cloned();
-        let (status, mut body) = match (path.strip_prefix("/to/"), file) {
+        if path.starts_with("/slow/") {
+            // The client sends nothing more, so this ends early only if it gives up.
+            let _ = tokio::time::timeout(std::time::Duration::from_secs(40), stream.fill_buf()).await;
+        }
+        let chosen =
+            path.starts_with("/any/").then(|| self.targets.lock().expect("no panic").pop()).flatten();
+        let (status, mut body) = match (chosen.or(path.strip_prefix("/to/")), file) {
             (Some(target), _) => (format!("302 Found\r\nlocation: {target}"), Vec::new()),
             (None, Some(file)) if path.starts_with("/unsized/") => ("200 OK".to_owned(), file),
             (None, Some(file)) => (format!("200 OK\r\ncontent-length: {}", file.len()), file),
@@ -80,6 +92,6 @@ impl Mirror {
         if stalls {
             stream.read_line(&mut String::new()).await?;
         }
-        Ok(())
+        stream.shutdown().await
     }
 }

@@ -1,5 +1,8 @@
 //! Images that real controllers download, requested with the CLI.
 
+mod compressed;
+mod proxy;
+
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -53,8 +56,13 @@ async fn a_distribution_is_pulled_launched_and_refreshed() {
     mirror.publish_debian(&first);
     assert!(stdout_of(&mut rempart(&fixture, "image catalogue")).contains("Debian 13"));
     fails(&fixture, "image pull debian-31", "Distributions: debian-13, debian-12");
-    // The operator's network is open only for shared images.
-    fails(&fixture, "image pull debian-13", "resolve to a public address");
+    // The operator's network is open to tenants only for the exact URLs of the catalogue.
+    fails(
+        &fixture,
+        &format!("image pull debian-13 --checksum {}/SHA512SUMS", mirror.url),
+        "resolve to a public address",
+    );
+    json_of(&fixture, "image pull debian-13 --name own");
 
     let image = json_of(&fixture, "image pull Debian-13 --refresh weekly -t public");
     assert_eq!(image["annotations"]["rempart.image.os"], "Debian 13");
@@ -70,7 +78,7 @@ async fn a_distribution_is_pulled_launched_and_refreshed() {
     assert_eq!(same["status"]["download"]["updatedAt"], image["status"]["download"]["updatedAt"]);
     assert_eq!(
         (mirror.downloads.load(Ordering::SeqCst), &same["spec"]["source"]["refresh"]),
-        (1, &json!("weekly"))
+        (2, &json!("weekly"))
     );
     mirror.publish_debian(&second);
     mirror.put("debian-13-generic-amd64.qcow2", &first);
@@ -119,7 +127,7 @@ async fn a_download_from_a_url_is_verified_or_leaves_nothing() {
         (pull("a.raw", &format!("{sums}/missing")), "does not offer missing (status 404)"),
         (pull("other.raw", &sums), "has no SHA-256 or SHA-512 for other.raw"),
         (pull("backed.qcow2", &sums), "backing file"),
-        (pull("packed.raw", &sums), "an xz file"),
+        (pull("packed.raw", &sums), "is damaged"),
         (pull("qcow2.raw", &sums), "declare it as qcow2"),
         (format!("image pull {}/a.raw --name i", mirror.url), "needs a checksum"),
     ] {
@@ -216,4 +224,30 @@ async fn a_wait_for_an_image_covers_the_download_of_its_new_source() {
         let size = waited.ok().flatten().and_then(|view| view.status).map(|status| status["sizeMB"].clone());
         assert_eq!(size, is_offered.then(|| json!(size_mib)));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lagging_mirror_is_replaced_by_another() {
+    let (mirror, fixture) = start(1, "REMPART_TENANT_DOWNLOAD_NETWORKS").await;
+    let current = disk(&fixture, "2G");
+    for (name, file) in [("current", &current), ("old", &disk(&fixture, "1G")), ("page", &vec![b'<'; MIB])] {
+        mirror.put(name, file);
+    }
+    let pull = format!("image pull {}/any/disk --name i --checksum {}", mirror.url, sha256_of(&current));
+    *mirror.targets.lock().expect("no panic") =
+        vec!["/current", "/page", "/missing", "/old", "/missing", "/old", "/old", "/old"];
+    fails(&fixture, &pull, "does not match its checksum");
+    assert_eq!(json_of(&fixture, &pull)["status"]["sizeMB"], 2048);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_may_take_most_of_a_minute_to_answer() {
+    let (mirror, fixture) = start(1, "REMPART_TENANT_DOWNLOAD_NETWORKS").await;
+    let file = disk(&fixture, "1G");
+    mirror.put("disk", &file);
+    json_of(
+        &fixture,
+        &format!("image pull {}/slow/disk --name i --checksum {}", mirror.url, sha256_of(&file)),
+    );
+    assert_eq!(mirror.downloads.load(Ordering::SeqCst), 1);
 }

@@ -4,6 +4,8 @@
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 
+use rempart_decompress::CompressionFormat;
+
 /// Number of bytes inspected. The signature of a CD image follows its first 32 KiB.
 pub(super) const WINDOW: u64 = 64 << 10;
 
@@ -40,14 +42,6 @@ pub(super) struct ForeignFormat {
     pub(super) driver: &'static str,
 }
 
-/// A compression format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum CompressionFormat {
-    Gzip,
-    Xz,
-    Zstd,
-}
-
 const fn foreign(name: &'static str, driver: &'static str) -> Content {
     Content::Foreign(ForeignFormat { name, driver })
 }
@@ -66,7 +60,7 @@ const WEB_PAGE: Content = Content::Other(
 const ARCHIVE: Content = Content::Other("an archive", "Extract it and pass the disk file");
 
 /// File signatures: offset, magic bytes, and the format that they identify.
-const SIGNATURES: [(usize, &[u8], Content); 23] = [
+const SIGNATURES: [(usize, &[u8], Content); 19] = [
     (0, b"KDMV", VMDK),
     (0, b"COWD", SPLIT_VMDK),
     (0, b"# Disk DescriptorFile", SPLIT_VMDK),
@@ -76,10 +70,6 @@ const SIGNATURES: [(usize, &[u8], Content); 23] = [
     (0, b"QED\0", foreign("a QED image", "qed")),
     (0, b"WithoutFreeSpace", PARALLELS),
     (0, b"WithouFreSpacExt", PARALLELS),
-    (0, b"\x1f\x8b\x08", Content::Compressed(CompressionFormat::Gzip)),
-    (0, b"\xfd7zXZ\0", Content::Compressed(CompressionFormat::Xz)),
-    (0, b"\x28\xb5\x2f\xfd", Content::Compressed(CompressionFormat::Zstd)),
-    (0, b"\x50\x2a\x4d\x18", Content::Compressed(CompressionFormat::Zstd)),
     (0, b"BZh", Content::Other("compressed with bzip2", "Decompress it: bunzip2 FILE")),
     (0, b"\x04\x22\x4d\x18", Content::Other("compressed with lz4", "Decompress it: unlz4 FILE")),
     (0, b"PK\x03\x04", ARCHIVE),
@@ -100,6 +90,9 @@ impl Content {
     pub(super) fn detect(window: &[u8]) -> Content {
         if window.starts_with(b"QFI\xfb") {
             return qcow(window);
+        }
+        if let Some(format) = CompressionFormat::detect(window) {
+            return Content::Compressed(format);
         }
         let has_magic = |(offset, bytes, _): &&(usize, &[u8], Content)| {
             window.get(*offset..).is_some_and(|rest| rest.starts_with(bytes))

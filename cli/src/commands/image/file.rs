@@ -9,10 +9,11 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use rempart_decompress::CompressionFormat;
 use sha2::{Digest as _, Sha256};
 use tempfile::{NamedTempFile, TempPath};
 
-use super::content::{CompressionFormat, Content, ForeignFormat};
+use super::content::{Content, ForeignFormat};
 use super::convert::{self, ArchiveMember};
 use super::unpack;
 use crate::plumbing::failure::{Failure, Result};

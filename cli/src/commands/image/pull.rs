@@ -39,7 +39,7 @@ pub(crate) struct Pull {
     /// Look for a new version at this interval
     #[arg(long)]
     refresh: Option<Refresh>,
-    /// File format (default: raw if the URL ends in .raw, or else qcow2)
+    /// Format of the disk (default: raw if the URL ends in .raw, before any .gz, .xz or .zst; or else qcow2)
     #[arg(long)]
     format: Option<FileFormat>,
     /// CPU architecture of the guest (default: amd64)
@@ -103,8 +103,9 @@ impl Pull {
                 Failure::usage("a download from a URL needs a checksum")
                     .next("Pass --checksum with the file's SHA-256, or with the URL of its checksum file")
             })?;
+            let path = self.source.split('?').next().unwrap_or_default().to_lowercase();
             let is_raw =
-                self.source.split('?').next().is_some_and(|path| path.to_lowercase().ends_with(".raw"));
+                [".raw", ".raw.gz", ".raw.xz", ".raw.zst"].iter().any(|ending| path.ends_with(ending));
             let source = json!({ "url": self.source, "checksum": checksum, "format": if is_raw { "raw" } else { "qcow2" } });
             let spec = json!({
                 "blockStorageRef": image::no_volume(), "cpuArchitecture": "amd64", "initializer": "cloudinit-22", "source": source,

@@ -1,20 +1,15 @@
 //! Decompresses xz, gzip and zstd images, as distributions publish them, into a sparse file.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Error, Read, Result, Seek as _, SeekFrom, Write as _};
+use std::io::{Read, Result, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 
-use flate2::bufread::MultiGzDecoder;
-use lzma_rust2::XzReader;
-use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
+use rempart_decompress::CompressionFormat;
 
-use super::content::{CompressionFormat, WINDOW};
+use super::content::WINDOW;
 
 /// Size of each write; an all-zero block is skipped.
 const BLOCK_SIZE: usize = 64 << 10;
-
-/// The largest window that the `zstd` tool accepts by default.
-const ZSTD_WINDOW: u64 = 1 << 27;
 
 /// A file reader that reports the bytes read.
 struct CountingReader<F> {
@@ -36,12 +31,7 @@ fn reader<'a>(
     packing: CompressionFormat,
     count: impl FnMut(u64) + 'a,
 ) -> Result<Box<dyn Read + 'a>> {
-    let packed = BufReader::with_capacity(BLOCK_SIZE, CountingReader { file: File::open(path)?, count });
-    Ok(match packing {
-        CompressionFormat::Gzip => Box::new(MultiGzDecoder::new(packed)),
-        CompressionFormat::Xz => Box::new(XzReader::new(packed, true)),
-        CompressionFormat::Zstd => Box::new(ZstdReader { packed: Some(packed), frame: None }),
-    })
+    Ok(packing.reader(CountingReader { file: File::open(path)?, count }))
 }
 
 /// Returns the first bytes of the decompressed content.
@@ -78,58 +68,6 @@ pub(super) fn unpack(
             return target.set_len(length);
         }
     }
-}
-
-/// A reader for concatenated zstd frames.
-struct ZstdReader<R: Read> {
-    /// The input, held here between two frames.
-    packed: Option<BufReader<R>>,
-    frame: Option<StreamingDecoder<BufReader<R>, FrameDecoder>>,
-}
-
-impl<R: Read> Read for ZstdReader<R> {
-    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
-        loop {
-            if let Some(frame) = &mut self.frame {
-                let length = frame.read(into)?;
-                if length > 0 || into.is_empty() {
-                    return Ok(length);
-                }
-                // The library computes the checksum, and leaves comparing it to us.
-                let stated = frame.decoder.get_checksum_from_data();
-                if stated.is_some() && stated != frame.decoder.get_calculated_checksum() {
-                    return Err(Error::other("its checksum does not match"));
-                }
-                self.packed = self.frame.take().map(StreamingDecoder::into_inner);
-            }
-            let Some(mut packed) = self.packed.take() else { return Ok(0) };
-            match packed.fill_buf()?.first() {
-                None => return Ok(0),
-                Some(0x50..=0x5f) => {
-                    skip_frame(&mut packed)?;
-                    self.packed = Some(packed);
-                }
-                Some(_) => {
-                    let frame = StreamingDecoder::new_with_max_window_size(packed, ZSTD_WINDOW);
-                    self.frame = Some(frame.map_err(Error::other)?);
-                }
-            }
-        }
-    }
-}
-
-/// Skips a skippable frame (RFC 8878, 3.1.2); `pzstd` writes one before each data frame.
-fn skip_frame(packed: &mut impl Read) -> Result<()> {
-    let mut header = [0; 8];
-    packed.read_exact(&mut header)?;
-    let [_, 0x2a, 0x4d, 0x18, length @ ..] = header else {
-        return Err(Error::other("unexpected data after the zstd frame"));
-    };
-    let length = u32::from_le_bytes(length).into();
-    if std::io::copy(&mut packed.take(length), &mut std::io::sink())? < length {
-        return Err(std::io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -78,12 +78,36 @@ impl State {
         guest.cpu_features.names().find(is_missing).map(|flag| format!("CPU flag {flag}"))
     }
 
+    /// Returns whether the installation has hosts, and none of them would give a new guest x86-64-v3.
+    pub fn lacks_x86_64_v3(&self) -> bool {
+        // All hosts of a zone with the same acceleration give the same CPU model.
+        let mut groups = std::collections::BTreeMap::new();
+        for host in self.of_kind(Kind::Host) {
+            if let (Spec::Host(spec), Detail::Host(detail)) = (&host.spec, &host.detail)
+                && detail.was_seen()
+                && !detail.is_revoked()
+            {
+                let is_emulated = detail.report.virtualization.acceleration == Acceleration::Emulation;
+                groups.insert((&spec.zone, is_emulated), &detail.report);
+            }
+        }
+        !groups.is_empty()
+            && groups.into_iter().all(|((zone, is_emulated), report)| {
+                let model = self.newest_hardware(zone, Some(report)).cpu_model;
+                is_emulated || CpuModel::Haswell.is_newer_than(model)
+            })
+    }
+
     /// Returns the hardware for a guest placed now on a host in `zone` with the self-report `report`.
     pub(crate) fn newest_hardware(&self, zone: &str, report: Option<&HostReport>) -> BaseHardware {
         let acceleration =
             report.map_or(Acceleration::Emulation, |report| report.virtualization.acceleration);
         let emulated = acceleration == Acceleration::Emulation;
-        let oldest = if emulated { CpuModel::Qemu64 } else { CpuModel::Westmere };
+        let oldest = if emulated && self.core().version < ClusterVersion::WITH_EMULATED_X86_64_V2 {
+            CpuModel::Qemu64
+        } else {
+            CpuModel::Westmere
+        };
         let mut base = BaseHardware {
             machine: MachineType::Q35V7_2,
             cpu_model: oldest,

@@ -5,10 +5,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// CPU models. Never remove a variant: a guest keeps its model until its owner requests a newer one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CpuModel {
-    /// Under KVM: x86-64-v2 with AES, in any server CPU since 2010.
+    /// x86-64-v2 with AES, in any server CPU since 2010. Emulated guests get it too.
     #[serde(rename = "Westmere")]
     Westmere,
-    /// Under emulation, where richer models only cost speed.
+    /// Under emulation, before cluster version 6.
     #[serde(rename = "qemu64")]
     Qemu64,
     /// Intel, 2011. Given from cluster version 3 on, like those that follow.
