@@ -9,9 +9,10 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use rempart_api::client::Client;
 use rempart_api::{Kind, Urn};
-use rempart_lab::{Agent, ExternalNetwork, Hypervisor, Layout, try_until_some, write_secret};
+use rempart_lab::{Agent, ExternalNetwork, Hypervisor, Layout, ROUTER, try_until_some, write_secret};
 
 use crate::command;
+use crate::internet;
 use crate::processes;
 use crate::screen::{Screen, print_line};
 use crate::storage::{self, Storage};
@@ -123,6 +124,7 @@ pub(crate) async fn bring_up(
     let layout = layout(dir, first_port)?;
     let ceph = (storage == Storage::Ceph).then(|| storage::start_ceph(dir)).transpose()?;
     layout.init()?;
+    internet::prepare(dir)?;
     // libvirt takes seconds to probe QEMU's capabilities, so start the hypervisors in parallel with the controllers.
     let hypervisors: Vec<_> = HOSTS
         .iter()
@@ -133,7 +135,7 @@ pub(crate) async fn bring_up(
         .collect();
     for id in 1..=layout.ports.len() {
         let name = NAMES[id - 1];
-        let pid = processes::start(dir, name, layout.controller_command(id)?)?;
+        let pid = processes::start(dir, name, controller(&layout, id)?)?;
         print_line(&format!(
             "  controller {id}   {}   pid {pid}, its own Postgres, log {}",
             layout.url(id),
@@ -163,6 +165,7 @@ pub(crate) async fn bring_up(
         started.push(ManuallyDrop::new(hypervisor));
     }
     let _external = ManuallyDrop::new(ExternalNetwork::connect(dir, HOSTS.map(|name| network(dir, name)))?);
+    internet::start(dir)?;
     if let Some(ceph) = ceph {
         storage::connect_hosts(ceph, &layout).await?;
         screen.done("Ceph is running (a monitor, a manager and one OSD), and each host has its own address and key in it");
@@ -224,7 +227,7 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
         return Ok(());
     }
     let id = NAMES.iter().position(|one| *one == name).context("no such process")? + 1;
-    let pid = processes::start(dir, name, layout.controller_command(id)?)?;
+    let pid = processes::start(dir, name, controller(layout, id)?)?;
     if NAMES[..3].iter().filter(|one| processes::pid(dir, one).is_some()).count() < 2 {
         print_line(&format!(
             "{name} is running again (pid {pid}). One of three controllers is not a quorum: start another one."
@@ -241,10 +244,19 @@ pub(crate) async fn restart(dir: &Path, name: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn controller(layout: &Layout, id: usize) -> anyhow::Result<std::process::Command> {
+    let mut command = layout.controller_command(id)?;
+    // Browsers offer passkeys without HTTPS only under this name.
+    command.env("REMPART_PUBLIC_URL", format!("http://localhost:{}", layout.ports[id - 1].0));
+    internet::configure_controller(&layout.dir, &mut command);
+    Ok(command)
+}
+
 /// Returns the agent of a host that is connected to the other host and to the external network.
 pub(crate) fn agent(dir: &Path, host: &str, layout: &Layout, libvirt_uri: &str) -> anyhow::Result<Agent> {
     let mut agent = Agent::new(dir, host, layout, libvirt_uri)?;
     agent.environment = ExternalNetwork::settings(host_number(host), &network(dir, host));
+    agent.environment.push(("REMPART_AGENT_GUEST_RESOLVER", ROUTER.to_owned()));
     agent.namespace = (Storage::of(dir) == Storage::Ceph).then(|| network(dir, host));
     agent.keep_boot_id();
     Ok(agent)

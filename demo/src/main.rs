@@ -10,6 +10,7 @@ mod directory;
 mod failover;
 mod inference;
 mod infrastructure;
+mod internet;
 mod migration;
 mod power;
 mod processes;
@@ -82,6 +83,9 @@ enum DemoCommand {
     /// Forward the controllers' internal ports into the hosts' network namespaces. Started by `up`.
     #[command(hide = true)]
     Forward { ports: Vec<u16> },
+    /// Forward the certificate authority's port into the external network. Started by `up`.
+    #[command(hide = true)]
+    ForwardAuthority,
     /// Open a shell or run a command on the external network, where public addresses are reachable.
     Shell {
         /// Command to run instead of a shell.
@@ -147,6 +151,7 @@ fn dispatch(cli: &Cli) -> anyhow::Result<()> {
             runtime()?.block_on(power::on(&Infrastructure::read(directory.path())?, host))
         }
         DemoCommand::Forward { ports } => storage::forward(&cli.dir, ports),
+        DemoCommand::ForwardAuthority => internet::forward(&cli.dir),
         DemoCommand::Shell { command } => {
             let namespace_path = cli.dir.join("outside");
             if !namespace_path.exists() {

@@ -59,7 +59,7 @@ pub(crate) async fn play(
     add_contexts(dir, &infrastructure, &screen)?;
 
     print_line(
-        "\nThe operator lists the hosts, creates a tenant for alice, and adds public addresses and an image.",
+        "\nThe operator lists the hosts, creates a tenant for alice, and adds public addresses, a backup target and an image.",
     );
     screen.run(&["--context", "operator", "hosts"])?;
     let path = |name: &str| dir.join(name).display().to_string();
@@ -127,6 +127,7 @@ pub(crate) async fn play(
         }
         Storage::Ceph => Some(failover::show(&infrastructure, &screen, image, GUESTS[0], &public).await?),
     };
+    crate::internet::save_root_certificate(dir).await?;
     next_steps(dir, &infrastructure, image, host);
     show_web_console(&screen)
 }
@@ -146,9 +147,13 @@ fn show_web_console(screen: &Screen) -> anyhow::Result<()> {
 
 /// Writes the input files of alice and the operator, and an environment file for the shell.
 fn write_inputs(dir: &Path, image: Image) -> anyhow::Result<()> {
+    let backups = dir.join("backups");
+    fs::create_dir_all(&backups)?;
+    let backups = Value::from(backups.display().to_string());
     let tenant = format!(
         "metadata: {{ kind: tenant, name: acme }}\nspec: {{ owners: [alice] }}\n---\n\
          metadata: {{ kind: workspace, tenant: public, name: images }}\nspec: {{}}\n---\n\
+         metadata: {{ kind: backup-target, name: demo }}\nspec: {{ place: {backups}, sameDisk: true }}\n---\n\
          metadata: {{ kind: address-pool, name: demo }}\nspec: {{ blocks: {POOL:?} }}\n"
     );
     fs::write(dir.join("acme.yaml"), tenant)?;
@@ -278,6 +283,11 @@ fn next_steps(dir: &Path, infrastructure: &Infrastructure, image: Image, failove
         (format!("rempart run web-3 --image {name}{size} --data-volume data:1"), ""),
         ("rempart explain vm web-3".to_owned(), "explain its state"),
         ("rempart remove web-3 --yes".to_owned(), ""),
+        ("rempart backup create first --instance web-2".to_owned(), ""),
+        (
+            "rempart --context operator user invite carol --new-tenant carol".to_owned(),
+            "open the link to create a passkey",
+        ),
         ("rempart --context operator host drain host-2".to_owned(), "migrate its guests live"),
         ("rempart --context operator host uncordon host-2".to_owned(), "return it to service"),
         (format!("kill -9 $(cat {dir}/c1.pid)"), "kill a controller, then use another:"),

@@ -152,6 +152,27 @@ fn demo_runs_guests_migrates_one_and_leaves_nothing() {
     assert_eq!(demo.leftovers(), Vec::<String>::new(), "processes and mounts");
 }
 
+#[test]
+fn demo_invites_backs_up_resolves_and_issues_certificates_as_the_manual_says() {
+    let demo = Demo::new();
+    demo.spawn_up(&[]).finish();
+    let manual = fs::read_to_string(repository().join("docs/using/demo.md")).expect("the page");
+    let example = manual
+        .split("## Try invitations")
+        .nth(1)
+        .and_then(|section| section.split("```").nth(1)?.strip_prefix("sh"));
+    let cpu =
+        "rempart ssh web-2 --via-controllers -i /var/lib/rempart-demo/alice -- grep -o sse4_2 /proc/cpuinfo";
+    let lines = [
+        ". /var/lib/rempart-demo/env",
+        example.expect("its example"),
+        cpu,
+        "rempart --context operator host check",
+    ];
+    let printed = shell(&script(&lines).replace("/var/lib/rempart-demo", &demo.dir.display().to_string()));
+    assert!(printed.contains("#invitation=carol:"), "{printed}");
+}
+
 #[tokio::test]
 async fn demo_survives_interruption_and_cleans_up() {
     let demo = Demo::new();

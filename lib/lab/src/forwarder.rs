@@ -1,4 +1,4 @@
-//! Forwards a loopback port of a network namespace to the same port of the caller's own namespace.
+//! Forwards a loopback port of a network namespace to the same port of the caller's own namespace, or the other way round.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -22,6 +22,21 @@ impl Forwarder {
     /// If the port cannot be bound in the namespace.
     pub fn forward(&self, namespace: &Path, port: u16) -> io::Result<()> {
         let listener = in_namespace(namespace, || TcpListener::bind((Ipv4Addr::LOCALHOST, port)))??;
+        self.serve(listener, port);
+        Ok(())
+    }
+
+    /// Starts to forward one of the caller's loopback ports into `namespace`.
+    ///
+    /// # Errors
+    /// If the port cannot be bound.
+    pub fn forward_into(&self, namespace: &Path, port: u16) -> io::Result<()> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        in_namespace(namespace, || self.serve(listener, port))
+    }
+
+    /// Connects each client to the port in the namespace of the calling thread.
+    fn serve(&self, listener: TcpListener, port: u16) {
         let this = self.clone();
         std::thread::spawn(move || {
             for from in listener.incoming().flatten() {
@@ -34,7 +49,6 @@ impl Forwarder {
                 }
             }
         });
-        Ok(())
     }
 
     /// Holds back all data, new connections and hang-ups, as a broken cable does, or releases them.
