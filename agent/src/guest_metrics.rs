@@ -1,7 +1,9 @@
-//! Samples what this host's guests use, and reports it to every controller.
+//! Samples what this host and its guests use, and reports it to every controller.
 //!
 //! The agent turns counters into rates, because only it knows when they restart. It keeps the reports that a controller has missed for an
 //! hour, in memory. Nothing else in the agent waits for this module.
+
+mod host;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use crate::identity::Controllers;
 use crate::networks::Networks;
 use crate::periodic;
 use crate::vm::libvirt::counters::{CounterReader, GuestCounters};
+use host::HostCounters;
 
 const BACKLOG_AGE: Duration = Duration::from_secs(3600);
 /// The time that one controller gets to take its backlog.
@@ -30,10 +33,11 @@ struct Reading {
     nics: BTreeMap<Uuid, Traffic>,
 }
 
-/// The samples of all guests from one pass.
+/// The samples of the host and all its guests from one pass.
 struct Report {
     at: Instant,
     samples: Vec<Sample>,
+    host: Option<Sample>,
 }
 
 /// Samples and reports until the process exits.
@@ -47,6 +51,7 @@ pub fn spawn(
     let (reports, receiver) = mpsc::channel(16);
     tokio::spawn(deliver_all(controllers, receiver));
     let mut previous: BTreeMap<Uuid, Reading> = BTreeMap::new();
+    let mut previous_host: Option<HostCounters> = None;
     periodic::spawn("guest-metrics", interval, move || {
         let snapshot = ledger.lock().snapshot();
         let (before, mut traffic, mut samples) = (std::mem::take(&mut previous), None, Vec::new());
@@ -64,8 +69,15 @@ pub fn spawn(
             samples.extend(before.get(uid).and_then(|before| sample(*uid, before, &reading)));
             previous.insert(*uid, reading);
         }
-        if !samples.is_empty() {
-            let _ = reports.try_send(Arc::new(Report { at: Instant::now(), samples }));
+        let counters = HostCounters::read(
+            "/".as_ref(),
+            Instant::now(),
+            networks.as_deref().and_then(Networks::provider_bytes),
+        );
+        let host = counters.as_ref().zip(previous_host.as_ref()).map(|(now, before)| now.since(before));
+        previous_host = counters;
+        if host.is_some() || !samples.is_empty() {
+            let _ = reports.try_send(Arc::new(Report { at: Instant::now(), samples, host }));
         }
     })
 }
@@ -131,7 +143,10 @@ async fn deliver(
     let mut client = InstanceMetricsClient::new(controllers.at(address).await.ok()?);
     while let Some(report) = backlog.front() {
         let age_seconds = u32::try_from(report.at.elapsed().as_secs()).ok()?;
-        client.report(ReportRequest { age_seconds, samples: report.samples.clone() }).await.ok()?;
+        client
+            .report(ReportRequest { age_seconds, samples: report.samples.clone(), host: report.host.clone() })
+            .await
+            .ok()?;
         backlog.pop_front();
     }
     Some(())

@@ -207,6 +207,11 @@ impl Networks {
         traffic.flatten().collect()
     }
 
+    /// Returns the bytes that the provider interface has received and sent. Blocks.
+    pub fn provider_bytes(&self) -> Option<[u64; 2]> {
+        self.plane.provider_bytes()
+    }
+
     /// Returns the counters of this host's NAT gateways. Blocks.
     pub fn nat_traffic(&self) -> BTreeMap<Uuid, NatTraffic> {
         let networks = self.ledger.lock().snapshot().networks;

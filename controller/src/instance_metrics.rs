@@ -1,7 +1,7 @@
-//! The metrics of instances, which every controller receives from the agents and keeps on its own disk.
+//! The metrics of instances and hosts, which every controller receives from the agents and keeps on its own disk.
 //!
 //! Invariants: metrics never enter the log or Postgres. An instance has one file of bounded size, named by its uid, so its history follows
-//! it between hosts and ends with it. A host can report only the instances that are placed on it.
+//! it between hosts and ends with it. A host can report only itself and the instances that are placed on it.
 
 mod archive;
 mod prometheus;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rempart_api::compute::PowerState;
 use rempart_api::metrics::{self as api, MetricsHistory, MetricsPoint, Period};
-use rempart_api::{Kind, Timestamp};
+use rempart_api::{Kind, Timestamp, Urn};
 use rempart_identity::{require_controller, require_host};
 use rempart_model::{Detail, Object};
 use rempart_proto::metrics::v1::instance_metrics_client::InstanceMetricsClient;
@@ -188,7 +188,7 @@ fn remove_files(dir: &std::path::Path, is_obsolete: impl Fn(Uuid) -> bool) {
 impl MetricsRpc for MetricsStore {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (host, state) = (require_host(&request)?, self.replica.state());
-        let ReportRequest { age_seconds, samples } = request.into_inner();
+        let ReportRequest { age_seconds, samples, host: load } = request.into_inner();
         let at_seconds = now_seconds().saturating_sub(age_seconds.into());
         let of_own_instance = |sample: Sample| {
             let instance = state
@@ -196,8 +196,9 @@ impl MetricsRpc for MetricsStore {
                 .filter(|found| found.urn.kind() == Kind::Instance)?;
             (*instance.placement()?.host == *host).then_some((instance.uid, sample))
         };
-        let samples: Vec<_> = samples.into_iter().filter_map(of_own_instance).collect();
+        let mut samples: Vec<_> = samples.into_iter().filter_map(of_own_instance).collect();
         self.latest().extend(samples.iter().map(|(uid, sample)| (*uid, (at_seconds, sample.clone()))));
+        samples.extend(state.get(&Urn::global(Kind::Host, &host)).map(|host| host.uid).zip(load));
         let store = self.clone();
         // The agent must not send the report again, or its backlog would hide the current samples while the disk is full.
         if let Ok(Err(error)) = spawn_blocking(move || store.write(at_seconds, &samples)).await {

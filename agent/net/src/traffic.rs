@@ -89,6 +89,15 @@ impl DataPlane {
         }
     }
 
+    /// Returns the bytes that the provider interface has received and sent; `None` unless it is in the edge, where the host cannot see it.
+    pub fn provider_bytes(&self) -> Option<[u64; 2]> {
+        // A link's counters are from the point of view of its other end.
+        self.on_provider("read the provider interface's counters", |_, link| {
+            Ok(Some([link.traffic.sent_bytes, link.traffic.received_bytes]))
+        })
+        .ok()?
+    }
+
     /// Returns the counters of each load balancer of a network.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The metrics of instances over HTTP (`rempart_api::metrics`), for callers who may read those instances.
+//! The metrics of instances over HTTP (`rempart_api::metrics`), for callers who may read those instances, and those of hosts for operators.
 
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use super::operate::parameters;
 use super::problem::{ApiError, StatusTable};
 use super::{HttpSettings, caller};
 use crate::instance_metrics::to_prometheus;
+use crate::service::ServiceError;
 
 pub(super) fn current() -> MethodRouter<Arc<HttpSettings>> {
     latest_samples(|_, items, _| axum::Json(InstanceMetricsList { items }).into_response())
@@ -77,6 +78,32 @@ async fn read_history(
         let instance = settings.service.readable(&caller, &urn).await.map_err(ApiError::Service)?;
         let HistoryQuery { period } = parameters(request.uri())?;
         Ok(axum::Json(settings.metrics.history(instance.uid, period).await).into_response())
+    })
+    .await
+}
+
+pub(super) fn host_history() -> MethodRouter<Arc<HttpSettings>> {
+    get(read_host_history).fallback(|request| method_not_allowed(request, "GET"))
+}
+
+async fn read_host_history(
+    Shared(settings): Shared<Arc<HttpSettings>>,
+    Path(name): Path<String>,
+    request: HttpRequest<Body>,
+) -> Response {
+    let settings = &*settings;
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let caller = caller(settings, &context, request.headers()).await?;
+        let (state, urn) = (
+            settings.service.state_for(&caller).await.map_err(ApiError::Service)?,
+            Urn::global(Kind::Host, &name),
+        );
+        if !caller.operates {
+            return Err(ApiError::Service(ServiceError::Forbidden));
+        }
+        let host = state.get(&urn).ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
+        let HistoryQuery { period } = parameters(request.uri())?;
+        Ok(axum::Json(settings.metrics.history(host.uid, period).await).into_response())
     })
     .await
 }

@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use rempart_api::metrics::{MetricsPoint, PROMETHEUS, Period};
+use rempart_api::metrics::{HOST_HISTORY, MetricsPoint, PROMETHEUS, Period};
+use rempart_api::{Kind, Urn};
 use rempart_tests::{ROUTER, WAIT_TIMEOUT, instance, stdout_of, until, until_some};
 use serde_json::json;
 
@@ -86,4 +87,21 @@ async fn metrics_follow_a_guest_to_another_host() {
     let header = format!("authorization: Bearer {}", fixture.cluster.layout.token("alice").expect("a token"));
     let text = stdout_of(Command::new("curl").args(["-fsS", "-H", &header, &url]));
     assert!(text.contains(r#"rempart_instance_vcpus{tenant="acme",workspace="w",name="web"} 1"#), "{text}");
+
+    let operator = fixture.cluster.client(3, "operator").expect("a client");
+    for host in operator.list_all(&Urn::global(Kind::Host, ""), None).await.expect("hosts") {
+        let url = format!("{}{}", operator.base_url(), HOST_HISTORY.replace("{name}", &host.metadata.name));
+        let history =
+            operator.send(reqwest::Method::GET, &url, None, None).await.expect("a history").1.expect("JSON");
+        let point: MetricsPoint = serde_json::from_value(history["points"][0].clone()).expect("a point");
+        assert!(point.cpu_percent > 0.0 && point.memory_bytes > 200 * MIB, "{point:?}");
+    }
+
+    scenario
+        .connection()
+        .run("rmmod virtio_balloon; dd if=/dev/zero of=/ballast bs=1M count=200 2>/dev/null; echo");
+    wait_for_sample(&scenario, "the memory of a guest that no longer reports it", |point| {
+        point.memory_bytes > 200 * MIB
+    })
+    .await;
 }

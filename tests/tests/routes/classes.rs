@@ -180,6 +180,7 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.tenancy", false, "workspace-quotas", "") => AccessClass::Administration,
         ("rempart.identity", false, "service-accounts", "") => AccessClass::Administration,
         ("rempart.metrics", false, "instances" | "prometheus", "") => AccessClass::Catalogue,
+        ("rempart.metrics", false, "hosts", "/history") => AccessClass::Operators,
         ("rempart.metrics", true, "instances", "/history") => AccessClass::WorkspaceResource,
         ("rempart.identity", false, "ssh-keys", "") => AccessClass::Catalogue,
         ("seca.authorization", false, "roles" | "role-assignments", "") => AccessClass::Administration,

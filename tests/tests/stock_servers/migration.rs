@@ -20,6 +20,12 @@ pub(super) async fn check(servers: &StockServers) {
     // The guest writes all the time, and the new host has to report that.
     servers.wait_for("rempart top -o json | jq -e '.[0].latest | .diskWriteBytesPerSecond > 0 and .cpuPercent > 0' || ! sleep 5").await;
     servers.run("rempart top web -o json | jq -e '.points | length > 1 and last.memoryBytes > 0 and last.memoryBytes < 200000000'");
+    // The packaged agent can read the counters of the disk and the NIC that have received the guest.
+    servers.run(
+        r#"token=$(rempart-controller token --cluster-dir cluster --subject operator)
+        curl -fsS -H "authorization: Bearer $token" http://127.0.0.1:8080/providers/rempart.metrics/v1/hosts/server-2/history |
+            jq -e '.points | any(.diskWriteBytesPerSecond > 0 and .networkReceiveBytesPerSecond > 10000 and .cpuPercent > 0)'"#,
+    );
 
     servers.run("rempart host drain server-2 --timeout 900; rempart host uncordon server-2");
     guest.assert_only_on(1).await;

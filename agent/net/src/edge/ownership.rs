@@ -122,7 +122,7 @@ impl DataPlane {
     }
 
     /// Runs `work` in the edge namespace. Returns the default value if the provider interface is not there.
-    fn on_provider<T: Default + Send>(
+    pub(crate) fn on_provider<T: Default + Send>(
         &self,
         action: &str,
         work: impl FnOnce(&mut Netlink, &Link) -> io::Result<T> + Send,

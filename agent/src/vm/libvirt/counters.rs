@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, TryRecvError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use uuid::Uuid;
 use virt::connect::Connect;
@@ -20,6 +20,8 @@ use super::link::{KEEPALIVE_COUNT, KEEPALIVE_INTERVAL_SECONDS};
 const GUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The interval at which QEMU asks the guest's balloon driver for its memory use.
 const BALLOON_PERIOD_SECONDS: i32 = 10;
+/// The age from which the driver's last answer is ignored. QEMU repeats it for ever after the driver has stopped.
+const BALLOON_MAX_AGE_SECONDS: u64 = 30;
 
 /// The counters of a running guest at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,7 +113,8 @@ fn read(connect: &Connect, uuid: Uuid, known_run: Option<u32>) -> Result<Option<
         run,
         vcpus: info.nr_virt_cpu,
         cpu_time: Duration::from_nanos(info.cpu_time),
-        memory_bytes: used_kib(&memory).min(info.max_mem) << 10,
+        memory_bytes: used_kib(&memory, UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()).min(info.max_mem)
+            << 10,
         memory_limit_bytes: info.max_mem << 10,
         read_bytes: u64::try_from(disks.rd_bytes).unwrap_or(0),
         written_bytes: u64::try_from(disks.wr_bytes).unwrap_or(0),
@@ -119,10 +122,14 @@ fn read(connect: &Connect, uuid: Uuid, known_run: Option<u32>) -> Result<Option<
 }
 
 /// Returns the memory that the guest reports as used, or else the resident size of its QEMU. The guest's figures are not trusted.
-fn used_kib(stats: &BTreeMap<u32, u64>) -> u64 {
+fn used_kib(stats: &BTreeMap<u32, u64>, now_unix_s: u64) -> u64 {
+    // QEMU dates the answer by the host's clock.
+    let is_fresh = stats
+        .get(&sys::VIR_DOMAIN_MEMORY_STAT_LAST_UPDATE)
+        .is_some_and(|at| at.abs_diff(now_unix_s) < BALLOON_MAX_AGE_SECONDS);
     match (stats.get(&sys::VIR_DOMAIN_MEMORY_STAT_AVAILABLE), stats.get(&sys::VIR_DOMAIN_MEMORY_STAT_USABLE))
     {
-        (Some(total), Some(usable)) => total.saturating_sub(*usable),
+        (Some(total), Some(usable)) if is_fresh => total.saturating_sub(*usable),
         _ => stats.get(&sys::VIR_DOMAIN_MEMORY_STAT_RSS).copied().unwrap_or(0),
     }
 }
@@ -130,14 +137,15 @@ fn used_kib(stats: &BTreeMap<u32, u64>) -> u64 {
 #[cfg(test)]
 mod tests {
     use virt::sys::{
-        VIR_DOMAIN_MEMORY_STAT_AVAILABLE as TOTAL, VIR_DOMAIN_MEMORY_STAT_RSS as RSS,
-        VIR_DOMAIN_MEMORY_STAT_USABLE as USABLE,
+        VIR_DOMAIN_MEMORY_STAT_AVAILABLE as TOTAL, VIR_DOMAIN_MEMORY_STAT_LAST_UPDATE as UPDATED,
+        VIR_DOMAIN_MEMORY_STAT_RSS as RSS, VIR_DOMAIN_MEMORY_STAT_USABLE as USABLE,
     };
 
     #[test]
     fn memory_comes_from_the_guest_or_else_from_the_host() {
-        assert_eq!(super::used_kib(&[(TOTAL, 900), (USABLE, 800), (RSS, 500)].into()), 100);
-        assert_eq!(super::used_kib(&[(TOTAL, 1), (USABLE, u64::MAX)].into()), 0);
-        assert_eq!(super::used_kib(&[(RSS, 500)].into()), 500);
+        let reported = [(TOTAL, 900), (USABLE, 800), (RSS, 500), (UPDATED, 1000)].into();
+        assert_eq!([1029, 1030].map(|now| super::used_kib(&reported, now)), [100, 500]);
+        assert_eq!(super::used_kib(&[(TOTAL, 1), (USABLE, u64::MAX), (RSS, 500), (UPDATED, 0)].into(), 0), 0);
+        assert_eq!(super::used_kib(&[(RSS, 500)].into(), 0), 500);
     }
 }

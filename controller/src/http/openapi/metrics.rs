@@ -1,6 +1,8 @@
 //! OpenAPI paths of the metrics of instances.
 
-use rempart_api::metrics::{CURRENT, HISTORY, InstanceMetricsList, MetricsHistory, PROMETHEUS, Period};
+use rempart_api::metrics::{
+    CURRENT, HISTORY, HOST_HISTORY, InstanceMetricsList, MetricsHistory, PROMETHEUS, Period,
+};
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 
@@ -31,6 +33,16 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     );
     let period = schemas.subschema_for::<Period>().to_value();
     get["parameters"] = json!([{ "name": "period", "in": "query", "description": "Defaults to the last hour", "schema": period }]);
+    let mut of_host = operation(
+        "getHostMetricsHistory",
+        "Get the load of a host over a period (operators)",
+        Some("MetricsHistory"),
+    );
+    of_host["parameters"] = get["parameters"].clone();
+    paths.insert(
+        HOST_HISTORY.to_owned(),
+        json!({ "parameters": [path_parameter("name", 64)], "get": of_host }),
+    );
     let parameters =
         [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("name", 128)];
     paths.insert(HISTORY.to_owned(), json!({ "parameters": parameters, "get": get }));
