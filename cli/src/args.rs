@@ -57,6 +57,8 @@ struct CommandLine {
 pub(crate) struct Args {
     pub(crate) global: Global,
     pub(crate) command: Command,
+    /// The syntax of the subcommand that was typed.
+    pub(crate) syntax: clap::Command,
 }
 
 impl Args {
@@ -72,7 +74,10 @@ impl Args {
         let mut command = Args::command();
         let matches = command.try_get_matches_from_mut(line)?;
         let line = CommandLine::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
-        Ok(Args { global: line.global, command: line.invocation.into() })
+        let names = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
+        let syntax =
+            names.fold(&command, |outer, (name, _)| outer.find_subcommand(name).unwrap_or(outer)).clone();
+        Ok(Args { global: line.global, command: line.invocation.into(), syntax })
     }
 }
 

@@ -60,7 +60,13 @@ fn main() -> ExitCode {
     });
     // A pending read of standard input cannot be cancelled, so do not wait for it.
     runtime.shutdown_background();
-    finish(&screen, result)
+    finish(
+        &screen,
+        result.map_err(|failure| Failure {
+            text: plumbing::wording::for_command(&failure.text, &args.syntax),
+            ..failure
+        }),
+    )
 }
 
 fn finish(screen: &Screen, result: Result<()>) -> ExitCode {

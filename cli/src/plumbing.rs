@@ -19,4 +19,5 @@ pub(crate) mod session;
 pub(crate) mod table;
 pub(crate) mod terminal;
 pub(crate) mod wait;
+pub(crate) mod wording;
 pub(crate) mod workflow;

@@ -23,7 +23,7 @@ pub(crate) enum Command {
     List,
     /// Invite a person to the tenant, and print the link (owners only)
     #[command(after_help = "\
-Example: rempart member invite Bob --role seca.workspace-editor --in-workspace shop
+Example: rempart member invite Bob --role seca.workspace-editor
 
 The link is valid once, for seven days. The person creates an account with it, or joins with their own.")]
     Invite {

@@ -55,7 +55,7 @@ impl Row<'_> {
 fn format_value(value: &Value) -> String {
     match value {
         Value::Null | Value::Object(_) => String::new(),
-        Value::String(text) => text.clone(),
+        Value::String(text) => super::wording::without_milliseconds(text).unwrap_or_else(|| text.clone()),
         Value::Array(items) => items.iter().map(format_value).collect::<Vec<_>>().join(","),
         other => other.to_string(),
     }

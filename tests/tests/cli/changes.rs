@@ -37,7 +37,7 @@ fn volumes(alice: &CliUser) {
     alice.fails(USAGE, "create image debian --from x", &["rempart image upload"]);
     alice.fails(USAGE, "grow data +5", &["new total size, without +"]);
     assert!(alice.succeeds("grow data 12").contains("12 GB"));
-    alice.fails(REFUSED, "grow data 3", &["/spec/sizeGB"]);
+    alice.fails(REFUSED, "grow data 3", &[": sizeGB"]);
     alice.succeeds("label volume data tier=db old=1");
     alice.succeeds("label volume data old- new=2");
     assert_eq!(json_of(alice, "get volume data")["labels"], json!({ "tier": "db", "new": "2" }));

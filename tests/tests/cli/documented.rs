@@ -88,7 +88,10 @@ fn documented_commands_parse() {
     for page in pages() {
         let text = std::fs::read_to_string(&page).expect("text");
         for command in code_snippets(&text).iter().flat_map(|piece| commands(piece)) {
-            let words: Vec<_> = command.split_whitespace().map(fill_placeholder).collect();
+            // A login needs no context, so it would contact the server of the example.
+            let is_server = |word: &str| command.starts_with("login ") && word.contains("://");
+            let words = command.split_whitespace().map(|word| if is_server(word) { "URL" } else { word });
+            let words: Vec<_> = words.map(fill_placeholder).collect();
             // A bare command name is only a mention, so missing arguments are not an error.
             let line = words.join(" ");
             let result = user.run(&line);

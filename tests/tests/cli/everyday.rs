@@ -261,7 +261,7 @@ fn backup_schedules(alice: &CliUser) {
         (USAGE, "--keep 0", "--keep"),
         (USAGE, "--all-instances --instance one", "cannot be used with"),
         (USAGE, "--target a --bucket b", "cannot be used with"),
-        (REFUSED, "--time-zone Europe/Atlantis", "timeZone"),
+        (REFUSED, "--time-zone Europe/Atlantis", "--time-zone:"),
         (REFUSED, "--every-hours 5", "everyHours"),
         (REFUSED, "--instance nothing", "nothing"),
         (REFUSED, "--bucket nothing", "nothing"),

@@ -209,7 +209,7 @@ fn contexts(fixture: &Fixture, alice: &CliUser) {
 }
 
 fn resources(alice: &CliUser) {
-    alice.fails(NOT_FOUND, "list volumes", &["acme/workspaces/demo", "list workspaces"]);
+    alice.fails(NOT_FOUND, "list volumes", &["workspace \"demo\" in acme", "list workspaces"]);
     let output = alice.pipes("metadata: {kind: workspace, name: demo}\n", "apply -f -");
     assert_eq!(
         (output.code, output.stdout.as_str()),
@@ -466,7 +466,7 @@ async fn instance_lifecycle_from_run_to_remove() {
     alice.fails(USAGE, "run Web_1 --image tiny --sku d2xs", &["'Web_1'", "lower-case letters"]);
     alice.fails(NOT_FOUND, "list vms", &[]);
     let run = "run web --image tiny --sku d2xs --create-workspace";
-    alice.fails(REFUSED, &format!("{run} --zone nowhere"), &["/spec/zone", "Nothing was created"]);
+    alice.fails(REFUSED, &format!("{run} --zone nowhere"), &["--zone:", "Nothing was created"]);
     alice.fails(REFUSED, &format!("{run} --public-ip"), &["pool", "Nothing was created"]);
     alice.fails(NOT_FOUND, "list vms", &[]);
     // A refusal leaves nothing behind.

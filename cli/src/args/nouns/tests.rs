@@ -4,7 +4,8 @@ use crate::args::Args;
 /// Returns the parsed command line in its debug form, which includes every argument.
 fn parse(line: &str) -> String {
     let words = ["rempart"].into_iter().chain(line.split_whitespace());
-    format!("{:?}", Args::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}")))
+    let args = Args::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}"));
+    format!("{:?}", (args.global, args.command))
 }
 
 fn help(line: &str) -> String {
