@@ -21,7 +21,7 @@ const MISSING: [PathParams; 4] = [
 const PAIRS: usize = 156;
 
 /// Returns the operations restricted to tenants or operators. Watches are excluded because they name resources in the query
-/// (`tests/events.rs`), batches because they name them in the body, and sign-in because it is open to everyone.
+/// (`tests/events.rs`), batches because they name them in the body, and sessions because everyone has their own.
 fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Operation> {
     const OTHERS: [&str; 8] = [
         "/distributions",
@@ -31,7 +31,7 @@ fn restricted_operations(operations: &[Operation]) -> impl Iterator<Item = &Oper
         "/rempart.dry-run/v1/writes",
         "/rempart.dry-run/v1/rights",
         "/batches",
-        "/session/links",
+        "/session/",
     ];
     let is_restricted = |operation: &&Operation| {
         // Every tenant reads the catalogue of models.

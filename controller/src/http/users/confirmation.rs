@@ -43,7 +43,7 @@ async fn begin(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let caller = caller(settings, &context, request.headers()).await?;
-        let (party, allowed) = (relying_party(settings)?, passkeys_of(settings, &caller).await?);
+        let (allowed, party) = (passkeys_of(settings, &caller).await?, relying_party(settings)?);
         Ok(uncached(
             party.begin_confirmation(&settings.authenticator, &allowed, caller.proof).map_err(refused)?,
         ))
