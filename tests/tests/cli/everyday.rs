@@ -262,7 +262,7 @@ fn backup_schedules(alice: &CliUser) {
         (USAGE, "--all-instances --instance one", "cannot be used with"),
         (USAGE, "--target a --bucket b", "cannot be used with"),
         (REFUSED, "--time-zone Europe/Atlantis", "--time-zone:"),
-        (REFUSED, "--every-hours 5", "everyHours"),
+        (REFUSED, "--every-hours 5", "--every-hours:"),
         (REFUSED, "--instance nothing", "nothing"),
         (REFUSED, "--bucket nothing", "nothing"),
     ] {
