@@ -158,7 +158,9 @@ pub(crate) fn create_bridged_namespace(namespace: &Path, addresses: &[String]) -
     run(&format!("unshare --net={namespace} ip link set lo up"))?;
     ip(&namespace, "link add lan type bridge")?;
     ip(&namespace, "link set lan up")?;
-    addresses.iter().try_for_each(|address| ip(&namespace, &format!("addr add {address} dev lan")).map(drop))
+    addresses
+        .iter()
+        .try_for_each(|address| ip(&namespace, &format!("addr add {address} dev lan nodad")).map(drop))
 }
 
 pub(crate) fn remove_namespace(namespace: &Path) -> anyhow::Result<()> {

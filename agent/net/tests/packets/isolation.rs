@@ -62,7 +62,8 @@ fn spoofed_packets_are_dropped_and_counted() {
 
     // Unassigned addresses, and those of a neighbour.
     for address in ["10.0.0.99", "10.0.0.7", "fd10::99", "fd10::7"] {
-        forger.run(&format!("ip addr add {address} dev lo"));
+        // Without `nodad`, an IPv6 address is briefly tentative, even on `lo`, and cannot be bound.
+        forger.run(&format!("ip addr add {address} dev lo nodad"));
         let text = address;
         let address: IpAddr = address.parse().unwrap();
         let socket = forger.udp_from(address, PORT);

@@ -92,7 +92,7 @@ impl Lab {
         inside(&host, || std::fs::write("/proc/sys/net/ipv6/conf/prov/accept_dad", "0").unwrap());
         ip(&format!("-n {host} link set prov up"));
         for (address, gateway) in provider.addresses.iter().zip(&provider.gateways) {
-            ip(&format!("-n {host} addr add {address} dev prov"));
+            ip(&format!("-n {host} addr add {address} dev prov nodad"));
             ip(&format!("-n {host} route add default via {gateway}"));
         }
         wait("the uplink is up", || {
