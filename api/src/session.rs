@@ -94,7 +94,7 @@ pub enum SessionClient {
     Cli,
 }
 
-/// The holder and lifetime of a session.
+/// The subject, client and expiry time of a session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SessionSpec {
@@ -117,7 +117,7 @@ pub struct SessionSpec {
 pub struct SessionInfo {
     /// The id by which it can be ended.
     pub id: String,
-    /// Its holder and lifetime.
+    /// The session's subject, client and expiry time.
     #[serde(flatten)]
     pub spec: SessionSpec,
     /// Time of the sign-in.

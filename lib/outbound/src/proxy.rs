@@ -1,7 +1,7 @@
 //! Requests to public addresses through an operator's HTTP proxy.
 //!
-//! Invariant: the proxy is asked for a tunnel to the very address that was checked, so a second DNS answer cannot lead it elsewhere.
-//! Only an operator who declares that the proxy does that check itself has names sent to it.
+//! Invariant: the `CONNECT` request names the validated IP address, which prevents DNS rebinding. It names the host instead only if the
+//! operator has declared that the proxy refuses internal addresses itself.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

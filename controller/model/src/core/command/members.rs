@@ -40,9 +40,9 @@ pub enum MemberEvent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct InvitedAccount {
-    /// Its name.
+    /// The user name, without the prefix `user:`.
     pub name: String,
-    /// Its uid.
+    /// The account's uid.
     pub uid: Uuid,
     /// The person's name.
     pub display_name: Option<String>,

@@ -23,9 +23,9 @@ pub enum SessionCommand {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NewSession {
-    /// Its uid.
+    /// The session ID, which is also the uid of its object.
     pub id: Uuid,
-    /// Its holder and lifetime.
+    /// The session's subject, client and expiry time.
     pub spec: SessionSpec,
     /// The credential that starts it, which may be another session.
     pub proof: Proof,
