@@ -94,13 +94,8 @@ async fn read_host_history(
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let caller = caller(settings, &context, request.headers()).await?;
-        let (state, urn) = (
-            settings.service.state_for(&caller).await.map_err(ApiError::Service)?,
-            Urn::global(Kind::Host, &name),
-        );
-        if !caller.operates {
-            return Err(ApiError::Service(ServiceError::Forbidden));
-        }
+        let state = settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
+        let urn = Urn::global(Kind::Host, &name);
         let host = state.get(&urn).ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;
         let HistoryQuery { period } = parameters(request.uri())?;
         Ok(axum::Json(settings.metrics.history(host.uid, period).await).into_response())

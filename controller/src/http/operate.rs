@@ -98,7 +98,7 @@ async fn read_audit(settings: &HttpSettings, tenant: Option<String>, request: Ht
             Some(tenant) => settings.service.sync_as_administrator(&caller, tenant).await,
             None => settings.service.sync_as_operator(&caller).await,
         };
-        let index = synced.map_err(ApiError::Service)?;
+        let index = synced.map_err(ApiError::Service)?.applied_index();
         let query = parameters(request.uri())?;
         let page = settings.audit_trail.read(index, tenant, &query).await;
         Ok(axum::Json(page.map_err(ApiError::Service)?).into_response())

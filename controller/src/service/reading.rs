@@ -9,7 +9,6 @@ use rempart_api::{Kind, Urn};
 use rempart_model::{Object, State, VerbSet};
 use tokio::time::{Instant, timeout_at};
 
-use super::accounts::check_proof;
 use super::authorise::Caller;
 use super::call::{Reply, Request};
 use super::error::{Fault, ServiceError};
@@ -37,11 +36,11 @@ impl Service {
     }
 
     /// Waits until the local State includes all previously acknowledged writes, checks that the caller is an operator, and returns
-    /// the applied log index.
+    /// that State.
     ///
     /// # Errors
     /// A missing permission, or a control plane fault.
-    pub async fn sync_as_operator(&self, caller: &Caller) -> Result<u64, ServiceError> {
+    pub async fn sync_as_operator(&self, caller: &Caller) -> Result<Arc<State>, ServiceError> {
         self.sync_as(caller, |_| caller.operates).await
     }
 
@@ -49,7 +48,11 @@ impl Service {
     ///
     /// # Errors
     /// A missing permission, or a control plane fault.
-    pub async fn sync_as_administrator(&self, caller: &Caller, tenant: &str) -> Result<u64, ServiceError> {
+    pub async fn sync_as_administrator(
+        &self,
+        caller: &Caller,
+        tenant: &str,
+    ) -> Result<Arc<State>, ServiceError> {
         let assignments = Urn::in_tenant(Kind::RoleAssignment, tenant, "");
         self.sync_as(caller, |state| state.is_allowed(&caller.subject, &assignments, VerbSet::LIST)).await
     }
@@ -60,8 +63,7 @@ impl Service {
         caller: &Caller,
         tenant: &str,
     ) -> Result<Vec<Arc<Object>>, ServiceError> {
-        self.sync_as(caller, |state| state.knows(tenant, &caller.subject)).await?;
-        let state = self.inner.replica.state();
+        let state = self.sync_as(caller, |state| state.knows(tenant, &caller.subject)).await?;
         let instances = state.of_tenant(Kind::Instance, tenant);
         Ok(instances
             .filter(|instance| state.is_allowed(&caller.subject, &instance.urn, VerbSet::GET))
@@ -80,15 +82,19 @@ impl Service {
 
     /// Returns a resource of a tenant to a caller who may read it.
     pub(crate) async fn readable(&self, caller: &Caller, urn: &Urn) -> Result<Arc<Object>, ServiceError> {
-        self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;
-        self.inner.replica.state().get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
+        let state =
+            self.sync_as(caller, |state| state.is_allowed(&caller.subject, urn, VerbSet::GET)).await?;
+        state.get(urn).cloned().ok_or_else(|| ServiceError::not_found(urn))
     }
 
-    async fn sync_as(&self, caller: &Caller, may: impl Fn(&State) -> bool) -> Result<u64, ServiceError> {
-        self.catch_up_or_refuse().await?;
-        let state = self.inner.replica.state();
-        check_proof(&state, caller)?;
-        if may(&state) { Ok(state.applied_index()) } else { Err(ServiceError::Forbidden) }
+    /// Returns a State with all acknowledged writes, if the caller's credential is valid in it and `may` holds.
+    pub(crate) async fn sync_as(
+        &self,
+        caller: &Caller,
+        may: impl Fn(&State) -> bool,
+    ) -> Result<Arc<State>, ServiceError> {
+        let state = self.state_for(caller).await?;
+        if may(&state) { Ok(state) } else { Err(ServiceError::Forbidden) }
     }
 
     /// Returns once everything acknowledged before this call is in this replica's State.

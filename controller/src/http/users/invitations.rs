@@ -131,9 +131,8 @@ async fn invite(
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let (head, body) = request.into_parts();
         let caller = caller(settings, &context, &head.headers).await?;
-        settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
+        let state = settings.service.sync_as_operator(&caller).await.map_err(ApiError::Service)?;
         let Invite { reset } = read_json(&head.headers, body).await?;
-        let state = settings.service.state_for_sign_in().await.map_err(ApiError::Service)?;
         let urn = Urn::global(Kind::User, &name);
         let account = state.get(&urn).and_then(|user| Account::of(user));
         let account = account.ok_or_else(|| ApiError::Service(ServiceError::not_found(&urn)))?;

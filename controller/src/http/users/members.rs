@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use rempart_api::check_name;
 use rempart_api::member::{InviteMember, MemberInvitation};
-use rempart_model::MemberEvent;
+use rempart_model::{MemberEvent, State};
 use serde::Deserialize;
 use uuid::Uuid;
 
@@ -35,12 +35,9 @@ async fn owner(
     tenant: &str,
 ) -> Result<Caller, ApiError> {
     let caller = caller(settings, context, headers).await?;
-    let state = settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
-    if state.owns(tenant, &caller.subject) {
-        Ok(caller)
-    } else {
-        Err(ApiError::Service(ServiceError::Forbidden))
-    }
+    let owns = |state: &State| state.owns(tenant, &caller.subject);
+    settings.service.sync_as(&caller, owns).await.map_err(ApiError::Service)?;
+    Ok(caller)
 }
 
 /// Returns the readable part of an account's name: the person's first name, if it can be written in ASCII.
@@ -77,8 +74,8 @@ async fn list(
     let settings = &*settings;
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let caller = caller(settings, &context, request.headers()).await?;
-        settings.service.sync_as_administrator(&caller, &tenant).await.map_err(ApiError::Service)?;
-        let state = settings.service.state_for(&caller).await.map_err(ApiError::Service)?;
+        let state =
+            settings.service.sync_as_administrator(&caller, &tenant).await.map_err(ApiError::Service)?;
         let members = state.tenant_members(&tenant, settings.invitations_per_tenant);
         Ok(uncached(members.ok_or(ApiError::Service(ServiceError::Forbidden))?))
     })
