@@ -74,7 +74,7 @@ impl Client {
         decode(status, &url, body)
     }
 
-    async fn post_json<T: DeserializeOwned>(
+    pub(super) async fn post_json<T: DeserializeOwned>(
         &self,
         path: &str,
         body: &impl Serialize,

@@ -91,10 +91,7 @@ impl Client {
 
     /// Predicts the effects of a migration or a drain, and changes nothing. For operators.
     pub async fn preview_moves(&self, request: &MoveRequest) -> Result<MovePreview, ClientError> {
-        let url = format!("{}{}", self.base_url(), dry_run::MOVES);
-        let request = self.request(reqwest::Method::POST, &url).json(request);
-        let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        decode(status, &url, body)
+        self.post_json(dry_run::MOVES, request, Idempotency::Idempotent).await
     }
 
     /// Returns a page of the audit trail, newest first: one tenant's for its administrators, or the whole trail for operators.
@@ -185,12 +182,9 @@ impl Client {
 
     /// Creates the invitation link of an account, which replaces any earlier one. For operators.
     pub async fn invite(&self, user: &str, invite: &crate::user::Invite) -> Result<SignInLink, ClientError> {
-        let url = format!("{}{}", self.base_url(), crate::user::INVITATION.replace("{name}", user));
         // Safe to retry: the second link replaces the first, and finds no credentials left to reset.
-        let request = self.request(reqwest::Method::POST, &url).header("content-type", "application/json");
-        let request = request.body(serde_json::json!(invite).to_string());
-        let (status, body) = self.send_with_retries(request, &url, Idempotency::Idempotent).await?;
-        decode(status, &url, body)
+        self.post_json(&crate::user::INVITATION.replace("{name}", user), invite, Idempotency::Idempotent)
+            .await
     }
 
     async fn get_with_query<T: DeserializeOwned>(

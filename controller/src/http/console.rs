@@ -32,7 +32,7 @@ use tracing::Instrument as _;
 
 use super::middleware::with_context;
 use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, caller};
+use super::{HttpSettings, caller, uncached};
 use crate::auth::AuthError;
 use crate::console::{ConsoleError, ConsoleKind, ConsoleStream};
 
@@ -87,7 +87,7 @@ async fn read_identity(
         let urn = instance(names)?;
         let caller = caller(settings, &context, request.headers()).await?;
         let identity = settings.consoles.identity(caller, &urn).await?;
-        Ok(([(header::CACHE_CONTROL, "no-store")], axum::Json(identity)).into_response())
+        Ok(uncached(identity))
     })
     .await
 }
@@ -119,8 +119,7 @@ async fn create_token(
         let subject = caller.subject.clone();
         let access = settings.consoles.grant(caller, &urn, kind).await?;
         tracing::info!(request_id = %context.id, instance = %urn, %kind, subject, "console requested");
-        let fresh = [(header::CACHE_CONTROL, "no-store")];
-        Ok((StatusCode::CREATED, fresh, axum::Json(access)).into_response())
+        Ok((StatusCode::CREATED, uncached(access)).into_response())
     })
     .await
 }

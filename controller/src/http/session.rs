@@ -24,7 +24,7 @@ use super::cluster::method_not_allowed;
 use super::credential::{Credential, check_same_origin, cookie_value};
 use super::middleware::{RequestContext, with_context};
 use super::problem::{ApiError, StatusTable};
-use super::{HttpSettings, Interface, authenticate, call_as, caller_of, check_served, read};
+use super::{HttpSettings, Interface, authenticate, call_as, caller_of, check_served, read, uncached};
 use crate::auth::{AuthError, Principal, Proof, unix_s};
 use crate::service::{Call, Caller, ServiceError};
 
@@ -97,7 +97,7 @@ async fn show(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
         let to_view =
             |(prefix, title): (&str, &str)| SignInIssuer { prefix: prefix.into(), title: title.into() };
         let view = view.unwrap_or_else(|| Session::SignedOut { issuers: issuers.map(to_view).collect() });
-        Ok(([(header::CACHE_CONTROL, "no-store")], axum::Json(view)).into_response())
+        Ok(uncached(view))
     })
     .await
 }
@@ -141,8 +141,7 @@ async fn sign_in(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpReque
         match begin(settings, &context, &head.headers, &principal, SignInMethod::Link(token)).await {
             Ok((cookie, expires_unix_s)) => {
                 let view = view(settings, caller_of(settings, &context, &principal), expires_unix_s).await;
-                let fresh = (header::CACHE_CONTROL, "no-store".to_owned());
-                Ok(([cookie, fresh], axum::Json(view)).into_response())
+                Ok(([cookie], uncached(view)).into_response())
             }
             Err(ApiError::Service(ServiceError::Refused(refusal))) => {
                 let why = format!("this sign-in link is not valid: {} (`rempart web`)", refusal.detail);
@@ -291,8 +290,7 @@ async fn link(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
         let base = console_url(settings, &context, request.headers());
         let access =
             SignInLink { url: format!("{base}/sign-in#link={link}"), expires_at: timestamp(expires_unix_s) };
-        let fresh = [(header::CACHE_CONTROL, "no-store")];
-        Ok((StatusCode::CREATED, fresh, axum::Json(access)).into_response())
+        Ok((StatusCode::CREATED, uncached(access)).into_response())
     })
     .await
 }

@@ -8,7 +8,7 @@ use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
 use rempart_api::member::DISPLAY_NAME;
 use rempart_api::tenancy::{Quota, TenantSpec};
 use rempart_api::user::{SUBJECT_PREFIX, UserSpec};
-use rempart_api::{ErrorCode, Kind, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use uuid::Uuid;
 
 use crate::core::answer::{Answer, Outcome};
@@ -20,20 +20,6 @@ use crate::core::spec::Spec;
 use crate::core::state::canonical_tenant;
 use crate::core::tx::Tx;
 use crate::iam::users::SecretKind;
-
-fn put_of(urn: Urn, uid: Uuid, spec: impl Into<Spec>) -> PutCommand {
-    let (labels, annotations, extensions): (StringMap, StringMap, StringMap) = Default::default();
-    PutCommand {
-        urn,
-        if_unmodified_since: None,
-        labels,
-        annotations,
-        extensions,
-        spec: spec.into(),
-        uid,
-        host: None,
-    }
-}
 
 impl Tx {
     pub(super) fn change_tenant_members(
@@ -58,8 +44,11 @@ impl Tx {
                     subs: vec![account.subject()],
                     scopes: vec![scope],
                 };
-                let mut put =
-                    put_of(Urn::in_tenant(Kind::RoleAssignment, name, &account.name), *assignment_uid, spec);
+                let mut put = PutCommand::new(
+                    Urn::in_tenant(Kind::RoleAssignment, name, &account.name),
+                    *assignment_uid,
+                    spec,
+                );
                 put.annotations
                     .extend(account.display_name.clone().map(|text| (DISPLAY_NAME.to_owned(), text)));
                 self.create(&put, None)?;
@@ -99,12 +88,12 @@ impl Tx {
             suspended: false,
             quota: quota.clone(),
         };
-        self.create(&put_of(tenant, uid, spec), None).map(drop)
+        self.create(&PutCommand::new(tenant, uid, spec), None).map(drop)
     }
 
     fn create_invited(&mut self, account: &InvitedAccount, invited_by: Option<Uuid>) -> Result<(), Refusal> {
         let spec = UserSpec { display_name: account.display_name.clone() };
-        self.create(&put_of(Urn::global(Kind::User, &account.name), account.uid, spec), None)?;
+        self.create(&PutCommand::new(Urn::global(Kind::User, &account.name), account.uid, spec), None)?;
         let detail = UserDetail {
             invitation: Some((account.digest.clone(), self.now)),
             invited_by,

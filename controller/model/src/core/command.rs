@@ -164,6 +164,22 @@ pub struct PutCommand {
     pub host: Option<String>,
 }
 
+impl PutCommand {
+    /// Returns an unconditional write of `spec`, without metadata or a proposed host.
+    pub(crate) fn new(urn: Urn, uid: Uuid, spec: impl Into<Spec>) -> PutCommand {
+        PutCommand {
+            urn,
+            if_unmodified_since: None,
+            labels: StringMap::new(),
+            annotations: StringMap::new(),
+            extensions: StringMap::new(),
+            spec: spec.into(),
+            uid,
+            host: None,
+        }
+    }
+}
+
 /// See [`Command::Delete`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

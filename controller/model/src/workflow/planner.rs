@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rempart_api::workflow::{Change, ChangeAction, KeepReason};
-use rempart_api::{ErrorCode, Kind, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -179,16 +179,7 @@ impl<'a> Planner<'a> {
 
     /// Returns the command that creates `urn` from a spec with clear secrets.
     pub(crate) fn put_spec(&self, urn: &Urn, spec: Spec) -> PutCommand {
-        PutCommand {
-            urn: urn.clone(),
-            if_unmodified_since: None,
-            labels: StringMap::new(),
-            annotations: StringMap::new(),
-            extensions: StringMap::new(),
-            spec,
-            uid: (self.context.mint)(),
-            host: None,
-        }
+        PutCommand::new(urn.clone(), (self.context.mint)(), spec)
     }
 
     /// Returns the command that writes the spec and metadata of `object` to `urn`. Its secrets stay sealed.
