@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::fixture::*;
-use crate::{Command, StoredPasskey, UserCommand, UserEvent};
+use crate::{Command, StoredPasskey, UserCommand, UserEvent, WindDownCommand};
 
 const VIEWER: &str = "seca.workspace-viewer";
 
@@ -146,4 +146,29 @@ fn an_invitation_in_a_restored_backup_is_shown_as_expired() {
         [&status["invitationExpiresAt"], &status["restoredAt"], &status["invitedBy"]],
         [&now, &now, &json!("t1")]
     );
+}
+
+#[test]
+fn an_invitation_ends_with_its_tenant_and_does_not_open_a_namesake() {
+    let (mut world, tenant) = (world(), Urn::global(Kind::Tenant, "home"));
+    world.created(&tenant, json!({"owners": ["alice"]}));
+    let (account, assignment_uid) = (account(&mut world, "a"), world.token(1).id);
+    let join = MemberEvent::Join { user: account.uid, digest: "a".into() };
+    let event = MemberEvent::Invite {
+        account,
+        assignment_uid,
+        role: VIEWER.into(),
+        workspaces: Vec::new(),
+        limit: 2,
+    };
+    change(&mut world, "home", event).unwrap();
+    world.updated(&tenant, json!({"owners": ["alice"], "suspended": true}));
+    world.deleted(&tenant);
+    world.apply(Command::WindDown(WindDownCommand { tenant: "home".into() })).unwrap();
+    assert!(world.is_gone(&tenant));
+    world.created(&tenant, json!({"owners": ["carol"]}));
+    world.actor = "bob".into();
+    assert!(change(&mut world, "home", join).unwrap_err().contains("invitation"));
+    assert!(accept(&mut world, "a").unwrap_err().detail.contains("invitation"));
+    assert!(!world.state.knows("home", "bob") && !world.state.knows("home", "user:a"));
 }
