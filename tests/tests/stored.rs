@@ -312,6 +312,8 @@ async fn volume_backups_and_exports_of_earlier_releases_boot() {
         let targets = &listing(stored)["/providers/rempart.catalogue/v1/backup-targets"];
         let backup_dir = Path::new(targets[0]["spec"]["place"].as_str().expect("a place"));
         let parent = backup_dir.parent().and_then(Path::file_name).expect("a directory in /tmp");
+        // A run that was killed has left the directory behind.
+        let _ = fs::remove_dir_all(Path::new("/tmp").join(parent));
         let _parent =
             tempfile::Builder::new().prefix(parent).rand_bytes(0).tempdir_in("/tmp").expect("created");
         fs::rename(stored.path("repository"), backup_dir).expect("moved");
@@ -329,10 +331,12 @@ async fn volume_backups_and_exports_of_earlier_releases_boot() {
             if status["reachable"] == true { Ok(()) } else { Err(status.to_string()) }
         })
         .await;
-        rempart("backup restore monday restored -w demo");
+        // By default, the CLI waits indefinitely for an instance that no host has room for.
+        let timeout = WAIT_TIMEOUT.as_secs();
+        rempart(&format!("backup restore monday restored -w demo --timeout {timeout}"));
         rempart("import export -w imported");
         for instance in ["restored -w demo", "web-1 -w imported"] {
-            rempart(&format!("start {instance}"));
+            rempart(&format!("start {instance} --timeout {timeout}"));
             until_some(&format!("{instance} to boot from its old disk"), WAIT_TIMEOUT, || async {
                 let log = rempart(&format!("logs {instance}"));
                 if log.contains("released: boot 3") { Ok(()) } else { Err(log) }
