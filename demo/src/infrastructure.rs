@@ -255,6 +255,8 @@ fn controller(layout: &Layout, id: usize) -> anyhow::Result<std::process::Comman
 /// Returns the agent of a host that is connected to the other host and to the external network.
 pub(crate) fn agent(dir: &Path, host: &str, layout: &Layout, libvirt_uri: &str) -> anyhow::Result<Agent> {
     let mut agent = Agent::new(dir, host, layout, libvirt_uri)?;
+    // Unlike tests, users may fill their volumes.
+    agent.disk_mib = None;
     agent.environment = ExternalNetwork::settings(host_number(host), &network(dir, host));
     agent.environment.push(("REMPART_AGENT_GUEST_RESOLVER", ROUTER.to_owned()));
     agent.namespace = (Storage::of(dir) == Storage::Ceph).then(|| network(dir, host));

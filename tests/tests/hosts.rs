@@ -18,6 +18,7 @@ async fn cordoned_host_is_removed_only_when_empty() {
     let host = lab.wait_for_host("to be cordoned", |status| status["hostState"] == "cordoned").await;
     let allocated = json!({ "vcpus": 1, "memoryMiB": 1024, "diskMiB": 1024 });
     assert_eq!((&host["allocated"], &host["instances"]), (&allocated, &json!(1)), "{host}");
+    assert_eq!(host["allocatable"]["diskMiB"], 1_000_000, "the lab's capacity must not depend on free space");
     let second = lab.create("second", json!({})).await;
     let message = |status: &Value| status["conditions"][0]["message"].as_str().unwrap_or_default().to_owned();
     let pending = lab.wait_for_status(&second, "to wait", |status| status["state"] == "pending").await;

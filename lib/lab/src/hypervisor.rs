@@ -19,6 +19,10 @@ use crate::files::repository;
 
 const POWER_CUT_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The disk capacity that a host offers by default. Placement counts sparse volumes at their full size, so with the detected capacity,
+/// a test would need gigabytes of free space that it never writes to.
+const DEFAULT_DISK_MIB: u64 = 1_000_000;
+
 /// A private libvirt instance. Dropping it stops libvirtd and all guests.
 pub struct Hypervisor {
     dir: PathBuf,
@@ -277,6 +281,8 @@ pub struct Agent {
     pub controllers: String,
     /// The file with the join token for the first start.
     pub join_token_file: PathBuf,
+    /// The disk capacity to offer to volumes. If `None`, the agent derives it from the free space.
+    pub disk_mib: Option<u64>,
     /// Extra environment variables, effective from the next start.
     pub environment: Vec<(&'static str, String)>,
     /// Whether the agent runs with the mounts and capabilities of its systemd unit.
@@ -303,6 +309,7 @@ impl Agent {
             libvirt_uri: libvirt_uri.to_owned(),
             controllers: layout.internal_addresses(),
             join_token_file,
+            disk_mib: Some(DEFAULT_DISK_MIB),
             environment: Vec::new(),
             confined: false,
             program: None,
@@ -370,6 +377,7 @@ impl Agent {
         if let Some((_, socket)) = self.libvirt_uri.split_once("socket=") {
             command.env("REMPART_AGENT_LIBVIRT_LOG_DIR", socket.replace("/run/libvirt-sock", "/log"));
         }
+        command.envs(self.disk_mib.map(|mib| ("REMPART_AGENT_DISK_MIB", mib.to_string())));
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }

@@ -93,7 +93,6 @@ async fn guest_stays_when_the_target_disk_is_full() {
     let fixture = Fixture::open_with(1, |agent, _| {
         if agent.host == "h2" {
             agent.data_dir = small.join("h2");
-            agent.environment.push(("REMPART_AGENT_DISK_MIB", "100000".to_owned()));
         }
     })
     .await;

@@ -42,7 +42,7 @@ fn print_median(label: &str, tool: &str, mut pairs: Vec<(f64, f64)>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "figures, not a test: make bench"]
 async fn volume_operations_compared_with_bare_tools() {
-    let settings = [("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "100000"), ("REMPART_AGENT_DISK_MIB", "1000000")];
+    let settings = [("REMPART_AGENT_BACKUP_MIB_PER_SECOND", "100000")];
     let lab = Lab::open_with(1, &settings).await;
     lab.wait_until_active(&lab.create("off", json!({})).await).await;
     backups(&lab).await;

@@ -142,9 +142,7 @@ fn setting(name: &str, usual: u64) -> u64 {
 async fn random_volume_operations_lose_no_data() {
     use Step::*;
     let seed = rempart_tests::test_seed();
-    // Volumes count at their full size, though the guest writes a few MB. A long run must not need that much disk.
-    let environment = [("REMPART_AGENT_DISK_MIB", "1000000")];
-    let mut lab = Lab::open_with(1, &environment).await;
+    let mut lab = Lab::open(1).await;
     let mut rng = SeededRng::new(seed);
     let in_ceph = std::env::var("VOLUME_STORAGE").is_ok_and(|storage| storage == "ceph");
     let ceph = if in_ceph { Some(CephStorage::start(&lab).await) } else { None };
@@ -155,7 +153,7 @@ async fn random_volume_operations_lose_no_data() {
     Shell::open(&lab, &uid).write(&quiet, &word).await;
     let busy = new_volume(&lab, "web", "busy").await;
     Shell::open(&lab, &uid).run(&busy, WRITER, "").await;
-    let mut other = OtherHost::start(&lab, &environment);
+    let mut other = OtherHost::start(&lab, &[]);
     if let Some(ceph) = &ceph {
         ceph.connect(&lab, &other.agent).await;
     }
