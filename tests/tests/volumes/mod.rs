@@ -73,8 +73,9 @@ impl<'a> Shell<'a> {
 
     /// Fills the beginning of a volume with `word`, and syncs it to disk.
     async fn write(&mut self, volume: &str, word: &str) {
+        // BusyBox applets inherit the interactive shell's line buffering. A system call per line takes minutes under emulation.
         let line = format!(
-            "yes {word} | head -c {} >/run/w; dd if=/run/w of=$d bs=1M conv=fsync 2>/dev/null; rm /run/w",
+            "sh -c 'yes {word} | head -c {}' >/run/w; dd if=/run/w of=$d bs=1M conv=fsync 2>/dev/null; rm /run/w",
             WRITTEN_MIB << 20
         );
         self.run(volume, &line, "").await;
