@@ -75,7 +75,7 @@ async fn fill_and_free_disk() {
 
     let mut serial = serial_port(&lab, &writer);
     // Write in chunks beyond the image's data, then read them back from disk.
-    let piece = "yes rempart | head -c 1048576 >/run/piece";
+    let piece = "sh -c 'yes rempart | head -c 1048576' >/run/piece";
     let write = "dd if=/run/piece of=/dev/vda bs=1M seek=$((400+i)) conv=fsync 2>/dev/null";
     let all = format!("i=0; while [ $i -lt {WRITTEN_MIB} ]; do {write}; i=$((i+1)); done");
     let read = format!("dd if=/dev/vda bs=1M skip=400 count={WRITTEN_MIB} 2>/dev/null | sha256sum");

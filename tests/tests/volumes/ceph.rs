@@ -189,7 +189,7 @@ async fn unreachable_ceph_stalls_only_its_own_volumes() {
     ceph.run("ceph", "osd unpause");
 
     ceph.signal(Signal::STOP);
-    let write = "(yes stalled | head -c 4194304 >/run/s; dd if=/run/s of=$d bs=1M conv=fsync; echo $? >/run/status) 2>/dev/null & true";
+    let write = "(sh -c 'yes stalled | head -c 4194304' >/run/s; dd if=/run/s of=$d bs=1M conv=fsync; echo $? >/run/status) 2>/dev/null & true";
     Shell::open(&lab, &uid).run(&data, write, "").await;
     // More steps than any worker pool has threads.
     for number in 0..10 {

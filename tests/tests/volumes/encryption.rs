@@ -57,7 +57,9 @@ async fn encrypted_volume_data_never_appears_in_plaintext() {
         [volume_uid(&lab, "boot").await, volume_uid(&lab, "data").await, volume_uid(&lab, "plain").await];
     let mut shell = Shell::open(&lab, &uid);
     for volume in [&boot, &data, &plain] {
-        let line = format!("yes {SECRET} | head -c 1048576 | dd of=$d bs=1M seek=200 conv=fsync 2>/dev/null");
+        let line = format!(
+            "sh -c 'yes {SECRET} | head -c 1048576' | dd of=$d bs=1M seek=200 conv=fsync 2>/dev/null"
+        );
         shell.run(volume, &line, "").await;
     }
     drop(shell);
