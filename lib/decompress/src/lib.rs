@@ -4,7 +4,7 @@
 
 use std::io::{BufRead as _, BufReader, Error, Read, Result};
 
-use flate2::bufread::MultiGzDecoder;
+use flate2::bufread::GzDecoder;
 use lzma_rust2::XzReader;
 use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
@@ -38,10 +38,31 @@ impl CompressionFormat {
     pub fn reader<'a>(self, compressed: impl Read + 'a) -> Box<dyn Read + 'a> {
         let packed = BufReader::with_capacity(64 << 10, compressed);
         match self {
-            Self::Gzip => Box::new(MultiGzDecoder::new(packed)),
+            Self::Gzip => Box::new(GzipReader { member: Some(GzDecoder::new(packed)) }),
             Self::Xz => Box::new(XzReader::new(packed, true)),
             Self::Zstd => Box::new(ZstdReader { packed: Some(packed), frame: None }),
         }
+    }
+}
+
+/// A reader for concatenated gzip members. Like `gzip`, it ignores other data after them, such as padding or OpenWrt's signature.
+struct GzipReader<R: Read> {
+    member: Option<GzDecoder<BufReader<R>>>,
+}
+
+impl<R: Read> Read for GzipReader<R> {
+    fn read(&mut self, into: &mut [u8]) -> Result<usize> {
+        while let Some(member) = &mut self.member {
+            let length = member.read(into)?;
+            if length > 0 || into.is_empty() {
+                return Ok(length);
+            }
+            // The buffer may end in the middle of the next member's signature.
+            let has_next = matches!(member.get_mut().fill_buf()?, [0x1f] | [0x1f, 0x8b, ..]);
+            self.member =
+                self.member.take().filter(|_| has_next).map(|member| GzDecoder::new(member.into_inner()));
+        }
+        Ok(0)
     }
 }
 

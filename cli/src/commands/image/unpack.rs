@@ -113,6 +113,19 @@ mod tests {
             decompressed.seek(SeekFrom::Start(0)).unwrap();
             decompressed.read_to_end(&mut found).unwrap();
             assert!(found == disk, "{program}: it is another disk");
+            let trailers: &[&[u8]] = match packing {
+                CompressionFormat::Gzip => &[&[0; 512], b"# signature"],
+                CompressionFormat::Xz => &[&[0; 512]],
+                CompressionFormat::Zstd => &[],
+            };
+            for trailer in trailers {
+                let padded = [&pack(b"disk")[..], trailer].concat();
+                assert_eq!(
+                    std::io::read_to_string(packing.reader(&padded[..])).unwrap(),
+                    "disk",
+                    "{program}"
+                );
+            }
             // A truncated file is rejected.
             let packed = std::fs::read(&path).unwrap();
             std::fs::write(&path, &packed[..packed.len() - 9]).unwrap();

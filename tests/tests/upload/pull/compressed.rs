@@ -77,7 +77,9 @@ async fn files_are_decompressed_in_a_confined_process_up_to_the_limit() {
         ("b.raw.gz", "gzip", noise(MIB, 2)),
         ("c.raw.zst", "zstd --long", vec![0; 2 * MIB]),
     ] {
-        json_of(&fixture, &pull(name, &compress(&fixture, command, &content)));
+        // The padding is larger than a pipe's buffer, so the process ends before the download does.
+        let padding = vec![0; if command == "gzip" { MIB / 2 } else { 0 }];
+        json_of(&fixture, &pull(name, &[compress(&fixture, command, &content), padding].concat()));
         let format = name.split('.').nth(1).expect("a format");
         fixture.wait_for_blob(1, &format!("{}.{format}", sha256_of(&content)), &content).await;
     }
