@@ -93,14 +93,14 @@ impl Downloader {
         Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS, proxy }
     }
 
-    /// Starts a download, and returns whether it was redirected. It repeats the request after a transient failure, and after any
-    /// failure of a mirror, because the redirector may choose another one.
-    async fn get_with_retries(&self, url: &Url) -> Result<(Response, bool), DownloadError> {
+    /// Starts a download, and returns the host to which it was redirected, if any. It repeats the request after a transient failure, and
+    /// after any failure of a mirror, because the redirector may choose another one.
+    async fn get_with_retries(&self, url: &Url) -> Result<(Response, Option<String>), DownloadError> {
         let (mut pauses, mut other_mirrors) = (RETRY_PAUSES.into_iter(), 0..OTHER_MIRRORS);
         loop {
             let mut last_hop = url.clone();
             match self.get(&mut last_hop, 0).await {
-                Ok(response) => return Ok((response, last_hop != *url)),
+                Ok(response) => return Ok((response, (last_hop != *url).then(|| host_of(&last_hop)))),
                 // A mirror that lacks the file may also catch up.
                 Err(error)
                     if error.is_transient()
@@ -171,13 +171,13 @@ impl Downloader {
     /// Starts to download a file, whose size defaults to the one that the server states. The caller must verify the content, which may
     /// come from several responses.
     pub(crate) async fn file(&self, url: Url, size: Option<u64>) -> Result<FileDownload<'_>, DownloadError> {
-        let (response, is_redirected) = self.get_with_retries(&url).await?;
+        let (response, mirror) = self.get_with_retries(&url).await?;
         Ok(FileDownload {
             downloader: self,
             url,
             size: size.or(response.content_length()),
             response: Some(response),
-            is_redirected,
+            mirror,
             received: 0,
             repeated: 0,
             reported: (0, Instant::now()),
@@ -190,8 +190,8 @@ pub(crate) struct FileDownload<'a> {
     downloader: &'a Downloader,
     url: Url,
     response: Option<Response>,
-    /// Whether the file comes from another URL, so that a second download might come from a third.
-    pub(crate) is_redirected: bool,
+    /// The host to which the request was redirected. A second download might come from another one.
+    pub(crate) mirror: Option<String>,
     /// `None` until the end of a response that does not state its length.
     pub(crate) size: Option<u64>,
     pub(crate) received: u64,

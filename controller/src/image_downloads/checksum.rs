@@ -16,16 +16,12 @@ pub(super) fn file_name(url: &Url) -> String {
 /// The start of the names of other algorithms whose digests are as long as ours.
 const OTHER_ALGORITHMS: [&str; 7] = ["blake", "sha3-", "sha3_", "sha512/", "sha512t", "sm3", "whirlpool"];
 
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Returns the digest and the path in a line: `DIGEST  PATH`, `SHA256 (PATH) = DIGEST`, or the same words in another order.
 fn entry(line: &str) -> Option<(String, String)> {
     if let Some((left, digest)) = line.rsplit_once(") =").or_else(|| line.rsplit_once(")=")) {
         let (algorithm, path) = left.split_once('(')?;
         let of_base64 = || {
-            parse_digest(&hexadecimal(&base64::engine::general_purpose::STANDARD.decode(digest.trim()).ok()?))
+            parse_digest(&hex::encode(base64::engine::general_purpose::STANDARD.decode(digest.trim()).ok()?))
         };
         // In base64, a SHA-256 and a SHA-512 both end in padding.
         let digest = if digest.ends_with('=') { of_base64() } else { parse_digest(digest) };
@@ -88,7 +84,7 @@ impl Verifier<'_> {
     }
 
     pub(super) fn matches(&self) -> bool {
-        hexadecimal(self.context.clone().finish().as_ref()) == self.expected
+        hex::encode(self.context.clone().finish()) == self.expected
     }
 }
 

@@ -21,7 +21,11 @@ pub(super) enum ImageError {
         "The file does not match its checksum, so nothing was stored. Check the checksum; if the file has just been replaced, try again."
     )]
     Corrupt,
-    #[error("The file is larger than this installation accepts ({0} bytes). Choose a smaller one.")]
+    #[error(
+        "The file does not match its checksum, so nothing was stored. It came from the mirror {0}, which may be out of date; check the checksum, or try again later."
+    )]
+    CorruptOnMirror(String),
+    #[error("The file is larger than this installation accepts ({} MiB). Choose a smaller one.", .0 >> 20)]
     TooLarge(u64),
     #[error(
         "The file does not fit the tenant's storage quota. Free up storage, or ask the operator to raise the quota."
@@ -30,15 +34,16 @@ pub(super) enum ImageError {
     #[error("The server sends less than 64 KiB per second. Use another server, or upload the file.")]
     TooSlow,
     #[error(
-        "The file is not a usable {format} disk: {why}. Correct the format, or use rempart image upload to convert the file."
+        "The file is not a usable {format} disk: {why}. Correct the format (--format {other}), or use rempart image upload to convert the file."
     )]
-    Unusable { format: &'static str, why: String },
+    Unusable { format: &'static str, other: &'static str, why: String },
     #[error(
         "The file matches its checksum, but is damaged, or needs too much memory to decompress. Decompress it yourself, and upload it."
     )]
     Damaged,
     #[error(
-        "The decompressed file is larger than this installation accepts ({0} bytes). Choose a smaller one, or upload it."
+        "The decompressed file is larger than this installation accepts ({} MiB). Choose a smaller one, or upload it.",
+        .0 >> 20
     )]
     ExpandsTooFar(u64),
     #[error(

@@ -134,8 +134,9 @@ impl ImageDownloads {
         let (source, _) = image.image_download().ok_or(ImageError::InvalidUrl)?;
         let mut repetitions = 0..REPETITIONS;
         loop {
-            let mut is_redirected = false;
-            let outcome = self.attempt(image, source, &mut is_redirected).await;
+            let mut mirror = None;
+            let outcome = self.attempt(image, source, &mut mirror).await;
+            let is_redirected = mirror.is_some();
             let may_differ = match &outcome {
                 Err(ImageError::Corrupt | ImageError::NotListed(_)) => {
                     is_redirected || source.has_checksum_file()
@@ -148,7 +149,10 @@ impl ImageDownloads {
                 _ => false,
             };
             if !may_differ || repetitions.next().is_none() {
-                return outcome;
+                return match (outcome, mirror) {
+                    (Err(ImageError::Corrupt), Some(mirror)) => Err(ImageError::CorruptOnMirror(mirror)),
+                    (outcome, _) => outcome,
+                };
             }
             if is_redirected {
                 tokio::time::sleep(MIRROR_PAUSE).await;
@@ -160,7 +164,7 @@ impl ImageDownloads {
         &self,
         image: &Object,
         source: &ImageSource,
-        is_redirected: &mut bool,
+        mirror: &mut Option<String>,
     ) -> Result<DownloadEvent, ImageError> {
         let (url, format) = (parse_url(&source.url)?, source.format.unwrap_or(BlobFormat::Qcow2));
         let checksum = self.published_checksum(image, source, &url).await?;
@@ -174,7 +178,7 @@ impl ImageDownloads {
             return Ok(DownloadEvent::Stored { content: content.clone(), checksum });
         }
         let file = in_time(&url, self.downloader(image, &source.url).file(url.clone(), None)).await?;
-        *is_redirected = file.is_redirected;
+        mirror.clone_from(&file.mirror);
         let allowance = self.replica.state().download_allowance(image);
         let (verifier, max_bytes) = (Verifier::new(&checksum), allowance.min(self.max_bytes));
         let download =
@@ -189,7 +193,9 @@ impl ImageDownloads {
             ImageError::NotStored(BlobError::TooLarge { limit_bytes }) => ImageError::TooLarge(limit_bytes),
             ImageError::NotStored(BlobError::Refused { why, .. }) => {
                 let why = why.trim_start_matches("the image was rejected: ").to_owned();
-                ImageError::Unusable { format: if format == BlobFormat::Raw { "raw" } else { "qcow2" }, why }
+                let (format, other) =
+                    if format == BlobFormat::Raw { ("raw", "qcow2") } else { ("qcow2", "raw") };
+                ImageError::Unusable { format, other, why }
             }
             other => other,
         })?;

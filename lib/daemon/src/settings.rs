@@ -230,7 +230,8 @@ fn check_value(setting: &Arg, values: &[String], location: &str) -> Result<(), S
     checked.map(drop).map_err(|error| SettingsError::Invalid {
         location: location.to_owned(),
         why: if setting.is_hide_env_values_set() {
-            "invalid value".to_owned()
+            // The parser's reason may quote the secret, so the help text describes the expected form instead.
+            format!("invalid value; expected: {}", setting.get_help().cloned().unwrap_or_default())
         } else {
             clap_reason(&error, values)
         },

@@ -28,7 +28,7 @@ pub(in crate::http) fn normalise(secret: &str) -> String {
 /// Returns the digest of an account's secret.
 pub(super) fn digest_of(user: Uuid, secret: &str) -> String {
     let text = format!("{user} {}", normalise(secret));
-    digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, text.as_bytes()))
 }
 
 /// Returns new recovery codes and their digests.
