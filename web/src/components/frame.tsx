@@ -2,9 +2,9 @@
 
 import { createContext, type ComponentChildren } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
-import { listFirstOrEmpty } from "../api/call";
+import { get, listFirstOrEmpty } from "../api/call";
 import { collection } from "../api/path";
-import type { Workspace } from "../api/resource";
+import type { User, Workspace } from "../api/resource";
 import { signOut, type Session } from "../api/session";
 import { useTick } from "../api/tick";
 import { useConnectionLost } from "../api/watch";
@@ -54,8 +54,20 @@ export function theme(chosen?: "light" | "dark"): "light" | "dark" {
   return now;
 }
 
+/** Returns the display name of the user's built-in account, or else their subject. */
+function useOwnName(subject: string): string {
+  const [user, setUser] = useState<User>();
+  const account = /^user:(.+)/.exec(subject)?.[1];
+  useEffect(() => {
+    setUser(undefined);
+    if (account) get<User>(`/providers/rempart.identity/v1/users/${account}`).then(setUser, () => {});
+  }, [account]);
+  return user?.spec.displayName || subject;
+}
+
 function Settings({ onLanguage }: { onLanguage: () => void }) {
   const { subject } = useSession();
+  const name = useOwnName(subject);
   const [now, setNow] = useState(theme);
   const { busy, problem, run } = useTask();
   const other = now === "dark" ? "light" : "dark";
@@ -72,7 +84,7 @@ function Settings({ onLanguage }: { onLanguage: () => void }) {
   return (
     <details class="menu end" ref={menu}>
       <summary>
-        <span class="who">{subject}</span>
+        <span class="who">{name}</span>
         <span class="visually-hidden"> · {t.accountMenu}</span>
       </summary>
       <div>
