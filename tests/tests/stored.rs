@@ -17,7 +17,7 @@ use rempart_api::client::Client;
 use rempart_model::ClusterVersion;
 use rempart_tests::{
     Agent, Cluster, Daemon, Hypervisor, Layout, ReleaseData, WAIT_TIMEOUT, binary, console, database,
-    lab_host, run, until_some,
+    lab_host, run, stdout_of, tenant_command, until_some,
 };
 use serde_json::Value;
 use uuid::Uuid;
@@ -251,11 +251,7 @@ async fn check_guests_resume(stored: &ReleaseData, cluster: &Cluster, agent: &Ag
 
 /// Runs the CLI as the owner of the tenant `acme`, and returns its output.
 fn cli(stored: &ReleaseData, cluster: &Cluster, line: &str) -> String {
-    let mut command = Command::new(binary("rempart").expect("it is built"));
-    command.args(line.split(' ')).args(["-t", "acme"]).current_dir(stored.path(""));
-    command.env("HOME", stored.path("home")).env("REMPART_SERVER", cluster.layout.url(1));
-    command.env("REMPART_TOKEN", cluster.layout.token("alice").expect("a token"));
-    String::from_utf8_lossy(&run(&mut command).expect(line).stdout).into_owned()
+    stdout_of(tenant_command(cluster, &stored.path(""), line).env("HOME", stored.path("home")))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rempart_tests::{Internet, binary, built_image};
-use servers::Site;
+use servers::{Server, Site};
 
 const PAGE: &str = include_str!("../../../docs/operating/install.md");
 
@@ -130,5 +130,19 @@ async fn setup_supports_other_layouts_and_corrections() {
         "",
     );
     alone.run("rempart-controller setup --certificate crt --key key && rempart get workspace default", "");
+    check_decompression_under_the_unit(alone);
     alone.run("apt purge -y 'rempart*' && test ! -e /etc/rempart && test ! -e /var/lib/rempart", "");
+}
+
+/// The decompressor confines itself with system calls that the unit's own sandbox must allow.
+fn check_decompression_under_the_unit(server: &Server) {
+    let script = r#"set -e
+        echo 'tenant-download-networks = ["10.77.0.3/32"]' >>/etc/rempart/controller.toml
+        systemctl restart rempart-controller
+        mkdir /srv/mirror && qemu-img create -f qcow2 /srv/mirror/disk 1G && xz -9 /srv/mirror/disk
+        systemd-run --service-type=forking busybox httpd -p 10.77.0.3:8000 -h /srv/mirror
+        timeout 120 sh -c 'until rempart get workspace default; do sleep 1; done'
+        rempart image pull http://10.77.0.3:8000/disk.xz --name disk --checksum "$(sha256sum </srv/mirror/disk.xz | cut -c-64)" -o json"#;
+    let image = server.run(script, "");
+    assert!(image.contains(r#""sizeMB": 1024"#), "{image}");
 }

@@ -101,9 +101,16 @@ async fn chromium_signs_in_through_the_provider() {
     let lab = fixture(&[("REMPART_SELF_SERVICE_QUOTA", "instances=2")]).await;
     lab.begin(&mut lab.browser(), "/").await;
     let browser = chromium::Browser::open("en").await;
-    browser.go(&format!("{}/t/alice/members", lab.cluster.layout.url(1))).await;
+    let cli = lab.cluster.client(1, "operator").expect("a client");
+    let login = cli.begin_login("laptop").await.expect("a login");
+    browser.go(&login.url).await;
     browser.click("Sign in with Example & Co").await;
     browser.click("I am alice").await;
+    browser.sees(&login.code).await;
+    browser.click("Approve").await;
+    browser.sees("The login is approved").await;
+    assert!(cli.poll_login(&login).await.expect("it is approved").token.is_some());
+    browser.go(&format!("{}/t/alice/members", lab.cluster.layout.url(1))).await;
     browser.sees("Owners have full access to this tenant.").await;
     assert_eq!(browser.run("return document.cookie", json!([])).await, Ok(json!("")));
 }

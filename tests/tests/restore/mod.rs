@@ -350,6 +350,8 @@ async fn empty_cluster_is_restored_and_writable_immediately() {
     fails(&alice, &[&backup[..], &[keys.public_key.as_str()]].concat(), "");
 
     tokio::task::block_in_place(|| interrupted::check_interrupted_backup_leaves_no_file(&keys, &layout));
+    cluster.settled_version().await;
+    let login = client(&cluster, 1, "alice").await.begin_login("laptop").await.expect("a login");
 
     let taken = tokio::task::block_in_place(|| keys.back_up(&layout, 1, "backup.age"));
     assert!(taken.status.success(), "{}", text(&taken.stderr));
@@ -388,6 +390,7 @@ async fn empty_cluster_is_restored_and_writable_immediately() {
         .put(&Urn::global(Kind::Tenant, "acme"), &json!({ "spec": { "owners": ["alice"] } }))
         .await
         .expect("it takes changes");
+    assert_eq!(operator.poll_login(&login).await.err().and_then(|error| error.status()), Some(403));
     // After a restart, a restored cluster behaves like a founded one.
     cluster.kill(2);
     cluster.start_controller(2).expect("it starts");
