@@ -18,6 +18,9 @@ pub const MEMBERSHIPS: &str = "/session/memberships";
 /// Annotation of a role assignment with one subject: the display name under which the tenant knows that member.
 pub const DISPLAY_NAME: &str = "rempart.member.display-name";
 
+/// The role that lets members who are limited to workspaces use the tenant's images. The first such invitation creates it.
+pub const IMAGE_USER: &str = "image-user";
+
 /// A member of a tenant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -57,6 +60,9 @@ pub struct InviteMember {
     /// The existing workspaces in which the role applies. Without any, it applies to the whole tenant.
     #[serde(default)]
     pub workspaces: Vec<String>,
+    /// Whether to withhold the tenant's images from a person who is limited to workspaces. Otherwise they also get the role `image-user`.
+    #[serde(default)]
+    pub no_images: bool,
 }
 
 /// The response to a POST to [`MEMBERS`].

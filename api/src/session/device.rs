@@ -75,7 +75,7 @@ pub struct PollLogin {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoginResult {
-    /// The API token, which is returned only once; absent while the user has not decided.
+    /// The API token; absent while the user has not decided. It is returned only once, and a further poll ends its session.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub token: Option<String>,
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::session::Session;
-use crate::plumbing::workflow::with_network_options;
+use crate::plumbing::wording::with_network_options;
 use crate::plumbing::{argument, input, preflight};
 
 /// Subcommands of `certificate`.

@@ -106,12 +106,18 @@ pub(crate) async fn run(
         Command::Remove { name, consent } => {
             check_exists(&config, name)?;
             confirm(screen, consent.yes, &format!("Remove context {name} and its stored token?")).await?;
-            config.contexts.remove(name);
+            let removed = config.contexts.remove(name).unwrap_or_default();
             if config.current.as_ref() == Some(name) {
                 config.current = None;
             }
             config.save(path)?;
-            screen.note(&format!("Context {name} is removed. Its token remains valid until it expires."));
+            let is_login = TokenSource::of_context(&removed).login_session().is_some();
+            let token = if is_login && super::login::end_session(&removed).await.is_ok() {
+                "Its login has ended"
+            } else {
+                "Its token remains valid until it expires"
+            };
+            screen.note(&format!("Context {name} is removed. {token}."));
             print_result(screen, format, name, &json!({ "removed": true }))?;
         }
         Command::List => list(&config, format, screen)?,
@@ -132,7 +138,7 @@ fn print_result(screen: &Screen, format: Format, name: &str, details: &serde_jso
     output::value(screen, format, &result)
 }
 
-fn check_exists(config: &Config, name: &str) -> Result<()> {
+pub(super) fn check_exists(config: &Config, name: &str) -> Result<()> {
     if config.contexts.contains_key(name) {
         return Ok(());
     }

@@ -190,7 +190,7 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             (Kind::SecurityGroup, name, json!({ "rules": rules }))
         }
         Command::Tenant(NewTenant { name, owners }) => {
-            super::user::warn_of_bare_names(session, owners).await;
+            super::user::warn_of_bare_names(session, name, owners).await;
             (Kind::Tenant, name, json!({ "owners": owners }))
         }
         Command::Instance { .. } | Command::Image { .. } => return command.check(),

@@ -23,6 +23,8 @@ use crate::plumbing::session::{ContextOverrides, Settings, absolute, check_serve
 
 /// The time for which polling continues while the server is unreachable.
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The length at which the server cuts the list of a user's tenants.
+const MAX_LISTED_TENANTS: usize = 100;
 
 /// Arguments of `login`.
 #[derive(Debug, clap::Args)]
@@ -199,7 +201,11 @@ async fn begin(client: &Client, login: &Login, screen: &Screen) -> Result<Starte
 async fn await_token(client: &Client, started: &StartedLogin) -> Result<String> {
     let mut answered_at = Instant::now();
     loop {
-        tokio::time::sleep(Duration::from_secs(started.interval_seconds.clamp(1, 60))).await;
+        // Polling slows down while it fails, in case a proxy limits the rate of requests.
+        tokio::time::sleep(
+            Duration::from_secs(started.interval_seconds.clamp(1, 60)).max(answered_at.elapsed() / 2),
+        )
+        .await;
         match client
             .poll_login(started)
             .await
@@ -236,6 +242,10 @@ async fn choose_scope(
 fn print_next_steps(screen: &Screen, name: &str, context: &Context, tenants: &[String]) {
     let set = format!("rempart context add {name} --replace");
     screen.note(&sanitise(&match (&context.tenant, &context.workspace) {
+        (Some(tenant), _) if !tenants.contains(tenant) && tenants.len() < MAX_LISTED_TENANTS => {
+            let own = if tenants.is_empty() { "none".to_owned() } else { tenants.join(", ") };
+            format!("warning: you do not belong to tenant {tenant}. Your tenants: {own}. To choose one: {set} -t TENANT")
+        }
         (Some(tenant), Some(workspace)) => format!("It uses tenant {tenant} and workspace {workspace}."),
         (Some(tenant), None) => {
             format!("It uses tenant {tenant}. To set a default workspace: {set} -w WORKSPACE")
@@ -250,7 +260,7 @@ fn print_next_steps(screen: &Screen, name: &str, context: &Context, tenants: &[S
 }
 
 /// Ends the session of a context's login, unless it has already ended.
-async fn end_session(context: &Context) -> Result<()> {
+pub(super) async fn end_session(context: &Context) -> Result<()> {
     let settings = settings_of(context);
     let Some(id) = settings.token.login_session() else { return Ok(()) };
     match settings.client()?.end_session(id).await {
@@ -267,16 +277,23 @@ pub(crate) async fn logout(
     path: &Path,
     screen: &Screen,
 ) -> Result<()> {
+    if env("REMPART_TOKEN").is_some() {
+        screen.note("warning: REMPART_TOKEN is set, and commands will continue to use it; unset it");
+    }
     let mut config = Config::load(path)?;
     let name = overrides
         .context
         .clone()
         .or_else(|| env("REMPART_CONTEXT"))
         .or_else(|| config.current.clone())
-        .unwrap_or_default();
+        .ok_or_else(|| {
+            Failure::usage("you are not signed in, because no context is selected")
+                .next("To see your contexts: rempart context list")
+        })?;
+    context::check_exists(&config, &name)?;
     let context =
         config.contexts.get_mut(&name).filter(|context| may_overwrite(context)).ok_or_else(|| {
-            Failure::usage("this context does not come from rempart login")
+            Failure::usage(format!("context {name} does not come from rempart login"))
                 .next("To see your contexts: rempart context list")
         })?;
     end_session(context).await?;

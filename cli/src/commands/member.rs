@@ -28,13 +28,17 @@ Example: rempart member invite Bob --role seca.workspace-editor
 The link is valid once, for seven days. The person creates an account with it, or joins with their own.")]
     Invite {
         /// The person's name
-        name: String,
+        #[arg(value_name = "NAME")]
+        display_name: String,
         /// Role to give them; see rempart list roles
         #[arg(long, value_parser = argument::name)]
         role: String,
         /// Limit the role to this workspace; may be repeated. Otherwise it applies to the whole tenant
         #[arg(long = "in-workspace", value_name = "WORKSPACE", value_parser = argument::name)]
         workspaces: Vec<String>,
+        /// Withhold the tenant's images, which may have been captured in other workspaces
+        #[arg(long, requires = "workspaces")]
+        no_images: bool,
     },
     /// Take away all roles of a member, or withdraw an invitation (owners only)
     #[command(visible_alias = "rm", after_help = "Example: rempart member remove Bob --yes")]
@@ -72,11 +76,22 @@ pub(crate) async fn run(
             let rows: Vec<_> = members().await?.into_iter().map(row).collect();
             screen.print(&render(screen, &["SUBJECT", "NAME", "STATE", "ROLES"], &rows))
         }
-        Command::Invite { name, role, workspaces } => {
+        Command::Invite { display_name, role, workspaces, no_images } => {
             let workspaces: Vec<_> = workspaces.iter().cloned().chain(workspace).collect();
-            let scope =
-                if workspaces.is_empty() { format!("all of tenant {tenant}") } else { workspaces.join(", ") };
-            let request = InviteMember { display_name: name.clone(), role: role.clone(), workspaces };
+            let scope = match (workspaces.is_empty(), no_images) {
+                (true, _) => format!("all of tenant {tenant}"),
+                (false, true) => workspaces.join(", "),
+                (false, false) => format!(
+                    "{}, and the use of all the tenant's images (see --no-images)",
+                    workspaces.join(", ")
+                ),
+            };
+            let request = InviteMember {
+                display_name: display_name.clone(),
+                role: role.clone(),
+                workspaces,
+                no_images: *no_images,
+            };
             let invitation = session
                 .client
                 .invite_member(tenant, &request)
@@ -91,6 +106,7 @@ pub(crate) async fn run(
         }
         Command::Remove { member, consent } => {
             let subject = find(&members().await?, member)?;
+            screen.note("An account that this tenant's invitation created is deleted too, unless it has access elsewhere.");
             confirm(screen, consent.yes, &format!("Remove {} from tenant {tenant}?", sanitise(&subject)))
                 .await?;
             session

@@ -23,7 +23,7 @@ use crate::plumbing::quantity::bytes;
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait;
-use crate::plumbing::workflow::with_full_names;
+use crate::plumbing::wording::with_full_names;
 
 const LIST_RESOURCES: &str = "To list the instances of all tenants: rempart fleet instances";
 

@@ -20,12 +20,16 @@ pub(crate) enum Command {
     #[command(after_help = "Example: rempart session end --others")]
     End {
         /// ID of the session
-        #[arg(required_unless_present = "others", conflicts_with = "others")]
+        #[arg(required_unless_present = "others", conflicts_with = "others", value_parser = parse_id)]
         id: Option<Uuid>,
         /// End all sessions except that of this command
         #[arg(long)]
         others: bool,
     },
+}
+
+fn parse_id(text: &str) -> std::result::Result<Uuid, &'static str> {
+    text.parse().map_err(|_| "expected a whole ID, as rempart session list shows it")
 }
 
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {

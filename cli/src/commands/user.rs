@@ -84,12 +84,15 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
             return Err(session.failure(if reset { "reset" } else { "invite" }, &urn, &error));
         }
     };
-    print_link(
-        session,
-        format,
-        &link,
-        &format!("To give them a tenant: rempart create tenant NAME --owner {SUBJECT_PREFIX}{}", urn.name()),
-    )
+    let next = match (reset, is_new) {
+        (true, _) => "Their sessions have ended, and they keep their tenants and roles.".to_owned(),
+        (_, true) => format!(
+            "To give them a tenant: rempart create tenant NAME --owner {SUBJECT_PREFIX}{}",
+            urn.name()
+        ),
+        _ => "Any earlier link no longer works.".to_owned(),
+    };
+    print_link(session, format, &link, &next)
 }
 
 fn print_link(session: &Session<'_>, format: Format, link: &SignInLink, next: &str) -> Result<()> {
@@ -104,11 +107,11 @@ fn print_link(session: &Session<'_>, format: Format, link: &SignInLink, next: &s
 }
 
 /// Warns of each subject that is the bare name of an account, and so does not stand for it.
-pub(super) async fn warn_of_bare_names(session: &Session<'_>, subjects: &[String]) {
+pub(super) async fn warn_of_bare_names(session: &Session<'_>, tenant: &str, subjects: &[String]) {
     for name in subjects.iter().filter(|subject| rempart_api::check_name(subject).is_ok()) {
         if session.client.get(&Urn::global(Kind::User, name)).await.is_ok() {
             session.screen.note(&format!(
-                "warning: the owner {name} is not the account {name}, whose subject is {SUBJECT_PREFIX}{name}"
+                "warning: the account {name} gets no access, because its subject is {SUBJECT_PREFIX}{name}. To correct the owner: rempart edit tenant {tenant}"
             ));
         }
     }

@@ -89,7 +89,7 @@ impl TokenSource {
     /// Returns the next step after the server has refused this credential.
     pub(crate) fn renewal_advice(&self, context: &str) -> String {
         match self {
-            _ if self.login_session().is_some() => "To sign in again: rempart login".to_owned(),
+            _ if self.login_session().is_some() => "Run: rempart login".to_owned(),
             TokenSource::Environment(_) => {
                 "The token comes from REMPART_TOKEN: set it to a new one".to_owned()
             }

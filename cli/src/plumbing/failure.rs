@@ -99,6 +99,11 @@ impl Failure {
                 format!("cannot {operation}: {} redirects to another address", origin(url)),
             )
             .next("Set that address as the context's server; the token is not sent across redirects"),
+            ClientError::Unexpected { status: status @ (408 | 429), url, .. } => Failure::new(
+                Exit::Unreachable,
+                format!("cannot {operation}: a proxy at {} is busy or limits requests (HTTP {status})", origin(url)),
+            )
+            .next("Try again later"),
             ClientError::Unexpected { status, url, body } => Failure::new(
                 if *status >= 500 { Exit::Unreachable } else { Exit::Failed },
                 format!(

@@ -16,8 +16,8 @@ use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::table::{self, Cell};
+use crate::plumbing::wording::with_full_names;
 use crate::plumbing::{addresses, legacy};
-pub(crate) use refusal::{with_full_names, with_network_options};
 
 /// The `--dry-run` option of commands that call a workflow.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]

@@ -39,7 +39,7 @@ pub use self::core::capacity::requirements::PlacementRule;
 pub use self::core::command::backups::{BackupRecord, FoundBackup, ProbedTarget, StoredGeneration};
 pub use self::core::command::images::{DownloadCommand, DownloadEvent};
 pub use self::core::command::inference::ModelCommand;
-pub use self::core::command::members::{InvitedAccount, MemberCommand, MemberEvent};
+pub use self::core::command::members::{ImageAccess, InvitedAccount, MemberCommand, MemberEvent};
 pub use self::core::command::network::{
     CheckKey, CheckResult, CheckRound, FleetNetworkState, HealthResult, HealthResults, HostUplink,
     NetworkCommand, ServerAddresses,

@@ -231,6 +231,7 @@ async fn a_login_is_decided_and_collected_once_and_never_outlives_a_token() {
         assert_eq!(browser.post(&path, &json!({ "approve": true })).await.status, 404);
         assert_eq!(alice.poll_login(&login).await.is_ok_and(|result| result.token.is_some()), approve);
         assert!(alice.poll_login(&login).await.is_err());
+        assert_eq!(alice.sessions().await.expect("a list").items.len(), 1, "only the browser remains");
     }
 }
 
@@ -252,14 +253,17 @@ async fn an_owner_invites_colleagues_and_automates_without_an_operator() {
     terminal.fails(&invite("Zoé"), "shop");
     terminal.succeeds("create workspace shop");
     terminal.succeeds("create workspace private");
-    let [for_zoe, for_dave] = ["Zoé", "Dave"].map(|name| terminal.succeeds(&invite(name)));
+    let [for_zoe, for_dave] = ["Zoé", "Dave --no-images"].map(|name| terminal.succeeds(&invite(name)));
     terminal.fails(&invite("Eve"), "limit");
+    terminal.fails(&invite(&"x".repeat(129)), "NAME: must have");
     let shown = fixture.browser().post("/session/invitations", &secret_of(&for_zoe)).await.body;
     assert_eq!(shown, json!({ "displayName": "Zoé", "tenant": "acme" }));
-    let (zoe, _) = fixture.accept(&for_zoe, VERIFIED).await;
+    let (mut zoe, _) = fixture.accept(&for_zoe, VERIFIED).await;
+    assert_eq!(zoe.post("/session/memberships", &secret_of(&for_dave)).await.status, 409);
     let (mut dave, _) = fixture.accept(&fixture.operate("user invite dave"), VERIFIED).await;
     assert_eq!(dave.post("/session/memberships", &secret_of(&for_dave)).await.status, 200);
-    for (browser, name, afterwards) in [(zoe, "zoé", 401), (dave, "Dave", 403)] {
+    for (browser, name, images, afterwards) in [(zoe, "zoé", 200, 401), (dave, "Dave", 403, 403)] {
+        assert_eq!(browser.get("/providers/seca.storage/v1/tenants/acme/images").await.status, images);
         assert_eq!(browser.get(&format!("{WORKSPACES}/shop")).await.status, 200);
         assert_eq!(browser.get(&format!("{WORKSPACES}/private")).await.status, 403);
         terminal.succeeds(&format!("member remove {name} --yes"));
@@ -276,6 +280,20 @@ async fn an_owner_invites_colleagues_and_automates_without_an_operator() {
     terminal.fails(&invite("Eve"), "suspended");
     terminal.succeeds("logout");
     assert_eq!(client.get(&acme).await.expect_err("the login has ended").status(), Some(401));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_login_warns_of_a_wrong_tenant_and_ends_with_its_context() {
+    let fixture = Fixture::start(1).await;
+    let ((mut carol, key), terminal) = (fixture.carol().await, Terminal::new());
+    terminal.fails("logout", "not signed in");
+    let login = terminal.login(&format!("{} -t acne", fixture.origin));
+    approve(&mut carol, &key, &login.path).await;
+    assert!(login.finish().contains("you do not belong to tenant acne. Your tenants: acme"));
+    terminal.fails("session end 12", "rempart session list");
+    let client = provider_client(&terminal);
+    terminal.succeeds("context remove localhost --yes");
+    assert_eq!(client.sessions().await.expect_err("the login has ended").status(), Some(401));
 }
 
 async fn a_service_account_key_works_for_the_cli_and_terraform(fixture: &Fixture, owner: &Client) {

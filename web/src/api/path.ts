@@ -64,3 +64,5 @@ export function resolve(reference: Reference | undefined, scope: Scope, bare?: C
   if (parts[0] === "workspaces") return `${provider}/tenants/${from.tenant}/${path}`;
   return `${collection(kind, kind === "images" ? { tenant: from.tenant } : from).replace(/[^/]*$/, "")}${path}`;
 }
+
+export const membersPath = (tenant: string) => apiPath(`rempart.identity/v1/tenants/${tenant}/members`);

@@ -1,10 +1,15 @@
 // Presents an audit entry as sentences, such as "alice attached volume photos to instance web-1".
 
+import { createContext } from "preact";
+import { useContext } from "preact/hooks";
 import { metadataOf } from "../api/path";
-import type { AuditChange, AuditEntry } from "../api/resource";
+import type { AuditChange, AuditEntry, TenantMember } from "../api/resource";
 import { t } from "../locales/activity";
 import { kindLabel } from "../locales/kinds";
 import { describeRef, forPeople } from "../messages/present";
+
+/** The members whose display names the sentences show. */
+export const KnownMembers = createContext<readonly TenantMember[]>([]);
 
 /** The workflows whose effect is a creation. */
 const CREATIONS = ["launch", "create-network", "create-nat-gateway", "serve"];
@@ -31,15 +36,21 @@ const named = (words: string, ref: string) => (
 );
 
 function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; change: AuditChange }) {
+  const members = useContext(KnownMembers);
+  // Display names are neither unique nor verified, so an audit log must also show the subject.
+  const person = (subject: string) => {
+    const name = members.find((member) => member.subject === subject)?.displayName;
+    return name ? `${name} (${subject})` : subject;
+  };
   const purpose = ["redeem", "sign-out"].includes(action) ? entry.subject.split(": ")[0]! : "";
   const forms = t.verbs[purpose] ?? t.verbs[CREATIONS.includes(action) ? "create" : action];
-  const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : entry.actor;
+  const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : person(entry.actor);
   if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
   const start = `${actor} ${entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}`;
   if (ON_MEMBERS.includes(action))
     return (
       <div title={entry.subject}>
-        {start} <b>{entry.subject.replace(REF, "")}</b>
+        {start} <b>{person(entry.subject.replace(REF, ""))}</b>
       </div>
     );
   const ref = refOf(entry);

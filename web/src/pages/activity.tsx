@@ -2,7 +2,8 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../api/call";
-import type { AuditEntry, AuditPage, Metadata } from "../api/resource";
+import { membersPath } from "../api/path";
+import type { AuditEntry, AuditPage, Metadata, TenantMemberList } from "../api/resource";
 import { useTick } from "../api/tick";
 import { errorMessage } from "../components/dialog";
 import { ErrorNotice } from "../components/button";
@@ -13,12 +14,17 @@ import { Search } from "../components/search";
 import { Badge } from "../components/state";
 import { ApiMessage } from "../messages";
 import { t } from "../locales/tenant";
-import { RequestSentences, refOf } from "./activity-sentence";
+import { KnownMembers, RequestSentences, refOf } from "./activity-sentence";
 
 const SCOPE = "rempart.audit/v1";
 
 /** A table of audit entries, with one row for each request. */
-function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
+function Entries({ rows, of, tenant }: { rows: AuditEntry[]; of: string; tenant: string | undefined }) {
+  const [members, setMembers] = useState<TenantMemberList>();
+  useEffect(() => {
+    setMembers(undefined);
+    if (tenant) get<TenantMemberList>(membersPath(tenant)).then(setMembers, () => {});
+  }, [tenant]);
   const requests = new Map<number, AuditEntry[]>();
   for (const entry of rows) requests.set(entry.index, [entry, ...(requests.get(entry.index) ?? [])]);
   return (
@@ -31,7 +37,9 @@ function Entries({ rows, of }: { rows: AuditEntry[]; of: string }) {
           title: t.action,
           cell: (entries) => (
             <>
-              <RequestSentences entries={entries} />
+              <KnownMembers.Provider value={members?.items ?? []}>
+                <RequestSentences entries={entries} />
+              </KnownMembers.Provider>
               {!entries[0].accepted && (
                 <>
                   <Badge tone="bad">{t.rejected}</Badge>{" "}
@@ -89,7 +97,7 @@ function AuditLog({ tenant, title }: { tenant?: string | undefined; title: strin
       {page?.incomplete && <p class="notice busy">{t.auditIncomplete}</p>}
       {page ? (
         page.items.length ? (
-          <Entries rows={page.items} of={title} />
+          <Entries rows={page.items} of={title} tenant={tenant} />
         ) : (
           <div class="empty">{t.noResults}</div>
         )
@@ -135,7 +143,7 @@ export function RecentActivity({ tenant, about, metadata }: { tenant: string; ab
   return (
     <section>
       <h2>{t.nav.activity}</h2>
-      <Entries rows={rows} of={t.nav.activity} />
+      <Entries rows={rows} of={t.nav.activity} tenant={tenant} />
     </section>
   );
 }

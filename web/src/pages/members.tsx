@@ -1,7 +1,7 @@
 // Access control for a tenant: members, role assignments, custom roles and service accounts.
 
 import { useState } from "preact/hooks";
-import { asName, collection, tenantRef } from "../api/path";
+import { asName, collection, membersPath, tenantRef } from "../api/path";
 import { usePolled } from "../api/poll";
 import type { Role, RoleAssignment, ServiceAccount, Tenant, TenantMemberList } from "../api/resource";
 import { useResource, useWatch } from "../api/watch";
@@ -15,7 +15,7 @@ import { Table } from "../components/listing";
 import type { Params } from "../components/router";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import { t } from "../locales/tenant";
-import { DEFAULT_ROLE, People, RoleField, membersPath, roleTitle } from "./account/members";
+import { DEFAULT_ROLE, People, RoleField, roleTitle } from "./account/members";
 import { useSubjects, type Person } from "./account/subjects";
 import { AddKey, Keys, NewAccount } from "./service-accounts";
 import { NewRole } from "./role";

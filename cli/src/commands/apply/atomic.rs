@@ -15,7 +15,6 @@ use crate::plumbing::output::Format;
 use crate::plumbing::preflight::NOTHING_CHANGED;
 use crate::plumbing::session::Session;
 use crate::plumbing::workflow::warn;
-use crate::plumbing::workflow::with_full_names;
 
 /// The server's limit on a request body.
 const MAX_BYTES: usize = 1 << 20;
@@ -112,8 +111,7 @@ fn refusal(
     let position = error.problem().and_then(refused_write).filter(|position| *position < wanted.len());
     let subject = position.map_or("the resources", |position| &documents[position].location);
     let failure = Failure::of_call(&format!("apply {subject}"), error);
-    let mut failure = session.advise(failure, error, &wanted[position.unwrap_or_default()].urn);
-    failure.text = with_full_names(&failure.text);
+    let failure = session.advise(failure, error, &wanted[position.unwrap_or_default()].urn);
     match failure.exit {
         Exit::Refused | Exit::NotFound => failure.next(NOTHING_CHANGED),
         _ => failure.next("Either all resources were written or none"),

@@ -19,7 +19,7 @@ use crate::plumbing::failure::{Failure, Result};
 use crate::plumbing::output::{self, Format};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
-use crate::plumbing::workflow::with_full_names;
+use crate::plumbing::wording::with_full_names;
 use crate::plumbing::{argument, wait};
 
 /// Arguments of `host drain`.

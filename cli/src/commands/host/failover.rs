@@ -15,7 +15,7 @@ use crate::plumbing::quantity::{age, now_ms};
 use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::terminal::confirm;
-use crate::plumbing::workflow::with_full_names;
+use crate::plumbing::wording::with_full_names;
 use crate::plumbing::{argument, wait};
 
 /// The confirmation prompt of `host fence`.

@@ -82,6 +82,16 @@ pub(crate) async fn not_in_catalogue(session: &Session<'_>, missing: &Urn) -> Fa
     names.dedup();
     names.truncate(MAX_LISTED_IMAGES);
     let tenant = missing.tenant();
+    if session.client.get(missing).await.is_err_and(|error| error.status() == Some(403)) {
+        return Failure::new(
+            Exit::NotFound,
+            format!("image {name:?} not found among the images that you may use"),
+        )
+        .next(format!(
+            "Images: {}. For the other images of tenant {tenant}, ask an owner for access",
+            joined(&names)
+        ));
+    }
     Failure::new(
         Exit::NotFound,
         format!("image {name:?} not found in tenant {tenant} or among the shared images"),

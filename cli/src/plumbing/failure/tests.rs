@@ -93,3 +93,12 @@ fn transport_errors_have_specific_advice() {
     let timeout = std::io::Error::new(std::io::ErrorKind::TimedOut, "late");
     assert!(of_transport("x", "http://h", &timeout).text.contains("timed out"));
 }
+
+#[test]
+fn a_busy_proxy_is_a_transient_failure() {
+    for (status, is_transient) in [(408, true), (429, true), (502, true), (403, false)] {
+        let error =
+            ClientError::Unexpected { status, url: "https://cloud.example/x".into(), body: "<html>".into() };
+        assert_eq!(Failure::of_call("sign in", &error).is_transient(), is_transient, "{status}");
+    }
+}

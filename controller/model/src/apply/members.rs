@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use rempart_api::authorization::{RoleAssignmentSpec, RoleScope};
-use rempart_api::member::DISPLAY_NAME;
+use rempart_api::authorization::{Permission, RoleAssignmentSpec, RoleScope, RoleSpec};
+use rempart_api::member::{DISPLAY_NAME, IMAGE_USER};
 use rempart_api::tenancy::{Quota, TenantSpec};
 use rempart_api::user::{SUBJECT_PREFIX, UserSpec};
 use rempart_api::{ErrorCode, Kind, Urn};
@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::PutCommand;
-use crate::core::command::members::{InvitedAccount, MemberCommand, MemberEvent};
+use crate::core::command::members::{ImageAccess, InvitedAccount, MemberCommand, MemberEvent};
 use crate::core::object::{Detail, Object, UserDetail};
 use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
@@ -30,28 +30,15 @@ impl Tx {
             MemberEvent::Onboard { account, tenant_uid, quota } => {
                 self.onboard(account, tenant.name(), *tenant_uid, quota)?
             }
-            MemberEvent::Invite { account, assignment_uid, role, workspaces, limit } => {
+            MemberEvent::Invite { account, assignment_uid, role, workspaces, limit, image_access } => {
                 let tenant = self.tenant_open_to_members(tenant)?;
                 self.check_invitation(&tenant, role, workspaces, *limit)?;
                 self.create_invited(account, Some(tenant.uid))?;
-                let name = tenant.urn.name();
-                let scope = match workspaces.is_empty() {
-                    true => RoleScope { tenants: Some(vec![name.to_owned()]), ..RoleScope::default() },
-                    false => RoleScope { workspaces: Some(workspaces.clone()), ..RoleScope::default() },
-                };
-                let spec = RoleAssignmentSpec {
-                    roles: vec![role.clone()],
-                    subs: vec![account.subject()],
-                    scopes: vec![scope],
-                };
-                let mut put = PutCommand::new(
-                    Urn::in_tenant(Kind::RoleAssignment, name, &account.name),
-                    *assignment_uid,
-                    spec,
-                );
-                put.annotations
-                    .extend(account.display_name.clone().map(|text| (DISPLAY_NAME.to_owned(), text)));
-                self.create(&put, None)?;
+                let assignment = Urn::in_tenant(Kind::RoleAssignment, tenant.urn.name(), &account.name);
+                self.assign_invited(account, assignment, *assignment_uid, role, workspaces)?;
+                if let Some(access) = image_access {
+                    self.grant_image_access(account, tenant.urn.name(), access)?;
+                }
             }
             MemberEvent::Join { user, digest } => {
                 self.join_tenant(&*self.tenant_open_to_members(tenant)?, *user, digest)?
@@ -71,13 +58,21 @@ impl Tx {
         quota: &Quota,
     ) -> Result<(), Refusal> {
         let tenant = Urn::global(Kind::Tenant, canonical_tenant(tenant));
-        for urn in [&Urn::global(Kind::User, &account.name), &tenant] {
+        let name = &account.name;
+        for (urn, why) in [
+            (
+                &Urn::global(Kind::User, name),
+                format!("user {name} already exists, so nothing was created; choose another name"),
+            ),
+            (
+                &tenant,
+                format!(
+                    "tenant {} already exists, so nothing was created; choose another name",
+                    tenant.name()
+                ),
+            ),
+        ] {
             if self.state.get(urn).is_some() {
-                let why = format!(
-                    "{} {} already exists, so nothing was created; choose another name",
-                    urn.kind().noun(),
-                    urn.name()
-                );
                 return Err(Refusal::conflict(why).with_code(ErrorCode::AlreadyExists, [urn.clone()]));
             }
         }
@@ -101,6 +96,60 @@ impl Tx {
         };
         self.change_object(account.uid, |_, user| user.detail = Detail::User(Box::new(detail)));
         Ok(())
+    }
+
+    /// Assigns a role in `workspaces`, or in the whole tenant if there are none.
+    fn assign_invited(
+        &mut self,
+        account: &InvitedAccount,
+        assignment: Urn,
+        uid: Uuid,
+        role: &str,
+        workspaces: &[String],
+    ) -> Result<(), Refusal> {
+        let scope = match workspaces {
+            [] => RoleScope { tenants: Some(vec![assignment.tenant().to_owned()]), ..RoleScope::default() },
+            _ => RoleScope { workspaces: Some(workspaces.to_vec()), ..RoleScope::default() },
+        };
+        let spec = RoleAssignmentSpec {
+            roles: vec![role.to_owned()],
+            subs: vec![account.subject()],
+            scopes: vec![scope],
+        };
+        let mut put = PutCommand::new(assignment, uid, spec);
+        put.annotations.extend(account.display_name.clone().map(|text| (DISPLAY_NAME.to_owned(), text)));
+        self.create(&put, None).map(drop)
+    }
+
+    /// Lets an account read the tenant's images. They are outside every workspace, so a role in workspaces does not cover them.
+    fn grant_image_access(
+        &mut self,
+        account: &InvitedAccount,
+        tenant: &str,
+        access: &ImageAccess,
+    ) -> Result<(), Refusal> {
+        let permission = Permission {
+            provider: "seca.storage/v1".to_owned(),
+            resources: vec!["images/*".to_owned()],
+            verb: vec!["get".to_owned(), "list".to_owned()],
+        };
+        let role = PutCommand::new(
+            Urn::in_tenant(Kind::Role, tenant, IMAGE_USER),
+            access.role_uid,
+            RoleSpec { permissions: vec![permission] },
+        );
+        match self.state.get(&role.urn) {
+            None => drop(self.create(&role, None)?),
+            Some(existing) if existing.spec == role.spec => {}
+            // The owner has not chosen this role, so it must grant nothing that they would not expect.
+            Some(_) => {
+                return Err(Refusal::conflict(format!(
+                    "the tenant has its own version of the role {IMAGE_USER}; invite without access to images, and then assign that role yourself"
+                )));
+            }
+        }
+        let assignment = Urn::in_tenant(Kind::RoleAssignment, tenant, &format!("{}-images", account.name));
+        self.assign_invited(account, assignment, access.assignment_uid, IMAGE_USER, &[])
     }
 
     /// Returns a tenant, unless it is being deleted or only the operator chooses its members.
@@ -131,7 +180,7 @@ impl Tx {
         }
         if self.state.invitations_left(tenant.uid, limit) == 0 {
             return Err(Refusal::conflict(format!(
-                "tenant {name} has reached its limit of invited accounts ({limit}); remove a member or an unused invitation, or ask the operator"
+                "tenant {name} has reached its limit of invited accounts ({limit}), which includes former members who belong to another tenant; remove a member or an unused invitation, or ask the operator"
             )));
         }
         // An ordinary assignment may name what does not exist yet. Here that is a typing error, which the invited person would pay for.
@@ -153,9 +202,10 @@ impl Tx {
             Refusal::conflict("the invitation or recovery code has just been used or replaced")
         })?;
         let (name, actor) = (tenant.urn.name(), self.actor.clone());
-        if self.state.owns(name, &actor) {
+        // A member who opens a colleague's link would otherwise use it up, and take that colleague's name and role.
+        if self.state.knows(name, &actor) {
             return Err(Refusal::conflict(format!(
-                "you already own tenant {name}; send the link to the person whom it invites"
+                "you already belong to tenant {name}; send the link to the person whom it invites"
             )));
         }
         self.replace_subject(name, &format!("{SUBJECT_PREFIX}{}", user.urn.name()), Some(&actor));
@@ -201,7 +251,7 @@ impl Tx {
             let mut assignment = (**assignment).clone();
             let Spec::RoleAssignment(spec) = &mut assignment.spec else { continue };
             let subjects = &mut Arc::make_mut(spec).subs;
-            subjects.retain(|named| named != subject && Some(named.as_str()) != successor);
+            subjects.retain(|named| named != subject);
             subjects.extend(successor.map(str::to_owned));
             if subjects.is_empty() {
                 self.remove(&assignment.urn);

@@ -86,7 +86,14 @@ impl Planner<'_> {
             Some(_) => return Err(invalid("/image", "must be NAME, or public/NAME for a shared image")),
         };
         let mut readable = candidates.iter().filter(|urn| self.may(urn, VerbSet::GET));
-        readable.find_map(|urn| self.live(urn)).ok_or_else(|| self.not_offered(&own))
+        readable.find_map(|urn| self.live(urn)).ok_or_else(|| {
+            if !candidates.contains(&own) || self.may(&own, VerbSet::GET) {
+                return self.not_offered(&own);
+            }
+            // The answer is the same whether or not the tenant has the image.
+            let why = format!("no image {name} is available to you; choose a shared image, or ask an owner for access to the tenant's images");
+            Refusal::new(RefusalClass::NotFound, why).with_code(ErrorCode::NotFound, [own.clone()])
+        })
     }
 
     /// Returns the named SKU, or the tenant's default one.

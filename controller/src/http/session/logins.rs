@@ -33,6 +33,8 @@ use crate::http::{HttpSettings, call_as, caller, uncached};
 use crate::service::{Call, Caller, LoginCall, Reply};
 
 const POLL_INTERVAL_SECONDS: u64 = 2;
+const COLLECTED: &str =
+    "the token of this login was already sent, so the login has been cancelled; run rempart login again";
 const UNKNOWN_CODE: &str = "no login is waiting with this code; check the code, or run rempart login again";
 
 pub(in crate::http) fn logins() -> MethodRouter<Arc<HttpSettings>> {
@@ -98,10 +100,15 @@ async fn poll(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
         let login = login.filter(|login| state.restored_since(timestamp(login.requested_unix_s)).is_none());
         let login =
             login.ok_or_else(|| forbidden("the login was not approved in time; run rempart login again"))?;
+        let is_collected = state.core().redeemed.contains_key(&login.collection_id);
         let Some((session, _)) = state.by_uid(login.id).and_then(|session| session.session()) else {
             // A decision uses up the login's id, and only an approval also starts a session.
             if state.core().redeemed.contains_key(&login.id) {
-                return Err(forbidden("the login was denied in the web console"));
+                return Err(forbidden(if is_collected {
+                    COLLECTED
+                } else {
+                    "the login was denied in the web console"
+                }));
             }
             ask_leader(settings, &context, LoginCall::Announce(Box::new(login))).await?;
             return Ok(uncached(LoginResult { token: None }));
@@ -111,6 +118,17 @@ async fn poll(Shared(settings): Shared<Arc<HttpSettings>>, request: HttpRequest<
             proof: Proof::Session { id: login.id },
             operates: false,
         };
+        if is_collected {
+            // Either the first response was lost, or someone else has the secret. In both cases the session must not remain.
+            call_as(
+                settings,
+                &context,
+                caller,
+                Call::Session(region(settings), SessionCommand::End(login.id)),
+            )
+            .await?;
+            return Err(forbidden(COLLECTED));
+        }
         let once = TokenUse { id: login.collection_id, expires_at: timestamp(login.expires_unix_s()) };
         redeem(settings, &context, caller, "login", once).await?;
         let expires_unix_s = session.expires_at.unix_ms().unsigned_abs() / 1000;

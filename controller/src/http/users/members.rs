@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use rempart_api::check_name;
 use rempart_api::member::{InviteMember, MemberInvitation};
-use rempart_model::{MemberEvent, State};
+use rempart_model::{ImageAccess, MemberEvent, State};
 use serde::Deserialize;
 use uuid::Uuid;
 
@@ -91,14 +91,24 @@ async fn invite(
     with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
         let (head, body) = request.into_parts();
         let caller = owner(settings, &context, &head.headers, &tenant).await?;
-        let InviteMember { display_name, role, workspaces } = parse(&read(&head.headers, body).await?)?;
+        let InviteMember { display_name, role, workspaces, no_images } =
+            parse(&read(&head.headers, body).await?)?;
         check_name(&role).map_err(|why| invalid("/role", why))?;
         workspaces.iter().try_for_each(|name| check_name(name)).map_err(|why| invalid("/workspaces", why))?;
         let name =
             format!("{}-{}", name_stem(&display_name), &secrets::normalise(&secrets::generate(2)?)[..8]);
         let (account, link) = new_account(settings, name, Some(&display_name))?;
         let (subject, limit) = (account.subject(), settings.invitations_per_tenant);
-        let event = MemberEvent::Invite { account, assignment_uid: Uuid::now_v7(), role, workspaces, limit };
+        let image_access = (!workspaces.is_empty() && !no_images)
+            .then(|| ImageAccess { role_uid: Uuid::now_v7(), assignment_uid: Uuid::now_v7() });
+        let event = MemberEvent::Invite {
+            account,
+            assignment_uid: Uuid::now_v7(),
+            role,
+            workspaces,
+            limit,
+            image_access,
+        };
         call_as(settings, &context, caller, member_call(&tenant, event)).await?;
         Ok((StatusCode::CREATED, uncached(MemberInvitation { subject, link })).into_response())
     })

@@ -150,13 +150,19 @@ async fn colleagues_join_with_existing_and_new_accounts(fixture: &Fixture) {
     browser.go(&fixture.sign_in_link("bob").await).await;
     browser.click("Join as bob").await;
     browser.click("Activity").await;
-    browser.sees("bob joined tenant acme").await;
+    browser.sees("Bob Martin (bob) joined tenant acme").await;
 
     browser.go(&dave).await;
     browser.sees("Welcome, Dave Roy").await;
     fixture.create_account().await;
     browser.click("Members").await;
     browser.sees("Bob Martin\tbob\tAdministrator").await;
+    browser
+        .wait_until(
+            "his name in the header",
+            "return document.querySelector('.who').textContent === 'Dave Roy'",
+        )
+        .await;
 }
 
 async fn a_failed_sign_out_is_reported(fixture: &Fixture) {

@@ -3,20 +3,18 @@
 import { useState } from "preact/hooks";
 import { call, type Request } from "../../api/call";
 import { createPermission } from "../../api/dry-run";
-import { apiPath, collection } from "../../api/path";
+import { collection, membersPath } from "../../api/path";
 import type { MemberInvitation, TenantMember, TenantMemberList } from "../../api/resource";
 import { NameChoices } from "../../components/choices";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
-import { Select, TextField } from "../../components/field";
+import { Checkbox, Select, TextField } from "../../components/field";
 import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/tenant";
 import { showInvitationLink } from "./secrets";
-
-export const membersPath = (tenant: string) => apiPath(`rempart.identity/v1/tenants/${tenant}/members`);
 
 export const DEFAULT_ROLE = "seca.workspace-editor";
 
@@ -38,9 +36,11 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
   const [name, setName] = useState("");
   const [role, setRole] = useState(DEFAULT_ROLE);
   const [workspaces, setWorkspaces] = useState<string[]>([]);
+  const [withImages, setWithImages] = useState(true);
+  const noImages = workspaces.length > 0 && !withImages;
   const displayName = name.trim();
-  const request: Request = { method: "POST", path: membersPath(tenant), body: { displayName, role, workspaces } };
-  const scope = workspaces.flatMap((workspace) => ["--in-workspace", workspace]);
+  const request: Request = { method: "POST", path: membersPath(tenant), body: { displayName, role, workspaces, noImages } };
+  const scope = [...workspaces.flatMap((workspace) => ["--in-workspace", workspace]), noImages && "--no-images"];
   return (
     <DialogButton
       label={t.inviteMember}
@@ -50,7 +50,7 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       isSilent
       blocked={blocked || (left === 0 && t.noInvitationsLeft)}
       requires={createPermission(collection("role-assignments", { tenant }))}
-      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]))}
+      onOpen={() => (setName(""), setRole(DEFAULT_ROLE), setWorkspaces([]), setWithImages(true))}
       snippets={{
         rempart: command("rempart", "member", "invite", displayName || "Bob Martin", "--role", role, ...scope, "-t", tenant),
         requests: [request],
@@ -62,6 +62,7 @@ function InviteMember({ tenant, blocked, roles, left }: ActionProps & { roles: r
       <RoleField roles={roles} value={role} onValue={setRole} />
       <NameChoices label={t.workspaces} collection={collection("workspaces", { tenant })} value={workspaces} onValue={setWorkspaces} />
       <small>{workspaces.length ? t.roleInWorkspaces : t.roleInTenant}</small>
+      {workspaces.length > 0 && <Checkbox label={t.allowImages} hint={t.allowImagesHint} checked={withImages} onValue={setWithImages} />}
     </DialogButton>
   );
 }

@@ -1,6 +1,8 @@
+use proptest::prelude::*;
 use serde_json::json;
 
 use super::*;
+use crate::core::state::permissions::VerbSet;
 use crate::fixture::*;
 use crate::{Command, StoredPasskey, UserCommand, UserEvent, WindDownCommand};
 
@@ -35,7 +37,14 @@ fn invite(world: &mut World, name: &str, role: &str) -> Result<(), String> {
     change(
         world,
         "t1",
-        MemberEvent::Invite { account, assignment_uid, role: role.into(), workspaces: Vec::new(), limit: 2 },
+        MemberEvent::Invite {
+            account,
+            assignment_uid,
+            role: role.into(),
+            workspaces: Vec::new(),
+            limit: 2,
+            image_access: None,
+        },
     )
 }
 
@@ -117,6 +126,7 @@ fn an_existing_user_takes_the_place_of_an_unused_account_only() {
     let [a, b] = ["a", "b"].map(|name| world.get(&user(name)).uid);
     for (actor, user, digest, is_accepted) in [
         ("alice", a, "a", false),
+        ("user:b", a, "a", false),
         ("bob", a, "b", false),
         ("bob", b, "b", false),
         ("bob", a, "a", true),
@@ -160,6 +170,7 @@ fn an_invitation_ends_with_its_tenant_and_does_not_open_a_namesake() {
         role: VIEWER.into(),
         workspaces: Vec::new(),
         limit: 2,
+        image_access: None,
     };
     change(&mut world, "home", event).unwrap();
     world.updated(&tenant, json!({"owners": ["alice"], "suspended": true}));
@@ -171,4 +182,87 @@ fn an_invitation_ends_with_its_tenant_and_does_not_open_a_namesake() {
     assert!(change(&mut world, "home", join).unwrap_err().contains("invitation"));
     assert!(accept(&mut world, "a").unwrap_err().detail.contains("invitation"));
     assert!(!world.state.knows("home", "bob") && !world.state.knows("home", "user:a"));
+}
+
+fn invite_to_shop(world: &mut World, name: &str) -> Result<(), String> {
+    let event = MemberEvent::Invite {
+        account: account(world, name),
+        assignment_uid: world.token(1).id,
+        role: "seca.workspace-admin".into(),
+        workspaces: vec!["shop".into()],
+        limit: 3,
+        image_access: Some(ImageAccess { role_uid: world.token(1).id, assignment_uid: world.token(1).id }),
+    };
+    change(world, "t1", event)
+}
+
+fn world_with_shop() -> World {
+    let mut world = world();
+    world.created(&Urn::in_tenant(Kind::Workspace, "t1", "shop"), json!({}));
+    world
+}
+
+#[test]
+fn an_invitation_never_assigns_a_widened_image_role() {
+    let mut world = world_with_shop();
+    invite_to_shop(&mut world, "a").unwrap();
+    let wider =
+        json!({"permissions": [{"provider": "seca.storage/v1", "resources": ["*"], "verb": ["get"]}]});
+    world.updated(&Urn::in_tenant(Kind::Role, "t1", IMAGE_USER), wider);
+    assert!(invite_to_shop(&mut world, "b").unwrap_err().contains("its own version"));
+    assert!(world.is_gone(&user("b")));
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Membership {
+    Outside,
+    Invited,
+    Accepted,
+    Joined,
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 32, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn exactly_the_members_have_access_and_accounts_stay_within_the_limit(steps in prop::collection::vec((0..5_u8, 0..6_usize, 4..6_usize), 1..40)) {
+        use Membership::*;
+        // The first four are invited, and the last two may join in their place.
+        let mut names = ["a", "b", "c", "d", "x", "y"].map(str::to_owned);
+        let (mut world, mut people) = (world_with_shop(), [Outside; 6]);
+        let accounts = |people: &[Membership]| people.iter().filter(|one| matches!(one, Invited | Accepted)).count();
+        for (operation, pick, joiner) in steps {
+            // The server never chooses the same name twice.
+            if pick < 4 && people[pick] == Outside {
+                names[pick].push('0');
+            }
+            let (name, before) = (&*names[pick], people[pick]);
+            world.actor = "alice".into();
+            let (is_accepted, expected, after) = match (operation, before) {
+                (0 | 1, Outside) if pick < 4 => (invite_to_shop(&mut world, name).is_ok(), accounts(&people) < 3, Invited),
+                (2, Invited | Accepted) => (accept(&mut world, name).is_ok(), before == Invited, Accepted),
+                (3, Invited | Accepted) => {
+                    world.actor = format!("user:{}", names[joiner]);
+                    let join = MemberEvent::Join { user: world.get(&user(name)).uid, digest: name.into() };
+                    let expected = before == Invited && people[joiner] == Outside;
+                    if expected {
+                        people[joiner] = Joined;
+                    }
+                    (change(&mut world, "t1", join).is_ok(), expected, Outside)
+                }
+                (4, _) => (remove(&mut world, name).is_ok(), before != Outside, Outside),
+                _ => continue,
+            };
+            prop_assert_eq!(is_accepted, expected);
+            people[pick] = if is_accepted { after } else { before };
+            prop_assert_eq!(world.state.of_kind(Kind::User).count(), accounts(&people));
+            let image = Urn::in_tenant(Kind::Image, "t1", "i");
+            let [own, other] = ["shop", "other"].map(|workspace| Urn::in_workspace(Kind::BlockStorage, "t1", workspace, "v"));
+            for (name, membership) in names.iter().zip(people) {
+                let allowed = [(&image, VerbSet::GET), (&own, VerbSet::PUT), (&image, VerbSet::PUT), (&other, VerbSet::GET)]
+                    .map(|(urn, verbs)| world.state.is_allowed(&format!("user:{name}"), urn, verbs));
+                prop_assert_eq!(allowed, [membership != Outside, membership != Outside, false, false]);
+            }
+        }
+    }
 }

@@ -23,17 +23,30 @@ pub enum MemberEvent {
     /// An operator creates the tenant with this uid and quota, and the account of its owner.
     Onboard { account: InvitedAccount, tenant_uid: Uuid, quota: Quota },
     /// An owner creates an account and its role assignment, unless the tenant has already created `limit` accounts.
+    /// With `image_access`, a second assignment lets the account use the tenant's images.
     Invite {
         account: InvitedAccount,
         assignment_uid: Uuid,
         role: String,
         workspaces: Vec<String>,
         limit: u32,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        image_access: Option<ImageAccess>,
     },
     /// The actor holds the invitation with this digest, and takes the place of the unused account `user`.
     Join { user: Uuid, digest: String },
     /// An owner takes away all roles of a subject. The account of an operator is never deleted with them.
     Remove { subject: String, is_operator: bool },
+}
+
+/// The uids of the objects that let an invited account use its tenant's images.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ImageAccess {
+    /// The uid of the role, if the tenant does not have it yet.
+    pub role_uid: Uuid,
+    /// The uid of the role assignment.
+    pub assignment_uid: Uuid,
 }
 
 /// A new account with an open invitation.
