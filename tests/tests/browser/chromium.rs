@@ -232,12 +232,21 @@ impl Browser {
         id.as_str().expect("an id").to_owned()
     }
 
-    /// Decides whether a virtual authenticator answers.
-    pub(crate) async fn use_authenticator(&self, id: &str, enabled: bool) {
-        let parameters = json!({ "authenticatorId": id, "enabled": enabled });
-        self.devtools("WebAuthn.setAutomaticPresenceSimulation", parameters)
-            .await
-            .expect("the authenticator changes");
+    /// Disconnects a virtual authenticator, and returns its only passkey. If it were merely left untouched, its answer that it lacks
+    /// a passkey would race with that of the next authenticator.
+    pub(crate) async fn remove_authenticator(&self, id: &str) -> Value {
+        let id = json!({ "authenticatorId": id });
+        let mut found = self.devtools("WebAuthn.getCredentials", id.clone()).await.expect("its passkeys");
+        self.devtools("WebAuthn.removeVirtualAuthenticator", id).await.expect("it is removed");
+        found["credentials"][0].take()
+    }
+
+    /// Connects a virtual authenticator with the passkey of a removed one, and returns its id.
+    pub(crate) async fn restore_authenticator(&self, passkey: &Value) -> String {
+        let id = self.add_authenticator().await;
+        let parameters = json!({ "authenticatorId": id, "credential": passkey });
+        self.devtools("WebAuthn.addCredential", parameters).await.expect("the passkey is added");
+        id
     }
 
     /// Emulates a phone with a dark theme, or restores the normal window.

@@ -142,7 +142,7 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
     fixture.fetch("DELETE", "/session", Value::Null).await;
     browser.run("document.querySelector('.side [href$=images]').click()", json!([])).await.expect("it runs");
     browser.sees("Sign in again").await;
-    browser.use_authenticator(laptop, false).await;
+    let lost = browser.remove_authenticator(laptop).await;
     let other = browser.add_authenticator().await;
     fixture.recover(&codes[0]).await;
     browser.wait_until("the poll to find the session", "return !document.querySelector('.sign-in')").await;
@@ -162,7 +162,7 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
     browser.run(pause, json!([])).await.expect("it runs");
     browser.click("Create a passkey").await;
     browser.wait_until("the confirmation", "return Boolean(window.resume)").await;
-    browser.use_authenticator(&other, false).await;
+    browser.remove_authenticator(&other).await;
     let key = browser.add_authenticator().await;
     browser.run("window.resume()", json!([])).await.expect("it runs");
     browser.wait_until("the dialog to close", CLOSED).await;
@@ -178,13 +178,13 @@ async fn recovery_replaces_all_credentials(fixture: &Fixture, laptop: &str, code
     fixture.sign_out().await;
     fixture.recover(&codes[1]).await;
     browser.sees("has already been used").await;
-    browser.use_authenticator(&key, false).await;
-    browser.use_authenticator(laptop, true).await;
+    let current = browser.remove_authenticator(&key).await;
+    let laptop = browser.restore_authenticator(&lost).await;
     browser.click("Back to sign-in").await;
     browser.click("Sign in with a passkey").await;
     browser.sees("A recovery code was used at").await;
-    browser.use_authenticator(laptop, false).await;
-    browser.use_authenticator(&key, true).await;
+    browser.remove_authenticator(&laptop).await;
+    browser.restore_authenticator(&current).await;
     browser.click("Sign in with a passkey").await;
     browser.sees("Workspaces").await;
     browser.go(&format!("{}/account", fixture.origin)).await;
