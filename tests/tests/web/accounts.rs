@@ -253,6 +253,11 @@ async fn an_owner_invites_colleagues_and_automates_without_an_operator() {
     terminal.fails(&invite("Zoé"), "shop");
     terminal.succeeds("create workspace shop");
     terminal.succeeds("create workspace private");
+    let unlimited = json!({ "displayName": "Eve", "role": "seca.workspace-viewer", "noImages": true });
+    assert_eq!(
+        carol.post("/providers/rempart.identity/v1/tenants/acme/members", &unlimited).await.status,
+        422
+    );
     let [for_zoe, for_dave] = ["Zoé", "Dave --no-images"].map(|name| terminal.succeeds(&invite(name)));
     terminal.fails(&invite("Eve"), "limit");
     terminal.fails(&invite(&"x".repeat(129)), "NAME: must have");

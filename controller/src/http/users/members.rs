@@ -95,6 +95,10 @@ async fn invite(
             parse(&read(&head.headers, body).await?)?;
         check_name(&role).map_err(|why| invalid("/role", why))?;
         workspaces.iter().try_for_each(|name| check_name(name)).map_err(|why| invalid("/workspaces", why))?;
+        // A role in the whole tenant would include the images that the owner wants to withhold.
+        if no_images && workspaces.is_empty() {
+            return Err(invalid("/workspaces", "is required"));
+        }
         let name =
             format!("{}-{}", name_stem(&display_name), &secrets::normalise(&secrets::generate(2)?)[..8]);
         let (account, link) = new_account(settings, name, Some(&display_name))?;
