@@ -90,6 +90,8 @@ impl Browser {
         let response = response.expect("Chromium starts");
         let id = response["sessionId"].as_str().expect("a session");
         browser.session = format!("{}/{id}", browser.session);
+        // One script audits every dialog of a page, which can exceed the driver's default of 30 seconds while guests boot.
+        browser.send_command("/timeouts", &json!({ "script": 120_000 })).await.expect("a timeout");
         browser
     }
 
