@@ -10,6 +10,9 @@ export interface Session {
   tenants?: string[];
 }
 
+/** Returns the name of a built-in account, or `undefined` for any other subject. */
+export const userOf = (subject: string) => /^user:(.+)/.exec(subject)?.[1];
+
 export interface Issuer {
   prefix: string;
   title: string;

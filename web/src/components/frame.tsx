@@ -3,9 +3,9 @@
 import { createContext, type ComponentChildren } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import { get, listFirstOrEmpty } from "../api/call";
-import { collection } from "../api/path";
+import { apiPath, collection } from "../api/path";
 import type { User, Workspace } from "../api/resource";
-import { signOut, type Session } from "../api/session";
+import { signOut, userOf, type Session } from "../api/session";
 import { useTick } from "../api/tick";
 import { useConnectionLost } from "../api/watch";
 import { languages, setLanguage, t } from "../locales";
@@ -57,10 +57,10 @@ export function theme(chosen?: "light" | "dark"): "light" | "dark" {
 /** Returns the display name of the user's built-in account, or else their subject. */
 function useOwnName(subject: string): string {
   const [user, setUser] = useState<User>();
-  const account = /^user:(.+)/.exec(subject)?.[1];
+  const account = userOf(subject);
   useEffect(() => {
     setUser(undefined);
-    if (account) get<User>(`/providers/rempart.identity/v1/users/${account}`).then(setUser, () => {});
+    if (account) get<User>(apiPath(`rempart.identity/v1/users/${account}`)).then(setUser, () => {});
   }, [account]);
   return user?.spec.displayName || subject;
 }

@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { Problem, get, post } from "../../api/call";
 import type { PendingLogin } from "../../api/resource";
+import { userOf } from "../../api/session";
 import { Button, ErrorNotice } from "../../components/button";
 import { LOGIN_COMMAND } from "../../components/commands";
 import { useTask } from "../../components/dialog";
@@ -12,7 +13,7 @@ import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { setQuery, useUrl } from "../../components/router";
 import { t } from "../../locales/account";
-import { checkSubject, confirmAs, userOf } from "./parts";
+import { checkSubject, confirmAs } from "./parts";
 
 const pathOf = (code: string) => `/session/logins/${code.replace(/[^a-z0-9]/gi, "") || "-"}`;
 

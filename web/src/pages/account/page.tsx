@@ -5,6 +5,7 @@ import { call } from "../../api/call";
 import { apiPath } from "../../api/path";
 import { usePolled } from "../../api/poll";
 import type { ChangeCredentials, CredentialsResult, PasskeyInfo, User } from "../../api/resource";
+import { userOf } from "../../api/session";
 import { ErrorNotice } from "../../components/button";
 import { CopyButton, LOGIN_COMMAND } from "../../components/commands";
 import { DialogButton, errorMessage } from "../../components/dialog";
@@ -12,7 +13,7 @@ import { dateTime } from "../../components/format";
 import { useSession } from "../../components/frame";
 import { Table } from "../../components/listing";
 import { t } from "../../locales/account";
-import { PasskeyName, ceremony, confirmAs, userOf } from "./parts";
+import { PasskeyName, ceremony, confirmAs } from "./parts";
 import { showRecoveryCodes } from "./secrets";
 import { Sessions } from "./sessions";
 

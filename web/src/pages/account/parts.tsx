@@ -9,9 +9,6 @@ import { TextField } from "../../components/field";
 import { Logo } from "../../components/logo";
 import { t } from "../../locales/account";
 
-/** Returns the name of a built-in account, or `undefined` for any other subject. */
-export const userOf = (subject: string) => /^user:(.+)/.exec(subject)?.[1];
-
 /** Explains the browser's refusals, whose own messages are written for developers. */
 function explainRefusal(error: unknown): never {
   if (!(error instanceof DOMException)) throw error;
