@@ -236,7 +236,11 @@ async fn a_lagging_mirror_is_replaced_by_another() {
     let pull = format!("image pull {}/any/disk --name i --checksum {}", mirror.url, sha256_of(&current));
     *mirror.targets.lock().expect("no panic") =
         vec!["/current", "/page", "/missing", "/old", "/missing", "/old", "/old", "/old"];
-    fails(&fixture, &pull, "It came from the mirror 127.");
+    fails(
+        &fixture,
+        &pull,
+        "does not match its checksum, so nothing was stored. It came from the mirror 127.",
+    );
     assert_eq!(json_of(&fixture, &pull)["status"]["sizeMB"], 2048);
 }
 
