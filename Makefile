@@ -78,13 +78,16 @@ packages: ## Build the Debian packages of a release, with checksums and SBOMs (P
 	programs=$(PROGRAMS); \
 	scripts/packages "$${programs:-$$(scripts/release $(CARGO) --locked)}" $(TARGET)/packages
 
-# ENGINE=PATH: your own build of llama-server. The default, conda-forge's, uses few of a modern CPU's instructions.
-ENGINE ?= $(abspath $(TARGET))/test-tools/bin/llama-server
+# ENGINE=PATH: a source tree or an installation of llama.cpp. The default, conda-forge's build, uses few of a modern CPU's instructions.
+ENGINE_PATH := $(patsubst ~/%,$(HOME)/%,$(ENGINE))
 .PHONY: endpoint-image
-endpoint-image: setup ## Build the image for model endpoints, and print its path (ENGINE=PATH uses your build of llama-server)
-	@[[ -x $(ENGINE) ]] || scripts/test-tools models
+endpoint-image: setup ## Build and test the image for model endpoints, and print its path (ENGINE=PATH names llama.cpp's source or installation)
+	@[[ -n "$(ENGINE)" ]] || scripts/test-tools llama-server
+	@[[ -z "$(ENGINE)" || -e "$(ENGINE_PATH)" ]] || { echo "$(ENGINE) does not exist. Set ENGINE to a source tree or an installation of llama.cpp." >&2; exit 1; }
+	@[[ ! -f "$(ENGINE_PATH)/CMakeLists.txt" ]] || scripts/setup --engine
 	$(CARGO) build --release --locked -p rempart-model-gateway
-	REMPART_ENGINE=$(ENGINE) REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint
+	PATH="$$PATH:$(abspath $(TARGET))/test-tools/bin" REMPART_ENGINE="$(ENGINE_PATH)" \
+		REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint
 
 .PHONY: bench
 bench: ## Benchmark release builds: requests, simulated hosts, memory, guest start, failover, packets (docs/reference/performance.md)

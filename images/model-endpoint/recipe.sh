@@ -1,48 +1,36 @@
 # Recipe for "model-endpoint": an appliance with llama.cpp and the model gateway, and without a login. It boots like "tiny", whose
 # functions it uses. Sourced by images/build.
 #
-#   REMPART_ENGINE    llama.cpp's llama-server, in the bin directory of its installation; by default from PATH
-#   REMPART_GATEWAY   rempart-model-gateway; by default from PATH
+#   REMPART_ENGINE      llama.cpp: a source tree, an installation, or its llama-server; by default the one in PATH
+#   REMPART_GATEWAY     rempart-model-gateway; by default from PATH
+#   REMPART_OLDEST_CPU  the CPU model on which the image must work; by default Westmere, the oldest that new guests get
 # shellcheck shell=bash
 
 # shellcheck source=../tiny/recipe.sh
 . "$HERE/tiny/recipe.sh"
+# shellcheck source=engine.sh
+. "$HERE/model-endpoint/engine.sh"
 
-find_program() { # PROGRAM VARIABLE
-    local path=${!2:-$(command -v "$1" || true)}
-    [[ -f "$path" && -x "$path" ]] || fail "cannot find $1. Set $2 to its path, or run: make endpoint-image"
-    realpath "$path"
-}
+GATEWAY=${REMPART_GATEWAY:-$(command -v rempart-model-gateway || true)}
+[[ -f "$GATEWAY" && -x "$GATEWAY" ]] ||
+    fail "cannot find rempart-model-gateway. Set REMPART_GATEWAY to its path, or run: make endpoint-image"
+GATEWAY=$(realpath "$GATEWAY")
+ENGINE=$(locate_engine "${REMPART_ENGINE:-$(command -v llama-server || true)}" "$CACHE")
+mapfile -t PLUGINS < <(engine_plugins)
+LINKED=$(linked_libraries "$GATEWAY" "$ENGINE" "${PLUGINS[@]}")
+mapfile -t LIBRARIES < <(printf '%s\n' "$LINKED" "${PLUGINS[@]}" | grep .)
+INPUT_FILES=(tiny "$ENGINE" "$GATEWAY")
+mapfile -t -O 3 INPUT_FILES < <(realpath "${LIBRARIES[@]}")
 
-ENGINE=$(find_program llama-server REMPART_ENGINE)
-GATEWAY=$(find_program rempart-model-gateway REMPART_GATEWAY)
-ENGINE_PREFIX=$(dirname "$(dirname "$ENGINE")")
+[[ "${PLUGINS[*]}" == *libggml-cpu-* ]] ||
+    printf 'images/build: %s\n' "$ENGINE has kernels for only one kind of CPU, so it may be several times slower than it could be." \
+        "For production, name a source tree of llama.cpp: make endpoint-image ENGINE=DIRECTORY" >&2
 
 GUEST_PACKAGES=(dhcpcd-base)
-INPUT_PACKAGES+=(e2fsprogs util-linux)
+INPUT_PACKAGES+=(e2fsprogs util-linux python3 qemu-system-x86)
 MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio-rng button evdev vfat nls_cp437 nls_ascii ext4)
 STATE_MIB=64
 CONVERT_OPTIONS=(-c -W)
-
-# Prints the libraries of the engine's own installation that it uses. ldd misses those that it selects for the CPU at run time:
-# ggml's backends, and the kernels of Intel's MKL in conda-forge's build.
-engine_libraries() {
-    ldd "$ENGINE" | awk '/ => \// { print $3 }' | xargs realpath -s | grep "^$ENGINE_PREFIX/lib/" || true
-    find "$ENGINE_PREFIX"/{bin,lib} -maxdepth 1 -regextype posix-extended \
-        -regex '.*/lib(ggml-.*|mkl_(core|gnu_thread|intel_lp64|(vml_)?(def|cmpt|mc3|avx2|avx512|avx10)))\.so[.0-9]*'
-}
-
-mapfile -t ENGINE_LIBRARIES < <(engine_libraries | sort -u)
-INPUT_FILES=(tiny "$ENGINE" "$GATEWAY" "${ENGINE_LIBRARIES[@]}")
-
-# Copies the system's libraries that these files need into the initramfs.
-install_system_libraries() {
-    local root=$1 file
-    shift
-    ldd "$@" | awk '/ => \// { print $3 } /^\t\// { print $1 }' | sort -u | while read -r file; do
-        [[ "$(realpath -s "$file")" == "$ENGINE_PREFIX"/lib/lib* ]] || install -D -m 0755 "$file" "$root/$file"
-    done
-}
 
 make_initramfs() {
     local work=$1 root=$1/root program
@@ -51,7 +39,6 @@ make_initramfs() {
     for program in "$work/debian/usr/sbin/dhcpcd" /usr/bin/{addpart,setpriv,unshare}; do
         install_program "$work" "$root" "$program"
     done
-    install_system_libraries "$root" "$GATEWAY" "$ENGINE" "${ENGINE_LIBRARIES[@]}"
     cp -R "$HERE/model-endpoint/files/." "$root/"
     install_busybox "$root"
     ln -s bin/busybox "$root/init"
@@ -60,15 +47,17 @@ make_initramfs() {
 
 # The programs are on a partition, so that only the pages in use take up memory. It also holds the token counts.
 make_programs_partition() {
-    local work=$1 tree=$1/opt library name target
+    local work=$1 tree=$1/opt library name
     install -D "$ENGINE" "$tree/bin/llama-server"
     install "$GATEWAY" "$tree/bin/rempart-model-gateway"
     mkdir "$tree/lib"
-    for library in "${ENGINE_LIBRARIES[@]}"; do
+    for library in "${LIBRARIES[@]}"; do
         # A library with several names must stay one file, or it would be loaded twice.
-        name=${library#"$ENGINE_PREFIX"} target=/lib/$(basename "$(realpath "$library")")
-        [[ -e "$tree$target" ]] || install "$library" "$tree$target"
-        [[ -e "$tree$name" ]] || ln -s "..$target" "$tree$name"
+        name=$(basename "$(realpath "$library")")
+        [[ -e "$tree/lib/$name" ]] || install "$library" "$tree/lib/$name"
+        [[ -e "$tree/lib/${library##*/}" ]] || ln -s "$name" "$tree/lib/${library##*/}"
+        # The engine looks for its backends beside itself.
+        [[ "$name" != libggml-*.so ]] || ln -sf "../lib/$name" "$tree/bin/"
     done
     PROGRAMS_MIB=$(($(du -sm --apparent-size "$tree" | cut -f 1) * 21 / 20 + STATE_MIB))
     mke2fs -q -t ext4 -O ^metadata_csum -L endpoint -m 0 -d "$tree" "$work/programs.img" "${PROGRAMS_MIB}M" >/dev/null
@@ -83,4 +72,11 @@ make_disk() {
     write_at "$disk" "$SECTORS_PER_MIB" "$work/esp.img"
     dd if="$work/programs.img" of="$disk" bs=1M seek=$((1 + ESP_MIB)) conv=notrunc,sparse status=none
     install_bios_grub "$work" "$disk"
+}
+
+check_image() {
+    local work=$1
+    python3 "$HERE/model-endpoint/trial.py" "$work" "${REMPART_OLDEST_CPU:-Westmere}" ||
+        fail "the image was not published, because it did not serve a test model." \
+            "It had $ENGINE and these libraries: $(cd "$work/opt/lib" && echo *)"
 }

@@ -26,6 +26,6 @@ fn dependencies_have_allowed_licences_and_sources() {
 
 #[test]
 fn python_is_linted_and_formatted() {
-    check("ruff check --no-cache model-gateway");
-    check("ruff format --no-cache --check model-gateway");
+    check("ruff check --no-cache --config model-gateway/tests/ruff.toml model-gateway images");
+    check("ruff format --no-cache --check --config model-gateway/tests/ruff.toml model-gateway images");
 }
