@@ -8,6 +8,7 @@
 
 mod hub;
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use rempart_api::inference::ModelSpec;
@@ -20,6 +21,7 @@ use crate::replica::{Replica, propose_as_system};
 use hub::HubError;
 
 const PAUSE: Duration = Duration::from_millis(200);
+const FOOTPRINT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 enum ModelError {
@@ -62,7 +64,24 @@ impl ModelDownloads {
             tokio::select! {
                 _ = leadership.wait_for(|now| !now.is_me) => {}
                 () = self.download_all() => return,
+                never = self.add_footprints() => match never {},
             }
+        }
+    }
+
+    /// Completes the models that were stored before cluster version 6. It polls, because a file can arrive without a change of the state.
+    async fn add_footprints(&self) -> Infallible {
+        loop {
+            for (model, stored) in self.replica.state().models_without_footprint() {
+                if let footprint @ Some(_) = self.blobs.model_footprint(&stored.content).await {
+                    self.record(
+                        model,
+                        ModelDetail::Stored(Box::new(StoredModel { footprint, ..stored.clone() })),
+                    )
+                    .await;
+                }
+            }
+            tokio::time::sleep(FOOTPRINT_INTERVAL).await;
         }
     }
 
@@ -124,7 +143,8 @@ impl ModelDownloads {
         let (content, mut file) = incoming.finish_model().await?;
         self.blobs.replicate(&content).await?;
         (file.path, file.commit) = (Some(published.path), Some(published.commit));
-        Ok(StoredModel { content, file, license: published.license })
+        let footprint = self.blobs.model_footprint(&content).await;
+        Ok(StoredModel { content, file, license: published.license, footprint })
     }
 
     /// Proposes the new state of a model's file, and returns whether the log has decided on it.

@@ -3,12 +3,13 @@
 mod llama_cpp;
 mod process;
 mod slots;
+mod watchdog;
 
 use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
 
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
@@ -22,15 +23,14 @@ use llama_cpp::EventReader;
 pub(crate) use slots::Slot;
 use slots::Slots;
 
-/// The time for which the engine may be silent. A large model on a CPU needs minutes for one batch of a prompt.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(600);
-
 pub(crate) struct Engine {
     settings: EngineSettings,
     socket: PathBuf,
     client: reqwest::Client,
     readiness: watch::Sender<Result<(), ApiError>>,
     slots: Slots,
+    /// Whether the engine has shown progress since the watchdog last looked.
+    has_progressed: AtomicBool,
 }
 
 /// A report of the engine about a request.
@@ -50,16 +50,13 @@ impl Engine {
         std::os::unix::net::SocketAddr::from_pathname(&socket)
             .map_err(|_| io::Error::other("the path is too long; choose a shorter one"))?;
         // Connections are not reused: a new one is cheap here, and cannot race with the engine's idle timeout.
+        // Requests have no timeout either: they end when the watchdog kills the engine.
         let client = reqwest::Client::builder().unix_socket(socket.clone()).pool_max_idle_per_host(0);
         Ok(Self {
-            client: client
-                .no_proxy()
-                .tls_certs_only([])
-                .read_timeout(SILENCE_TIMEOUT)
-                .build()
-                .map_err(io::Error::other)?,
+            client: client.no_proxy().tls_certs_only([]).build().map_err(io::Error::other)?,
             readiness: watch::Sender::new(Err(ApiError::Loading)),
             slots: Slots::new(settings.parallel.get()),
+            has_progressed: AtomicBool::new(false),
             settings,
             socket,
         })
@@ -137,7 +134,7 @@ impl Generation<'_> {
     /// Ends an incomplete answer, and returns all tokens that the engine has generated for it, if the engine still runs.
     pub(crate) async fn cancel(self) -> Option<u64> {
         drop(self.response);
-        tokio::time::timeout(SILENCE_TIMEOUT, self.reader.final_count(self.engine, &self.slot)).await.ok()?
+        self.reader.final_count(self.engine, &self.slot).await
     }
 
     /// Returns the next event; `None` only if the answer is complete.
@@ -154,6 +151,7 @@ impl Generation<'_> {
                 Some(data) => {
                     let fields = serde_json::from_slice(data).map_err(|_| ApiError::EngineLost)?;
                     let event = self.reader.read(fields, &self.engine.settings)?;
+                    self.engine.note_progress();
                     self.slot.has_own_cache |= event.chunk.is_some();
                     return Ok(Some(event));
                 }

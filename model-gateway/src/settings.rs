@@ -60,6 +60,9 @@ pub(crate) struct EngineSettings {
     /// The engine's CPU threads [default: one for each core].
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<NonZeroU16>,
+    /// The time after which an engine that neither answers nor computes is restarted.
+    #[arg(long, default_value = "60", value_name = "N")]
+    pub(crate) stall_seconds: NonZeroU16,
 }
 
 #[derive(Debug, Clone, Copy, Args)]

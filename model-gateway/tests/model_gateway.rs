@@ -40,6 +40,8 @@ scenarios! {
     embeddings_are_served_and_counted,
     counts_add_up_and_survive_restarts,
     a_failed_engine_is_explained_and_restarted,
+    an_engine_that_dies_or_stalls_at_its_start_is_explained,
+    a_stalled_engine_is_restarted_and_a_slow_one_is_not,
     prompts_and_keys_leave_no_trace,
     a_cached_prompt_serves_only_its_own_key,
     a_managed_gateway_follows_its_host,

@@ -1,5 +1,6 @@
 """Uses the gateway with the official `openai` client. `model_gateway.rs` runs each scenario as a test."""
 
+import ctypes
 import json
 import os
 import shutil
@@ -7,6 +8,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -228,6 +230,38 @@ def a_failed_engine_is_explained_and_restarted():
             assert failure(received.extend, stream).code == "engine_error"
             assert gateway.usage()[1] == 1 + len(received)
             until(lambda: len(gateway.log("the model is ready")) == 2)
+            gateway.chat()
+
+
+def an_engine_that_dies_or_stalls_at_its_start_is_explained():
+    for script, cause in [
+        ("kill -ILL $$", "this CPU lacks"),
+        ("kill -KILL $$", "lack of memory"),
+        ("kill -STOP $$", "stalled"),
+    ]:
+        with Gateway("toy", "--engine ./engine --stall-seconds 1") as gateway:
+            (gateway.dir / "engine").write_text(f"#!/bin/sh\necho an unrelated warning >&2\n{script}\n")
+            (gateway.dir / "engine").chmod(0o755)
+            gateway.start(ready=False)
+            until(lambda: failure(gateway.chat).code == "model_failed")
+            assert cause in failure(gateway.chat).message
+
+
+def a_stalled_engine_is_restarted_and_a_slow_one_is_not():
+    seize, interrupt, any_child = 0x4206, 0x4207, 0x40000000
+    with Gateway("smol", "--stall-seconds 1").start() as gateway:
+        start = time.monotonic()
+        gateway.chat("1 " * 750)
+        assert time.monotonic() - start > 3, "each of the three batches must outlast the timeout"
+        for starts, has_request in [(2, True), (3, False)]:
+            # Only the thread of the work loop halts, so the engine's own health check still succeeds.
+            engine = gateway.engine_pid()
+            assert not any(ctypes.CDLL(None).ptrace(request, engine, None, None) for request in [seize, interrupt])
+            os.waitpid(engine, any_child)
+            assert gateway.call("GET", "/health", to_engine=True)[0] == 200
+            assert not has_request or failure(gateway.chat).code == "engine_error"
+            assert os.WTERMSIG(os.waitpid(engine, any_child)[1]) == signal.SIGKILL
+            until(lambda starts=starts: len(gateway.log("the model is ready")) == starts)
             gateway.chat()
 
 

@@ -268,7 +268,11 @@ fn evaluate(view: Option<&ResourceView>, goal: Goal) -> Result<Option<Progress>,
         {
             return Err(Obstacle::Failed(why()));
         }
-        (Goal::Active, Phase::Active) => return Ok(None),
+        // A model endpoint is active again after the rollback of a failed change.
+        (Goal::Active, Phase::Active) => {
+            let rollback = view.status.as_ref().and_then(|status| status["rollbackReason"].as_str());
+            return rollback.map_or(Ok(None), |reason| Err(Obstacle::Failed(reason.to_owned())));
+        }
         (Goal::Power(wanted), Phase::Active) => {
             if is_in_state(wanted) {
                 return Ok(None);

@@ -13,7 +13,7 @@ pub const DEFAULT_IMAGE: &str = "model-endpoint";
 
 /// A language model that is served from an instance of its own. Clients give the endpoint's name as `model`.
 ///
-/// Another model, SKU or image replaces the instance. The addresses and keys stay.
+/// Another model, SKU or image replaces the instance. The addresses and keys stay. A change that fails is rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -21,7 +21,7 @@ pub struct ModelEndpointSpec {
     /// Model in the catalogue.
     #[schemars(extend("x-reference" = ["model"]))]
     pub model_ref: Reference,
-    /// Instance SKU. Its memory must hold the model.
+    /// Instance SKU. Its memory must hold the model, and the context of each parallel request.
     #[schemars(extend("x-reference" = ["instance-sku"]))]
     pub sku_ref: Reference,
     /// Image with the engine and the gateway.
@@ -130,4 +130,8 @@ pub struct ModelEndpointStatus {
     /// The instance that serves the model.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_ref: Option<Reference>,
+    /// The reason why the last change of the model, SKUs, image, context or parallel requests was rolled back. The spec has their
+    /// previous values again. The next update removes this field.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub rollback_reason: Option<String>,
 }

@@ -14,6 +14,12 @@ pub const HTTP_PORT: u16 = 80;
 /// The port on which the gateway serves HTTPS.
 pub const HTTPS_PORT: u16 = 443;
 
+/// The tokens of a prompt that the engine reads at once. It reports progress, and notices a cancellation, only between batches.
+pub const BATCH_TOKENS: u64 = 512;
+
+/// The copies that the engine keeps of a request's sliding windows and recurrent state, to continue a conversation from them.
+pub const CONTEXT_CHECKPOINTS: u64 = 2;
+
 /// The complete configuration of a gateway.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

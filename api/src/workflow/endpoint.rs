@@ -13,7 +13,7 @@ pub struct Serve {
     /// Name of the model in the catalogue; required for a new endpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
-    /// Name of the instance SKU; defaults to the smallest one with memory for the model, a third more, and 0.5 GB.
+    /// Name of the instance SKU; defaults to the smallest one with memory for the model and the contexts of its parallel requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
     /// Name of the image; defaults to the newest shared image whose name begins with `model-endpoint`.

@@ -67,7 +67,7 @@ pub(crate) struct Serve {
     /// Model to serve; see rempart model list
     #[arg(long)]
     model: Option<String>,
-    /// Instance SKU (default: the smallest one that holds the model)
+    /// Instance SKU (default: the smallest one that holds the model and its contexts)
     #[arg(long, value_parser = argument::target)]
     sku: Option<String>,
     /// Image with the engine (default: the newest shared model-endpoint image)
@@ -252,6 +252,14 @@ async fn wait_until_active(session: &Session<'_>, urn: &Urn, options: WaitOption
         return Ok(());
     }
     let waited = wait::until(session, urn, Goal::Active, options).await;
+    let status = session.get(urn).await.ok().and_then(|view| view.status_as::<ModelEndpointStatus>().ok());
+    if let Some(reason) = status.and_then(|status| status.rollback_reason) {
+        let failure =
+            Failure::failed(format!("The change of {} has failed: {}", full_name(urn), sanitise(&reason)));
+        return Err(failure.next(
+            "The endpoint returns to its previous settings. Correct the cause, and repeat the command",
+        ));
+    }
     waited
         .map(drop)
         .map_err(|failure| failure.next("Your change is stored, and takes effect once the endpoint runs"))

@@ -14,12 +14,12 @@ mod progress;
 
 use std::collections::BTreeSet;
 
-use rempart_api::Urn;
+use rempart_api::{Kind, Urn};
 use uuid::Uuid;
 
-use crate::core::command::{BatchCommand, BatchOrigin};
+use crate::core::command::{BatchCommand, BatchOrigin, BatchStep};
 use crate::core::object::Object;
-use crate::core::ownership::{Part, desired_parts};
+use crate::core::ownership::{Part, REVISION_ANNOTATION, desired_parts};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
@@ -28,9 +28,6 @@ use crate::core::tx::Tx;
 use crate::fleet::orphans::lost_since;
 use crate::workflow::{PlanContext, Planner, Secrets, first_difference};
 pub(crate) use progress::{progress, shown_status};
-
-/// Annotation that records the revision with which a part was created.
-const REVISION_ANNOTATION: &str = "rempart.revision";
 
 /// Maximum number of parts that one batch deletes.
 const MAX_DELETIONS: usize = 256;
@@ -55,7 +52,8 @@ impl Tx {
     }
 }
 
-/// Plans the next batch that brings the parts of `owner` closer to the desired ones; `None` if nothing can be done now.
+/// Plans the next batch that brings the parts of `owner` closer to the desired ones, or that rolls back its failed change; `None`
+/// if nothing can be done now.
 ///
 /// # Errors
 /// The refusal that the batch would get, for example by a quota.
@@ -64,8 +62,39 @@ pub fn reconcile(
     owner: &Object,
     context: PlanContext<'_>,
 ) -> Result<Option<BatchCommand>, Refusal> {
+    let Some(step) = due_rollback(state, owner) else { return plan_parts(state, owner, context) };
+    let mut planner = Planner::new(state, BatchOrigin::Composite(owner.urn.clone()), context);
+    planner.depend_on(owner);
+    planner.push(step)?;
+    Ok(planner.finish()?.batch)
+}
+
+/// Returns the step that undoes the change of `owner`, if that has failed and the previous settings are still available.
+fn due_rollback(state: &State, owner: &Object) -> Option<BatchStep> {
+    if !owner.has_pending_rollout() || is_frozen(state, owner) {
+        return None;
+    }
+    let reason = match rehearse(state, owner) {
+        Ok(Some(_)) => return None,
+        Ok(None) => progress::failure_of_parts(state, owner)?,
+        Err(refusal) => refusal.detail,
+    };
+    let step = BatchStep::RevertEndpoint { urn: owner.urn.clone(), reason };
+    let origin = BatchOrigin::Composite(owner.urn.clone());
+    state.after_step(&origin, &step, "system", state.core.clock).is_ok().then_some(step)
+}
+
+fn is_frozen(state: &State, owner: &Object) -> bool {
     // A deletion that was accepted before a suspension still finishes, as for any other resource.
-    if state.is_suspended(owner.urn.tenant()) && !owner.is_deleting() || state.read_only().is_some() {
+    state.is_suspended(owner.urn.tenant()) && !owner.is_deleting() || state.read_only().is_some()
+}
+
+fn plan_parts(
+    state: &State,
+    owner: &Object,
+    context: PlanContext<'_>,
+) -> Result<Option<BatchCommand>, Refusal> {
+    if is_frozen(state, owner) {
         return Ok(None);
     }
     let mut desired = desired_parts(state, owner).filter(|_| !owner.is_deleting()).unwrap_or_default();
@@ -122,10 +151,10 @@ fn with_secrets_of(mut spec: Spec, stored: &Spec) -> Spec {
 /// Returns whether the parts that have a revision must be replaced, or are being replaced.
 fn is_replacing(state: &State, owner: &Object, desired: &[Part]) -> bool {
     desired.iter().filter(|part| part.revision.is_some()).any(|part| {
-        state.get(&part.urn).filter(|actual| actual.manager() == Some(&owner.urn)).is_some_and(|actual| {
-            let is_outdated = actual.annotations.get(REVISION_ANNOTATION) != part.revision.as_ref();
-            is_outdated || actual.is_deleting() || lost_since(actual).is_some()
-        })
+        state
+            .get(&part.urn)
+            .filter(|actual| actual.manager() == Some(&owner.urn))
+            .is_some_and(|actual| !part.is_met_by(actual) || lost_since(actual).is_some())
     })
 }
 
@@ -145,15 +174,24 @@ pub(crate) fn check_feasible(state: &State, owner: &Object) -> Result<(), Refusa
     if is_replacing(state, owner, &desired) {
         desired.iter().rev().filter(|part| part.revision.is_some()).for_each(|part| after.remove(&part.urn));
     }
-    rehearse(&after, owner).map(drop)
+    let is_unplaced = |step: &BatchStep| matches!(step, BatchStep::Create { put, .. } if put.urn.kind() == Kind::Instance && put.host.is_none());
+    // A new resource can wait for a host, but a guest that works is not given up for one that would wait.
+    if rehearse(&after, owner)?.is_some_and(|batch| batch.steps.iter().any(is_unplaced))
+        && owner.has_pending_rollout()
+    {
+        return Err(Refusal::conflict(
+            "no host has capacity for the new instance; choose a smaller SKU, or try again later",
+        ));
+    }
+    Ok(())
 }
 
-/// Plans a batch that is never proposed, and returns whether there is one.
-fn rehearse(state: &State, owner: &Object) -> Result<bool, Refusal> {
+/// Plans a batch that is never proposed.
+fn rehearse(state: &State, owner: &Object) -> Result<Option<BatchCommand>, Refusal> {
     let counter = std::cell::Cell::new(u128::MAX);
     let mint = || Uuid::from_u128(counter.replace(counter.get() - 1));
     let context = PlanContext { actor: "system", now: state.core.clock, mint: &mint, secrets: &Unsealed };
-    Ok(reconcile(state, owner, context)?.is_some())
+    plan_parts(state, owner, context)
 }
 
 /// Leaves secrets as they are, for a plan that is never proposed.

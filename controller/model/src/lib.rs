@@ -62,17 +62,17 @@ pub use self::core::explanation::Explanation;
 pub use self::core::object::{
     AbortRequest, AwaitedChanges, BackupDetail, BackupDisk, BackupGeneration, BalancerDetail, BlocklistEntry,
     BlocksDetail, CertificateDetail, CopiedFrom, CpuFeatures, CpuModel, CustomerKey, DesiredPower,
-    DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, Failure, Fence, FenceObstacle,
-    GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses, HostAssignment, HostCredential,
-    HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity, IncomingPlacement,
-    InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac, MachineType,
-    MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, NatGatewayDetail, NicDetail, Object,
-    ObservedState, OffCause, OrderChallenges, OrderFailure, Owner, PendingBootVolume, PendingChange,
-    PendingDataVolume, PendingSize, Placement, Preflight, Proof, ProxyState, PublicIpDetail, ReadError,
-    RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata, SavedNic, SavedPublicIp, ScheduleDetail,
-    ServedCertificate, ServiceDetail, ServiceReport, ServiceState, SessionDetail, SnapshotDetail,
-    SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel, StoredPasskey, TargetDetail,
-    UserDetail, VolumeBackups, VolumeDetail,
+    DetachingDisk, Detail, DownloadProgress, DrainDetail, EncryptedUpload, EndpointRollout, EngineSettings,
+    Failure, Fence, FenceObstacle, GuestImpact, Hardware, HardwareDisk, HardwareNic, HostAddresses,
+    HostAssignment, HostCredential, HostDetail, ImageCapture, ImageDetail, ImageDownload, ImportedIdentity,
+    IncomingPlacement, InstanceDetail, InstanceSettings, InternetAccess, IssuedCertificate, Layout, Mac,
+    MachineType, MigrationDetail, MigrationMember, MigrationTraits, ModelDetail, ModelFootprint,
+    NatGatewayDetail, NicDetail, Object, ObservedState, OffCause, OrderChallenges, OrderFailure, Owner,
+    PendingBootVolume, PendingChange, PendingDataVolume, PendingSize, Placement, Preflight, Proof,
+    ProxyState, PublicIpDetail, ReadError, RestoredFrom, RetainedCertificate, SavedGroup, SavedMetadata,
+    SavedNic, SavedPublicIp, ScheduleDetail, ServedCertificate, ServiceDetail, ServiceReport, ServiceState,
+    SessionDetail, SnapshotDetail, SnapshotGuest, SnapshotState, SnapshotVolume, SparseMap, StoredModel,
+    StoredPasskey, TargetDetail, UserDetail, VolumeBackups, VolumeDetail,
 };
 #[cfg(feature = "planted")]
 pub use self::core::planted::plant;

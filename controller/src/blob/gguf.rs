@@ -3,14 +3,21 @@
 //! A checksum cannot tell whether a file was already incomplete when it was computed, but the tensors' positions can. Memory use is
 //! constant, and nothing is read beyond [`MAX_HEADER_BYTES`]. Whether an engine supports the model is deliberately not checked.
 
+mod footprint;
+
 use std::io::{self, BufReader, Read, Take};
 
 use rempart_api::inference::{ModelFile, ModelTask};
+use rempart_model::ModelFootprint;
+
+use footprint::Dimensions;
 
 /// The largest vocabularies take about 15 MB.
 const MAX_HEADER_BYTES: u64 = 128 << 20;
 /// Longer strings are cut off. Only keys and the name of the architecture are needed.
 const KEPT_STRING_BYTES: u64 = 128;
+/// Longer lists are cut off. Only those with an item for each layer are needed.
+const MAX_LAYERS: usize = 1024;
 const DEFAULT_ALIGNMENT: u64 = 32;
 const STRING: u64 = 8;
 const ARRAY: u64 = 9;
@@ -55,7 +62,7 @@ pub(super) fn check_signature(start: &[u8]) -> Result<(), GgufError> {
 }
 
 /// Validates a complete file, and returns its size and the facts in its header.
-pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<ModelFile, GgufError> {
+pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<(ModelFile, ModelFootprint), GgufError> {
     let mut header = Header(BufReader::new(file).take(MAX_HEADER_BYTES));
     check_signature(&header.number(4)?.to_le_bytes())?;
     if !matches!(header.number(4)?, 2 | 3) {
@@ -63,6 +70,7 @@ pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<ModelFile, GgufEr
     }
     let (tensors, entries) = (header.number(8)?, header.number(8)?);
     let (mut model, mut alignment) = (ModelFile::default(), DEFAULT_ALIGNMENT);
+    let mut dimensions = Dimensions::default();
     for _ in 0..entries {
         let (key, value) = (header.string()?, header.value()?);
         match (key.split_once('.').unwrap_or_default(), value) {
@@ -78,6 +86,9 @@ pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<ModelFile, GgufEr
                 model.context_tokens = tokens.try_into().ok()
             }
             ((_, "pooling_type"), Metadata::Number(1..)) => model.task = ModelTask::Embeddings,
+            (("tokenizer", "ggml.tokens"), Metadata::List { length, .. }) => dimensions.vocabulary = length,
+            ((_, name), Metadata::Number(number)) => dimensions.insert(name, vec![number]),
+            ((_, name), Metadata::List { numbers, .. }) => dimensions.insert(name, numbers),
             _ => {}
         }
     }
@@ -92,13 +103,14 @@ pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<ModelFile, GgufEr
         return Err(GgufError::Truncated);
     }
     model.size_bytes = size_bytes;
-    Ok(model)
+    let footprint = dimensions.footprint(&model.architecture, model.task);
+    Ok((model, footprint))
 }
 
 enum Metadata {
     Number(u64),
     Text(String),
-    List,
+    List { length: u64, numbers: Vec<u64> },
 }
 
 struct Header<R>(Take<BufReader<R>>);
@@ -125,9 +137,15 @@ impl<R: Read> Header<R> {
         if kind != ARRAY {
             return self.scalar(kind);
         }
-        let (kind, count) = (self.number(4)?, self.number(8)?);
-        (0..count).try_for_each(|_| self.scalar(kind).map(drop))?;
-        Ok(Metadata::List)
+        let (kind, length, mut numbers) = (self.number(4)?, self.number(8)?, Vec::new());
+        for _ in 0..length {
+            if let Metadata::Number(number) = self.scalar(kind)?
+                && numbers.len() < MAX_LAYERS
+            {
+                numbers.push(number);
+            }
+        }
+        Ok(Metadata::List { length, numbers })
     }
 
     fn scalar(&mut self, kind: u64) -> Result<Metadata, GgufError> {
@@ -195,7 +213,7 @@ mod tests {
     }
 
     fn parse(file: &[u8]) -> Result<ModelFile, GgufError> {
-        read(file, file.len() as u64)
+        read(file, file.len() as u64).map(|(model, _)| model)
     }
 
     #[test]

@@ -241,7 +241,7 @@ fn write(
     let (mut name, mut model) = (expected.name.with_digest(&actual), None);
     if expected.content == BlobContent::Model {
         file.rewind().map_err(GgufError::Io)?;
-        model.insert(gguf::read(&file, size_bytes)?).sha256 = name.sha256();
+        model.insert(gguf::read(&file, size_bytes)?.0).sha256 = name.sha256();
         // With whole sectors, the blob can be the content of a volume. Engines ignore what follows the last tensor.
         while !size_bytes.is_multiple_of(SECTOR_BYTES) {
             hasher.update(&[0]);

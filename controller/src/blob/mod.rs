@@ -29,7 +29,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_model::State;
+use rempart_model::{ClusterVersion, ModelFootprint, State};
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
 use tokio::time::Instant;
 
@@ -208,6 +208,14 @@ impl Blobs {
             content: BlobContent::Model,
         })
         .await
+    }
+
+    /// Reads the footprint of a stored model; `None` if this replica lacks its file, or the cluster cannot record footprints yet.
+    pub(crate) async fn model_footprint(&self, blob: &BlobSpec) -> Option<ModelFootprint> {
+        self.inner.replica.state().check_version(ClusterVersion::WITH_ENDPOINT_ROLLOUTS).ok()?;
+        let (store, name, size_bytes) = (self.inner.store.clone(), BlobName::of(blob)?, blob.size_bytes);
+        let read = move || Some(gguf::read(store.read(name).ok()?, size_bytes).ok()?.1);
+        tokio::task::spawn_blocking(read).await.ok()?
     }
 
     /// Starts receiving a disk whose SHA-256 is not known. The caller must verify the data before it finishes the transfer.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use rempart_api::inference::gateway::{BATCH_TOKENS, CONTEXT_CHECKPOINTS};
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 use tokio::process::Command;
@@ -14,16 +15,23 @@ use crate::error::ApiError;
 use crate::request::{Field, InferenceRequest, items};
 use crate::settings::EngineSettings;
 
-/// The engine reports progress, and notices a cancellation, only between batches of a prompt.
-const BATCH_TOKENS: u64 = 512;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// An upper bound for the tokens that a tokenizer adds around a text.
 const SPECIAL_TOKENS: usize = 8;
 
+pub(super) fn batch_tokens(settings: &EngineSettings) -> u64 {
+    // The input of an embedding has to fit into one batch.
+    if settings.embeddings { settings.context_tokens.get().into() } else { BATCH_TOKENS }
+}
+
+/// Returns the state of all slots. Only the engine's work loop can answer this.
+pub(super) async fn slots(engine: &Engine) -> Option<Value> {
+    engine.client.get("http://localhost/slots").send().await.ok()?.json().await.ok().filter(Value::is_array)
+}
+
 pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, socket: &Path) {
     let (context, slots) = (u64::from(settings.context_tokens.get()), u64::from(settings.parallel.get()));
-    // The input of an embedding has to fit into one batch.
-    let batch = if settings.embeddings { context } else { BATCH_TOKENS };
+    let batch = batch_tokens(settings);
     command.arg("--model").arg(&settings.model).arg("--host").arg(socket);
     // By default, the cache of earlier prompts grows to 8 GiB, whatever the size of the memory.
     command.args([
@@ -42,6 +50,7 @@ pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, so
         ("--parallel", slots),
         ("--batch-size", batch),
         ("--ubatch-size", batch),
+        ("--ctx-checkpoints", CONTEXT_CHECKPOINTS),
     ] {
         command.arg(flag).arg(value.to_string());
     }
@@ -140,8 +149,7 @@ impl EventReader {
     /// parses a tool call or JSON.
     pub(super) async fn final_count(&self, engine: &Engine, slot: &Slot<'_>) -> Option<u64> {
         loop {
-            let slots: Value =
-                engine.client.get("http://localhost/slots").send().await.ok()?.json().await.ok()?;
+            let slots = slots(engine).await?;
             let state = &slots[usize::from(slot.id)];
             if state["is_processing"] != true {
                 return state["next_token"][0]["n_decoded"]

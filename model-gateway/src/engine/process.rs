@@ -1,4 +1,4 @@
-//! Runs the engine, and restarts it when it ends or hangs.
+//! Runs the engine, and restarts it when it ends or stalls.
 //!
 //! ```text
 //!   loading ── the probe is answered ──> ready ── the engine ends ──> loading
@@ -9,19 +9,19 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::{Engine, llama_cpp};
 use crate::error::ApiError;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const SLOWEST_RETRY: Duration = Duration::from_secs(60);
 /// The first errors name the cause; later ones only repeat that loading failed.
@@ -31,10 +31,28 @@ const KEPT_OUTPUT_BYTES: u64 = 1024;
 enum StartError {
     #[error("cannot run the engine through unshare(1): {0}")]
     Spawn(#[from] io::Error),
-    #[error("{} ({status})", output.trim().lines().next().unwrap_or("it ended without a message; check the model's file and the available memory"))]
+    #[error("{} ({status})", exit_cause(*status, output))]
     Exited { status: ExitStatus, output: String },
     #[error("{0}")]
     ProbeRefused(String),
+    #[error("it stalled while it was loading the model")]
+    Stalled,
+}
+
+fn exit_cause(status: ExitStatus, output: &str) -> &str {
+    match status.signal().and_then(Signal::from_named_raw) {
+        Some(Signal::ILL) => {
+            "it uses an instruction that this CPU lacks; the operator must build the image from the source of llama.cpp, which supports every CPU"
+        }
+        Some(Signal::KILL) => {
+            "it was killed, probably for lack of memory; add memory, or reduce the context or the parallel requests"
+        }
+        _ => output
+            .trim()
+            .lines()
+            .next()
+            .unwrap_or("it ended without a message; check the model's file and the available memory"),
+    }
 }
 
 impl Engine {
@@ -62,6 +80,7 @@ impl Engine {
     /// Runs the engine once, and returns how it ended if it was ready before.
     async fn run(&self) -> Result<ExitStatus, StartError> {
         let mut child = self.spawn()?;
+        let pid = child.id().unwrap_or_default();
         let mut errors = child.stderr.take().ok_or(io::Error::from(io::ErrorKind::BrokenPipe))?;
         let (mut output, mut discarded) = (Vec::new(), tokio::io::sink());
         let early_exit = async {
@@ -69,39 +88,38 @@ impl Engine {
             tokio::io::copy(&mut errors, &mut discarded).await?;
             child.wait().await
         };
-        tokio::select! {
+        let probe_time = tokio::select! {
             status = early_exit => {
                 return Err(StartError::Exited { status: status?, output: String::from_utf8_lossy(&output).into_owned() });
             }
             answered = self.wait_for_answer() => answered?,
-        }
+            () = self.wait_for_stall(pid, None) => return Err(StartError::Stalled),
+        };
         self.readiness.send_modify(|readiness| *readiness = Ok(()));
-        tracing::info!(pid = child.id(), "the model is ready");
+        tracing::info!(pid, "the model is ready");
         tokio::select! {
             copied = tokio::io::copy(&mut errors, &mut discarded) => drop(copied?),
-            () = self.wait_for_hang() => {
-                tracing::warn!("the engine has stopped responding; killing it");
+            () = self.wait_for_stall(pid, Some(probe_time)) => {
+                tracing::warn!("the engine has stalled; killing it");
                 child.start_kill()?;
             }
         }
+        // A large process takes a while to end.
+        self.readiness.send_modify(|readiness| *readiness = Err(ApiError::Loading));
         Ok(child.wait().await?)
     }
 
-    /// Returns once the engine has not answered a health check in time. It answers those even while all of its slots are busy.
-    async fn wait_for_hang(&self) {
-        while timeout(HEALTH_TIMEOUT, self.client.get("http://localhost/health").send()).await.is_ok() {
-            sleep(HEALTH_INTERVAL).await;
-        }
-    }
-
-    async fn wait_for_answer(&self) -> Result<(), StartError> {
+    /// Waits until the engine answers the probe, and returns the time that this answer took.
+    async fn wait_for_answer(&self) -> Result<Duration, StartError> {
         loop {
+            let start = Instant::now();
             match self.probe().await {
                 Err(ApiError::Loading | ApiError::EngineLost) => sleep(PROBE_INTERVAL).await,
                 Err(ApiError::EngineRefused(reason) | ApiError::EngineFailed(reason)) => {
                     return Err(StartError::ProbeRefused(reason));
                 }
-                outcome => return outcome.map_err(|error| StartError::ProbeRefused(error.to_string())),
+                Err(error) => return Err(StartError::ProbeRefused(error.to_string())),
+                Ok(()) => return Ok(start.elapsed()),
             }
         }
     }

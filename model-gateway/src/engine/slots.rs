@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(super) struct Slots {
+    count: u16,
     queue: Semaphore,
     /// The idle slots, least recently used first, each with the name of the key whose prompt it has cached.
     idle: Mutex<Vec<(u16, Option<String>)>>,
@@ -26,9 +27,14 @@ pub(crate) struct Slot<'a> {
 impl Slots {
     pub(super) fn new(count: u16) -> Self {
         Self {
+            count,
             queue: Semaphore::new(count.into()),
             idle: Mutex::new((0..count).map(|id| (id, None)).collect()),
         }
+    }
+
+    pub(super) fn are_idle(&self) -> bool {
+        self.queue.available_permits() == usize::from(self.count)
     }
 
     pub(super) async fn reserve(&self, key_name: &str) -> Slot<'_> {

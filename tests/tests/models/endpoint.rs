@@ -232,7 +232,7 @@ async fn an_internal_endpoint_answers_across_key_changes_a_migration_and_failure
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_public_endpoint_serves_only_https_and_explains_a_broken_model() {
+async fn a_public_endpoint_serves_only_https_and_rolls_a_broken_model_back() {
     let Some(scenario) = Scenario::open(1).await else { return };
     let (old, new) = (scenario.certify("old"), scenario.certify("new"));
     scenario.refused("model serve chat --public", "serves only HTTPS");
@@ -281,7 +281,8 @@ async fn a_public_endpoint_serves_only_https_and_explains_a_broken_model() {
     std::fs::write(scenario.fixture.dir.path().join("broken.gguf"), model_file()).expect("it is written");
     scenario.operator("model upload broken broken.gguf --license mit");
     scenario.refused("model serve chat --model broken --yes", "The model could not be started");
-    scenario.tenant("model serve chat --model toy --yes");
+    let restored = scenario.active().await;
+    assert!(restored["rollbackReason"].is_string() && restored["publicAddress"] == address, "{restored}");
     assert!(answers(&new).await.contains("assistant"));
     scenario.delete().await;
 }

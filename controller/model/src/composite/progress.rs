@@ -5,9 +5,9 @@
 use rempart_api::compute::PowerState;
 use rempart_api::{Phase, Status};
 
-use super::{is_stopped_by_drain, rehearse};
+use super::{due_rollback, is_stopped_by_drain, rehearse};
 use crate::core::explanation::{Explanation, explain_host_problem};
-use crate::core::object::{Detail, InstanceDetail, Object, ServiceState};
+use crate::core::object::{Detail, EndpointRollout, InstanceDetail, Object, ServiceState};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::explain::explain;
@@ -21,6 +21,38 @@ pub(crate) fn progress(
     owner: &Object,
     verdicts: &VerdictCache,
 ) -> Option<(Phase, Explanation)> {
+    match (progress_of_parts(state, owner, verdicts)?, owner.rollout()) {
+        // The failure shows only together with its rollback, so that a client can tell what has become of its change.
+        ((Phase::Error, why), _) if due_rollback(state, owner).is_some() => Some((Phase::Updating, why)),
+        // A client that waits for the change must not take the return of the previous settings for its success.
+        ((Phase::Updating, _), Some(EndpointRollout::RollingBack(reason))) => {
+            let message = format!(
+                "The change has failed, so the previous settings are being restored. Cause: {reason}"
+            );
+            Some((Phase::Error, said("RollingBack", &message)))
+        }
+        (shown, _) => Some(shown),
+    }
+}
+
+/// Returns the reason why the desired parts of `owner`, which all exist, do not work. A problem of their host is not their fault.
+pub(super) fn failure_of_parts(state: &State, owner: &Object) -> Option<String> {
+    let guest = guest_of(state, owner)?;
+    if host_problem(state, Some(guest)).is_some()
+        || state.managed_by(&owner.urn).any(|part| part.is_deleting())
+    {
+        return None;
+    }
+    let verdicts = VerdictCache::default();
+    let why = match progress_of_parts(state, owner, &verdicts)? {
+        (Phase::Error, why) => why,
+        _ if guest.0.placement().is_none() => explain(state, guest.0, &verdicts)?,
+        _ => return None,
+    };
+    Some(why.tenant)
+}
+
+fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> Option<(Phase, Explanation)> {
     if !state.composites.contains(&owner.urn) {
         return None;
     }
@@ -51,7 +83,7 @@ pub(crate) fn progress(
         return Some((Phase::Error, problem));
     }
     let is_behind = match rehearse(state, owner) {
-        Ok(is_behind) => is_behind,
+        Ok(batch) => batch.is_some(),
         Err(refusal) => return Some((Phase::Error, said("PartsRefused", &refusal.detail))),
     };
     if let Some(failed) = parts().find(|part| part.status.state == Phase::Error) {

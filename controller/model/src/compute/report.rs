@@ -6,6 +6,7 @@ use rempart_api::compute::PowerState;
 use crate::core::command::InstanceReport;
 use crate::core::object::instance::{is_converged, is_settled};
 use crate::core::object::{Detail, InstanceDetail, Object, OffCause, ServiceReport, ServiceState};
+use crate::core::ownership::desired_parts;
 use crate::core::planted::planted;
 use crate::core::tx::{Tx, resume_phase};
 
@@ -84,10 +85,18 @@ impl Tx {
             ServiceState::Starting if owner.status.state == Phase::Creating => return,
             ServiceState::Starting => Phase::Updating,
         };
+        let mut updated = (**owner).clone();
         if phase != owner.status.state {
-            let mut owner = (**owner).clone();
-            owner.status.enter(phase, self.now);
-            self.write(owner);
+            updated.status.enter(phase, self.now);
+        }
+        // An instance that is about to be replaced gets the new configuration too, but its answer proves nothing about its successor.
+        let is_current =
+            || desired_parts(&self.state, owner).iter().flatten().any(|part| part.is_met_by(instance));
+        if phase == Phase::Active && is_current() {
+            updated.complete_rollout();
+        }
+        if updated != **owner {
+            self.write(updated);
         }
     }
 

@@ -36,7 +36,7 @@ pub use cpu::{CpuFeatures, CpuModel};
 pub use fence::{BlocklistEntry, Fence, FenceObstacle};
 pub use hardware::{Hardware, HardwareDisk, HardwareNic, MachineType};
 pub use image::{DownloadProgress, ImageDetail, ImageDownload};
-pub use inference::{ModelDetail, StoredModel};
+pub use inference::{EndpointRollout, EngineSettings, ModelDetail, ModelFootprint, StoredModel};
 pub use instance::{
     DesiredPower, DetachingDisk, ImportedIdentity, InstanceDetail, OffCause, PendingBootVolume,
     PendingChange, PendingDataVolume, PendingSize,
@@ -300,6 +300,8 @@ pub enum Detail {
     NatGateway(Box<NatGatewayDetail>),
     /// Detail of a session.
     Session(Box<SessionDetail>),
+    /// Detail of a model endpoint whose last change has not succeeded, or not yet.
+    Endpoint(Box<EndpointRollout>),
 }
 
 impl Detail {

@@ -189,3 +189,15 @@ pub(crate) fn desired_parts(state: &State, owner: &Object) -> Option<Vec<Part>> 
     }
     owner.spec.parts(state, owner)
 }
+
+/// Annotation that records the revision with which a part was created.
+pub(crate) const REVISION_ANNOTATION: &str = "rempart.revision";
+
+impl Part {
+    /// Returns whether `actual` is this part in its desired revision.
+    pub(crate) fn is_met_by(&self, actual: &Object) -> bool {
+        self.urn == actual.urn
+            && actual.annotations.get(REVISION_ANNOTATION) == self.revision.as_ref()
+            && !actual.is_deleting()
+    }
+}

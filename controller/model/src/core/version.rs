@@ -214,6 +214,9 @@ impl ClusterVersion {
     /// The first version in which emulated guests get x86-64-v2, which Enterprise Linux 9 needs.
     pub const WITH_EMULATED_X86_64_V2: ClusterVersion = ClusterVersion(6);
 
+    /// The first version that sizes a model endpoint by its context, and rolls back a change that fails.
+    pub const WITH_ENDPOINT_ROLLOUTS: ClusterVersion = ClusterVersion(6);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {
@@ -270,6 +273,7 @@ impl Command {
             Self::Create(put) => put.spec.since().max(ClusterVersion::WITH_CREATE),
             Self::Batch(batch) => {
                 let since = |step: &BatchStep| match step {
+                    BatchStep::RevertEndpoint { .. } => Some(ClusterVersion::WITH_ENDPOINT_ROLLOUTS),
                     BatchStep::RollBack { .. } => Some(ClusterVersion::WITH_RESTORES_IN_PLACE),
                     BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put.spec.since()),
                     BatchStep::Delete(_)
@@ -284,6 +288,7 @@ impl Command {
             Self::User(_) => ClusterVersion(Kind::User.since()),
             Self::Session(_) => ClusterVersion::WITH_RECORDED_SESSIONS,
             Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
+            Self::Model(model) if model.has_footprint() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::inference::ModelCommand;
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, ModelDetail, Object};
+use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Spec, SpecRules, check_digest, check_same, check_text};
 use crate::core::state::State;
@@ -113,6 +113,12 @@ impl State {
         };
         self.of_kind(Kind::Model).filter(is_due).filter(|_| self.read_only().is_none())
     }
+
+    /// Returns the stored models whose footprint the leader has to add.
+    pub fn models_without_footprint(&self) -> impl Iterator<Item = (&Object, &StoredModel)> {
+        let stored = self.of_kind(Kind::Model).filter_map(|model| Some((&**model, model.stored_model()?)));
+        stored.filter(|(_, stored)| stored.footprint.is_none() && self.read_only().is_none())
+    }
 }
 
 impl Object {
@@ -148,6 +154,17 @@ impl Tx {
         let mut object = (**model.ok_or_else(|| Refusal::not_found(&command.urn))?).clone();
         let Detail::Model(detail) = &mut object.detail else { return Err(Refusal::not_found(&command.urn)) };
         match (&**detail, &command.detail) {
+            // The leader adds the footprint to a model that an earlier release has stored.
+            (ModelDetail::Stored(old), ModelDetail::Stored(new))
+                if old.content == new.content && old.footprint.is_none() && new.footprint.is_some() =>
+            {
+                **detail = ModelDetail::Stored(Box::new(StoredModel {
+                    footprint: new.footprint,
+                    ..(**old).clone()
+                }));
+                self.write(object);
+                return Ok(Answer::Accepted);
+            }
             // A repeated upload changes nothing here, but gives the controllers a lost file back.
             (ModelDetail::Stored(old), ModelDetail::Stored(new)) if old.content == new.content => {
                 return Ok(Answer::Accepted);

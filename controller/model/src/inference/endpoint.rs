@@ -7,7 +7,9 @@
 //!
 //! Invariants: an endpoint with a public address has a certificate; a certificate has its key; the key is never shown.
 
+mod memory;
 mod parts;
+mod rollout;
 mod rules;
 pub(crate) mod status;
 
@@ -29,21 +31,6 @@ pub(crate) use parts::{PartNames, revision};
 /// The context length of an endpoint that sets none, unless its model has a shorter one.
 const DEFAULT_CONTEXT_TOKENS: u32 = 4096;
 
-/// The memory that the guest's kernel, the gateway and the engine need besides the model and its context.
-const SYSTEM_BYTES: u64 = 512 << 20;
-
-impl StoredModel {
-    /// Returns the memory in GB (GiB) below which the model cannot be served.
-    fn minimum_memory_gb(&self) -> u64 {
-        (self.file.size_bytes + SYSTEM_BYTES).div_ceil(1 << 30)
-    }
-
-    /// Returns the memory in GB (GiB) that also holds the default context. A third of the model's size covers common architectures.
-    pub(crate) fn recommended_memory_gb(&self) -> u64 {
-        (self.file.size_bytes + self.file.size_bytes / 3 + SYSTEM_BYTES).div_ceil(1 << 30)
-    }
-}
-
 impl Object {
     /// Returns the file of a model, once it is stored.
     pub(crate) fn stored_model(&self) -> Option<&StoredModel> {
@@ -54,7 +41,7 @@ impl Object {
 
 impl State {
     /// Returns the file that an endpoint serves.
-    fn model_of<'a>(&'a self, endpoint: &'a Object) -> Option<&'a StoredModel> {
+    pub(crate) fn model_of<'a>(&'a self, endpoint: &'a Object) -> Option<&'a StoredModel> {
         self.linked(endpoint, Kind::Model).next()?.stored_model()
     }
 
@@ -113,18 +100,11 @@ impl State {
             let why = "model endpoints run on CPUs; choose a SKU without a GPU";
             return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
         }
-        if let (Some(model), Some(Spec::InstanceSku(sku))) =
-            (self.model_of(endpoint), sku.map(|sku| &sku.spec))
-            && u64::from(sku.ram) < model.minimum_memory_gb()
-        {
-            let why = format!(
-                "the SKU has {} GB of memory, which cannot hold the model; choose one with {} GB or more",
-                sku.ram,
-                model.recommended_memory_gb()
-            );
-            return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
-        }
         Ok(())
+    }
+
+    fn has_shared_image(&self, endpoint: &Object) -> bool {
+        self.targets(endpoint, Kind::Image).all(|image| image.tenant() == SHARED_TENANT)
     }
 
     /// Completes the private key of an update that omits it. Views never show the key, so clients cannot send it back.
@@ -134,8 +114,7 @@ impl State {
         old: Option<&ModelEndpointSpec>,
         is_new_guest: bool,
     ) -> Result<(), Refusal> {
-        let is_shared_image =
-            self.targets(endpoint, Kind::Image).all(|image| image.tenant() == SHARED_TENANT);
+        let is_shared_image = self.has_shared_image(endpoint);
         let Spec::ModelEndpoint(new) = &mut endpoint.spec else { return Ok(()) };
         if new.certificate.is_none() || new.private_key.is_some() {
             return Ok(());
@@ -165,17 +144,25 @@ impl Tx {
         if is_new_guest {
             self.state.check_servable(&object)?;
         }
+        self.state.check_endpoint_memory(&object, is_new_guest)?;
+        if let Some(old) = old_spec {
+            object.detail = self.state.rollout_after_update(&object, old).map_or(Detail::None, Detail::from);
+        }
         let phase = if old.is_none() { Phase::Creating } else { Phase::Updating };
         if old.is_none() || object.status.state != phase {
             object.status.enter(phase, self.now);
         }
+        Ok(self.write_endpoint(object))
+    }
+
+    fn write_endpoint(&mut self, object: Object) -> Arc<Object> {
         let endpoint = self.write(object);
         // Desired state is sent only for changed objects, and the gateway's configuration is a part of the instance's.
         let instance = PartNames::of(&endpoint.urn).instance;
         if self.state.get(&instance).is_some_and(|instance| instance.manager() == Some(&endpoint.urn)) {
             self.touch(&instance);
         }
-        Ok(endpoint)
+        endpoint
     }
 }
 

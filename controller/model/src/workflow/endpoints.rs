@@ -40,6 +40,13 @@ impl Planner<'_> {
             let source = self.state().linked(&endpoint, kind).next().map(|source| source.urn.clone());
             source.iter().for_each(|source| self.note(ChangeAction::Reuse, source));
         }
+        let trained = self.state().model_of(&endpoint).and_then(|model| model.file.context_tokens);
+        let context = serving(self.state(), &endpoint).and_then(|serving| serving.context_tokens);
+        if let Some(trained) =
+            trained.filter(|trained| context.is_some_and(|context| context.get() > *trained))
+        {
+            self.warn(format!("the model supports only {trained} tokens of context; a longer context takes memory, but is not used"));
+        }
         // The leader creates the parts later, so a quota or a name that is taken would otherwise show only in the status.
         check_feasible(self.state(), &endpoint)
     }
@@ -52,7 +59,7 @@ impl Planner<'_> {
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&[]));
         let mut spec = self.stated_settings(urn, request, &zone)?;
         if request.sku.is_none() {
-            spec["skuRef"] = relative(&self.smallest_sku_for(urn, &model)?);
+            spec["skuRef"] = relative(&self.smallest_sku_for(urn, &model, request)?);
         }
         if request.image.is_none() {
             spec["imageRef"] = json!(Reference::new(self.default_endpoint_image()?.path()));
@@ -137,22 +144,14 @@ impl Planner<'_> {
         })
     }
 
-    fn smallest_sku_for(&self, endpoint: &Urn, model: &Object) -> Result<Urn, Refusal> {
-        let needed_gb = model.stored_model().map_or(1, |stored| stored.recommended_memory_gb());
-        let offered = [endpoint.tenant(), SHARED_TENANT].into_iter();
-        let offered = offered.flat_map(|tenant| self.state().of_tenant(Kind::InstanceSku, tenant));
-        let fitting = offered.filter_map(|sku| match &sku.spec {
-            Spec::InstanceSku(size) if u64::from(size.ram) >= needed_gb && size.gpu.is_none() => {
-                Some((size.ram, size.vcpu, &sku.urn))
-            }
-            _ => None,
-        });
-        fitting.min().map(|(.., sku)| sku.clone()).ok_or_else(|| {
-            Refusal::conflict(format!(
-                "model {} needs about {needed_gb} GB of memory, which no SKU has; choose a smaller model, or ask the operator for a larger SKU",
-                model.urn.name()
-            ))
-        })
+    fn smallest_sku_for(&self, endpoint: &Urn, model: &Object, request: &Serve) -> Result<Urn, Refusal> {
+        // A model that is not stored yet is refused later, whatever the SKU.
+        let Some(stored) = model.stored_model() else {
+            return self.sku(endpoint, Kind::InstanceSku, "/sku", None);
+        };
+        let demand = stored.memory_demand(request.context_tokens, request.parallel_requests);
+        let sku = self.state().smallest_sku_with(endpoint.tenant(), demand.gb);
+        sku.ok_or_else(|| Refusal::conflict(demand.exceeds_every_sku()))
     }
 
     fn default_endpoint_image(&self) -> Result<Urn, Refusal> {

@@ -415,6 +415,7 @@ fn samples() -> Vec<Envelope> {
         .chain(crate::nat_gateways::commands())
         .chain(crate::balancer_routes::commands())
         .chain(crate::sessions::commands())
+        .chain(crate::inference::commands_of_version_6())
         .map(envelope)
         .collect()
 }

@@ -74,3 +74,29 @@ pub(crate) fn serving_instance(objects: &[Object]) -> Object {
     }
     instance
 }
+
+pub(crate) fn commands_of_version_6() -> [Command; 2] {
+    let [_, mut stored, ..] = commands();
+    let footprint = json!({
+        "tokenBytes": 1, "windowTokenBytes": 2, "windowTokens": 3, "stateBytes": 4, "batchTokenBytes": 5, "scratchBytes": 6,
+    });
+    if let Command::Model(command) = &mut stored
+        && let ModelDetail::Stored(model) = &mut command.detail
+    {
+        model.footprint = serde_json::from_value(footprint).unwrap();
+    }
+    let urn = Urn::in_workspace(Kind::ModelEndpoint, "t", "w", "e");
+    let batch =
+        json!({"origin": {"composite": urn}, "steps": [{"revertEndpoint": {"urn": urn, "reason": "r"}}]});
+    [stored, Command::Batch(serde_json::from_value(batch).unwrap())]
+}
+
+pub(crate) fn rollouts(objects: &[Object]) -> [Object; 3] {
+    let endpoint = objects.iter().find(|object| object.urn.kind() == Kind::ModelEndpoint).unwrap();
+    let working = json!({
+        "modelRef": "models/m", "skuRef": "skus/s", "imageRef": "images/i", "storageSkuRef": "skus/v", "contextTokens": 256,
+    });
+    [json!({"pending": working}), json!({"rollingBack": "r"}), json!({"rolledBack": "r"})].map(|rollout| {
+        Object { detail: Detail::Endpoint(serde_json::from_value(rollout).unwrap()), ..endpoint.clone() }
+    })
+}

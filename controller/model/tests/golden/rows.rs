@@ -43,6 +43,7 @@ labels!(detail_label, DETAILS, Detail {
     Certificate => "certificate",
     NatGateway => "nat-gateway",
     Session => "session",
+    Endpoint => "endpoint",
     BackupSchedule => "backup-schedule",
 });
 
@@ -446,6 +447,7 @@ fn objects() -> Vec<Object> {
     objects.push(crate::nat_gateways::row(&objects));
     objects.extend(crate::balancer_routes::rows(&objects));
     objects.extend(crate::sessions::rows(&objects));
+    objects.extend(crate::inference::rollouts(&objects));
     objects
 }
 

@@ -43,6 +43,8 @@ pub(super) async fn receive(
         other => other,
     })?;
     uploads.blobs.replicate(&content).await.map_err(ApiError::Blob)?;
-    let detail = ModelDetail::Stored(Box::new(StoredModel { content, file, license: license.to_owned() }));
+    let footprint = uploads.blobs.model_footprint(&content).await;
+    let detail =
+        ModelDetail::Stored(Box::new(StoredModel { content, file, license: license.to_owned(), footprint }));
     Ok(Call::FillModel(Box::new(ModelCommand { urn: model.urn.clone(), uid: model.uid, detail })))
 }

@@ -27,6 +27,7 @@ export const endpoints = {
   internalAccess: "Internal",
   privateIp: "Private IP",
   certificateExpiry: "Certificate valid until",
+  rolledBack: "The last change failed, so the endpoint runs with its previous settings.",
   deleteEndpointHint:
     "Its instance, volumes, addresses and API keys will be deleted too. Applications that use it will stop working.",
 

@@ -31,6 +31,7 @@ export const endpoints: typeof en = {
   internalAccess: "Interne",
   privateIp: "IP privée",
   certificateExpiry: "Certificat valable jusqu’au",
+  rolledBack: "La dernière modification a échoué. L’endpoint fonctionne avec ses paramètres précédents.",
   deleteEndpointHint:
     "Son instance, ses volumes, ses adresses et ses clés d’API seront également supprimés. Les applications qui l’utilisent cesseront de fonctionner.",
 

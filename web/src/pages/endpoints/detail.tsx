@@ -12,6 +12,7 @@ import { DeleteButton, ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
 import { t } from "../../locales/endpoints";
+import { ApiMessage } from "../../messages";
 import { Access } from "./access";
 import { Chat } from "./chat";
 import { describeModel, useModels } from "./choices";
@@ -49,6 +50,14 @@ export function EndpointDetail({ params: { tenant = "", workspace = "", name = "
         </span>
       </div>
       <Explanation view={view} />
+      {view.status.state === "active" && view.status.rollbackReason && (
+        <div class="notice bad" role="status">
+          <p>{t.rolledBack}</p>
+          <p>
+            <ApiMessage>{view.status.rollbackReason}</ApiMessage>
+          </p>
+        </div>
+      )}
       <NewKeys keyring={keyring} />
       <Facts view={view} models={models} />
       {view.status.task !== "embeddings" && <Chat view={view} keyring={keyring} />}

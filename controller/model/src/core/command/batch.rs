@@ -88,6 +88,13 @@ pub enum BatchStep {
         /// The new boot volume, and what changes with it.
         boot_volume: Box<PendingBootVolume>,
     },
+    /// Gives a model endpoint the settings with which its model last answered.
+    RevertEndpoint {
+        /// The endpoint.
+        urn: Urn,
+        /// The reason why its change has failed.
+        reason: String,
+    },
 }
 
 impl BatchStep {
@@ -99,6 +106,7 @@ impl BatchStep {
             | BatchStep::Start(urn)
             | BatchStep::Resize { urn, .. }
             | BatchStep::RollBack { urn, .. }
+            | BatchStep::RevertEndpoint { urn, .. }
             | BatchStep::ReplaceBootVolume { urn, .. } => urn,
         }
     }
@@ -111,7 +119,7 @@ impl BatchStep {
             BatchStep::Start(_) => "start",
             BatchStep::Resize { .. } => "resize",
             BatchStep::ReplaceBootVolume { .. } => "rebuild",
-            BatchStep::RollBack { .. } => "restore",
+            BatchStep::RollBack { .. } | BatchStep::RevertEndpoint { .. } => "restore",
         }
     }
 }

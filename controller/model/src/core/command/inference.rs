@@ -17,3 +17,9 @@ pub struct ModelCommand {
     /// The new state of its file.
     pub detail: ModelDetail,
 }
+
+impl ModelCommand {
+    pub(crate) fn has_footprint(&self) -> bool {
+        matches!(&self.detail, ModelDetail::Stored(stored) if stored.footprint.is_some())
+    }
+}

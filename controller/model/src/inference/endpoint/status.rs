@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::PartNames;
 use crate::core::explanation::Explanation;
-use crate::core::object::{Detail, Object};
+use crate::core::object::{Detail, EndpointRollout, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use crate::network::certificates::facts::CertificateFacts;
@@ -34,6 +34,10 @@ pub(crate) fn endpoint_status(
         Detail::Instance(detail) => detail.service.as_ref()?.report.as_ref(),
         _ => None,
     });
+    let rollback_reason = endpoint.rollout().and_then(|rollout| match rollout {
+        EndpointRollout::RollingBack(reason) | EndpointRollout::RolledBack(reason) => Some(reason),
+        EndpointRollout::Pending(_) => None,
+    });
     let fields = [
         ("url", json!(host.map(|host| format!("{scheme}://{host}/v1")))),
         ("address", json!(address)),
@@ -42,6 +46,7 @@ pub(crate) fn endpoint_status(
         ("certificateExpiresAt", json!(certificate.map(|facts| facts.expires_at))),
         ("upToDate", json!(report.is_some_and(|report| report.revision == endpoint.resource_version))),
         ("instanceRef", json!(part(&names.instance).map(|instance| Reference::to_urn(&instance.urn)))),
+        ("rollbackReason", json!(rollback_reason)),
     ];
     fields
         .into_iter()

@@ -1,3 +1,6 @@
+mod memory;
+mod rollout;
+
 use rempart_api::migration::DrainFallback;
 use rempart_api::{ErrorCode, Urn};
 use serde_json::{Value, json};
@@ -161,7 +164,8 @@ fn a_plain_update_over_the_quota_keeps_the_instance() {
     spec["skuRef"] = json!("big");
     world.updated(&endpoint(), spec);
     world.run_endpoint();
-    assert_eq!((world.get(&guest()).uid, shown(&world).as_str()), (uid, "error PartsRefused"));
+    assert_eq!((world.get(&guest()).uid, shown(&world).as_str()), (uid, "active"));
+    assert!(world.status(&endpoint())["rollbackReason"].as_str().unwrap().contains("quota"));
 }
 
 #[test]

@@ -1,0 +1,107 @@
+//! Rolls back a change after which an endpoint's model does not run.
+//!
+//! ```text
+//!   serving ── update ──> pending ── the model answers ──> serving
+//!                            └── the leader sees a failure ──> rolling back ── the model answers ──> rolled back
+//! ```
+//!
+//! The rollback rewrites the spec, so the parts follow as after any update, and repeating the request tries the change again.
+//!
+//! Invariants: keys, certificates, addresses and rate limits are never rolled back; a rollback is never rolled back itself.
+
+use std::sync::Arc;
+
+use rempart_api::inference::ModelEndpointSpec;
+use rempart_api::{Phase, Urn};
+
+use super::{PartNames, revision};
+use crate::core::object::{Detail, EndpointRollout, EngineSettings, Object, ServiceState};
+use crate::core::ownership::REVISION_ANNOTATION;
+use crate::core::refusal::Refusal;
+use crate::core::spec::Spec;
+use crate::core::state::State;
+use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
+
+impl EngineSettings {
+    fn of(spec: &ModelEndpointSpec) -> Self {
+        Self {
+            model_ref: spec.model_ref.clone(),
+            sku_ref: spec.sku_ref.clone(),
+            image_ref: spec.image_ref.clone(),
+            storage_sku_ref: spec.storage_sku_ref.clone(),
+            context_tokens: spec.context_tokens,
+            parallel_requests: spec.parallel_requests,
+        }
+    }
+
+    fn write_into(self, spec: &mut ModelEndpointSpec) {
+        (spec.model_ref, spec.image_ref) = (self.model_ref, self.image_ref);
+        (spec.sku_ref, spec.storage_sku_ref) = (self.sku_ref, self.storage_sku_ref);
+        (spec.context_tokens, spec.parallel_requests) = (self.context_tokens, self.parallel_requests);
+    }
+}
+
+impl State {
+    /// Returns the rollout of an endpoint whose spec has just replaced `old`.
+    pub(super) fn rollout_after_update(
+        &self,
+        endpoint: &Object,
+        old: &ModelEndpointSpec,
+    ) -> Option<EndpointRollout> {
+        let Spec::ModelEndpoint(new) = &endpoint.spec else { return None };
+        let (old, new) = (EngineSettings::of(old), EngineSettings::of(new));
+        let working = match endpoint.rollout() {
+            _ if self.core.version < ClusterVersion::WITH_ENDPOINT_ROLLOUTS => return None,
+            Some(EndpointRollout::Pending(working)) => (**working).clone(),
+            Some(rollout @ EndpointRollout::RollingBack(_)) if old == new => return Some(rollout.clone()),
+            Some(EndpointRollout::RollingBack(_)) => old,
+            _ if self.has_working_guest(endpoint) => old,
+            _ => return None,
+        };
+        (working != new).then(|| EndpointRollout::Pending(Box::new(working)))
+    }
+
+    /// Returns whether the endpoint's guest has served its model, and is not known to fail now.
+    fn has_working_guest(&self, endpoint: &Object) -> bool {
+        let guest = self.get(&PartNames::of(&endpoint.urn).instance);
+        let Some(Detail::Instance(guest)) = guest.map(|guest| &guest.detail) else { return false };
+        guest.service.as_ref().is_some_and(|service| {
+            let state = service.report.as_ref().map(|report| report.state);
+            service.was_ready && !matches!(state, Some(ServiceState::Failed | ServiceState::Unresponsive))
+        })
+    }
+}
+
+impl Tx {
+    pub(crate) fn revert_endpoint(&mut self, urn: &Urn, reason: &str) -> Result<(), Refusal> {
+        let stored =
+            self.state.get(urn).filter(|stored| !stored.is_deleting()).ok_or_else(Refusal::plan_changed)?;
+        let mut endpoint = (**stored).clone();
+        // The model may have answered since the leader saw the failure.
+        let (Some(EndpointRollout::Pending(working)), Spec::ModelEndpoint(spec)) =
+            (stored.rollout(), &mut endpoint.spec)
+        else {
+            return Err(Refusal::plan_changed());
+        };
+        working.clone().write_into(Arc::make_mut(spec));
+        let has_private_key = spec.private_key.is_some();
+        let guest = self.state.get(&PartNames::of(urn).instance).filter(|guest| !guest.is_deleting());
+        let is_new_guest = guest.and_then(|guest| guest.annotations.get(REVISION_ANNOTATION))
+            != Some(&revision(&self.state, &endpoint));
+        if is_new_guest || self.state.model_of(&endpoint).is_none() {
+            self.state.check_servable(&endpoint)?;
+        }
+        // As in an update, a new guest from a tenant's own image gets a private key only from someone who has it.
+        if is_new_guest && has_private_key && !self.state.has_shared_image(&endpoint) {
+            return Err(Refusal::plan_changed());
+        }
+        endpoint.detail = EndpointRollout::RollingBack(reason.to_owned()).into();
+        endpoint.count_request(self.now);
+        if endpoint.status.state != Phase::Error {
+            endpoint.status.enter(Phase::Error, self.now);
+        }
+        self.write_endpoint(endpoint);
+        Ok(())
+    }
+}
