@@ -1,7 +1,11 @@
-//! The inference engine, a child process behind a unix socket. Only `llama_cpp.rs` knows which engine it is.
+//! The inference engine, a child process behind a unix socket. Only this module and its folder know which engine it is.
 
+mod embeddings;
+mod forced_calls;
 mod llama_cpp;
+mod pattern;
 mod process;
+mod schema;
 mod slots;
 mod watchdog;
 
@@ -11,12 +15,13 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use serde::{Deserialize as _, Serialize};
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::accounts::TokenCount;
 use crate::error::ApiError;
+use crate::request::values::items;
 use crate::request::{InferenceRequest, Task};
 use crate::settings::EngineSettings;
 use llama_cpp::EventReader;
@@ -28,9 +33,22 @@ pub(crate) struct Engine {
     socket: PathBuf,
     client: reqwest::Client,
     readiness: watch::Sender<Result<(), ApiError>>,
+    traits: watch::Sender<ModelTraits>,
     slots: Slots,
     /// Whether the engine has shown progress since the watchdog last looked.
     has_progressed: AtomicBool,
+}
+
+/// The abilities of the loaded model.
+#[derive(Debug, Clone, Copy, Default)]
+struct ModelTraits {
+    /// The length of the longest input, which is less than the setting if the model was trained for less.
+    context_tokens: u64,
+    /// The length of an embedding.
+    dimensions: usize,
+    calls_tools: bool,
+    /// Whether the chat template tells the model how long to reason.
+    has_effort_levels: bool,
 }
 
 /// A report of the engine about a request.
@@ -55,6 +73,7 @@ impl Engine {
         Ok(Self {
             client: client.no_proxy().tls_certs_only([]).build().map_err(io::Error::other)?,
             readiness: watch::Sender::new(Err(ApiError::Loading)),
+            traits: watch::Sender::default(),
             slots: Slots::new(settings.parallel.get()),
             has_progressed: AtomicBool::new(false),
             settings,
@@ -73,12 +92,8 @@ impl Engine {
         self.check_ready().map(|()| slot)
     }
 
-    /// Returns the embeddings for a request, and its tokens.
-    pub(crate) async fn embed(&self, request: InferenceRequest) -> Result<(Value, TokenCount), ApiError> {
-        llama_cpp::check_inputs(self, &request).await?;
-        let answer: Value = self.post(request.task.path(), &request.fields).await?.json().await?;
-        let tokens = TokenCount::deserialize(&answer["usage"]).map_err(|_| ApiError::EngineLost)?;
-        Ok((answer, tokens))
+    fn traits(&self) -> ModelTraits {
+        *self.traits.borrow()
     }
 
     /// Starts to generate text.
@@ -87,8 +102,14 @@ impl Engine {
         request: InferenceRequest,
         slot: Slot<'a>,
     ) -> Result<Generation<'a>, ApiError> {
-        let reader = EventReader::new(&request);
-        let response = self.post(request.task.path(), &llama_cpp::body(request, &slot)).await?;
+        let path = request.task.path();
+        let (body, reader) = llama_cpp::prepare(request, &slot, self.traits())?;
+        // The stream begins before any computation, so an earlier failure is about the request, such as messages that the chat
+        // template rejects. The engine reports those as its own, and clients would retry them.
+        let response = self.post(path, &body).await.map_err(|error| match error {
+            ApiError::EngineFailed(reason) => ApiError::EngineRefused(reason),
+            other => other,
+        })?;
         Ok(Generation { engine: self, slot, reader, response, unread: Vec::new() })
     }
 
@@ -102,14 +123,18 @@ impl Engine {
 
     /// Makes the smallest real request. A model can load, and still be unable to do the task.
     async fn probe(&self) -> Result<(), ApiError> {
+        self.traits.send_replace(llama_cpp::traits(self).await?);
+        let request = |task, field: &str, value: Value| {
+            InferenceRequest::new(task, [(field.into(), value.into())].into(), 1)
+        };
         if self.settings.embeddings {
-            let request = InferenceRequest::parse(Task::Embedding, br#"{"model": "", "input": "a"}"#, "", 1)?;
-            return self.embed(request).await.map(drop);
+            let (answer, _) = self.embed(request(Task::Embedding, "input", json!("a"))?).await?;
+            self.traits
+                .send_modify(|traits| traits.dimensions = items(&answer["data"][0]["embedding"]).len());
+            return Ok(());
         }
-        let body = br#"{"model": "", "messages": [{"role": "user", "content": "a"}]}"#;
-        let mut generation = self
-            .generate(InferenceRequest::parse(Task::Chat, body, "", 1)?, self.slots.reserve("").await)
-            .await?;
+        let request = request(Task::Chat, "messages", json!([{"role": "user", "content": "a"}]))?;
+        let mut generation = self.generate(request, self.slots.reserve("").await).await?;
         while generation.next().await?.is_some() {}
         Ok(())
     }

@@ -21,7 +21,8 @@ pub(crate) enum ApiError {
     TooLarge { limit: usize },
     #[error("The request body did not arrive completely. Send the request again.")]
     Incomplete,
-    #[error("The input does not fit the context of {limit} tokens. Shorten or split it.")]
+    // LiteLLM and LangChain recognise this error only by the words "prompt is too long".
+    #[error("The prompt is too long for the context of {limit} tokens. Shorten or split it.")]
     ContextExceeded { limit: u64 },
     #[error("This key has reached its limit of {limit} {unit}. Try again in {seconds} s.")]
     RateLimited { limit: u32, unit: &'static str, seconds: u64 },
@@ -40,6 +41,10 @@ pub(crate) enum ApiError {
 }
 
 impl ApiError {
+    pub(crate) fn invalid(field: &str, problem: impl Into<String>) -> Self {
+        Self::InvalidField { field: field.to_owned(), problem: problem.into() }
+    }
+
     fn status_and_code(&self) -> (StatusCode, &'static str) {
         match self {
             Self::InvalidKey => (StatusCode::UNAUTHORIZED, "invalid_api_key"),

@@ -6,6 +6,8 @@
 //!     └──────── answer <───────┴─────────────────────┘
 //! ```
 //!
+//! `responses` translates the Responses API to and from a chat completion, so both have the same checks, limits and counts.
+//!
 //! Invariants: no prompt, answer or key is logged or stored; the engine has no network, and receives only listed fields; every token
 //! that the engine reports is counted, whether or not the client stays to read it.
 //!
@@ -18,8 +20,10 @@ mod error;
 mod gateway;
 mod keys;
 mod managed;
+mod ordered_json;
 mod relay;
 mod request;
+mod responses;
 mod routes;
 mod settings;
 

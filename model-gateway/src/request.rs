@@ -3,20 +3,24 @@
 //! An engine has many fields of its own, which override limits or multiply the work without showing in its counts. Unknown fields are
 //! therefore refused, and not passed on.
 
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+mod format;
+mod messages;
+pub(crate) mod values;
 
-use serde::Serialize;
+use std::collections::BTreeMap;
+
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
+use crate::ordered_json::{Members, OrderedJson};
+pub(crate) use format::{AnswerFormat, Function, ToolChoice};
+use messages::check_messages;
+use values::{boolean, number, one_of, require, strings};
 
 const MAX_INPUTS: usize = 2048;
 const MAX_STOP_SEQUENCES: usize = 16;
-const ROLES: [&str; 5] = ["system", "developer", "user", "assistant", "tool"];
-const MESSAGE_FIELDS: [&str; 6] =
-    ["role", "content", "name", "reasoning_content", "tool_calls", "tool_call_id"];
+const EFFORTS: [&str; 7] = ["none", "minimal", "low", "medium", "high", "xhigh", "max"];
 
 /// The work that a request asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,15 +48,6 @@ impl Task {
     }
 }
 
-/// The value of a field for the engine.
-#[derive(Debug, Serialize)]
-#[serde(untagged)]
-pub(crate) enum Field {
-    Checked(Value),
-    /// A value with JSON schemas, as it was written. Parsing would sort their properties, and the model follows their order.
-    Verbatim(Box<RawValue>),
-}
-
 #[derive(Debug)]
 pub(crate) struct InferenceRequest {
     pub(crate) task: Task,
@@ -61,62 +56,72 @@ pub(crate) struct InferenceRequest {
     pub(crate) includes_usage: bool,
     pub(crate) max_tokens: u64,
     pub(crate) top_logprobs: usize,
+    pub(crate) format: AnswerFormat,
+    pub(crate) reasoning_effort: Option<String>,
     /// All other fields.
-    pub(crate) fields: BTreeMap<String, Field>,
+    pub(crate) fields: Map<String, Value>,
+}
+
+/// Returns the fields of a request body that are not null, if it asks for `model`.
+pub(crate) fn read_fields(body: &[u8], model: &str) -> Result<Members, ApiError> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let given: BTreeMap<String, &RawValue> =
+        serde_json::from_slice(body).map_err(|error| ApiError::Malformed(error.to_string()))?;
+    let mut fields = Members::new();
+    for (name, raw) in given {
+        // This also limits the nesting of schemas, which the engine reads recursively.
+        let value: OrderedJson = serde_json::from_str(raw.get())
+            .map_err(|error| ApiError::invalid(&name, format!("is invalid: {error}")))?;
+        fields.extend((!value.is_null()).then_some((name, value)));
+    }
+    match fields.shift_remove("model") {
+        Some(OrderedJson::Scalar(name)) if name == model => Ok(fields),
+        Some(OrderedJson::Scalar(Value::String(_))) => {
+            Err(ApiError::UnknownModel { served: model.to_owned() })
+        }
+        _ => Err(ApiError::invalid("model", "is required")),
+    }
 }
 
 impl InferenceRequest {
-    pub(crate) fn parse(task: Task, body: &[u8], model: &str, max_tokens: u64) -> Result<Self, ApiError> {
-        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-        let malformed = |error: serde_json::Error| ApiError::Malformed(error.to_string());
-        let given: BTreeMap<String, &RawValue> = serde_json::from_slice(body).map_err(malformed)?;
-        let invalid = |field: &str, problem: &str| ApiError::InvalidField {
-            field: field.into(),
-            problem: problem.into(),
-        };
-        let named = given.get("model").and_then(|raw| serde_json::from_str::<String>(raw.get()).ok());
-        if named.ok_or_else(|| invalid("model", "is required"))? != model {
-            return Err(ApiError::UnknownModel { served: model.to_owned() });
-        }
+    pub(crate) fn new(task: Task, mut given: Members, max_tokens: u64) -> Result<Self, ApiError> {
         let mut request = Self {
             task,
             is_streamed: false,
             includes_usage: false,
             max_tokens,
             top_logprobs: 0,
-            fields: BTreeMap::new(),
+            format: AnswerFormat::default(),
+            reasoning_effort: None,
+            fields: Map::new(),
         };
-        for (field, raw) in given {
-            request.accept(&field, raw).map_err(|problem| ApiError::InvalidField { field, problem })?;
+        // The choice refers to the tools, so it comes last.
+        let choice = given.shift_remove_entry("tool_choice");
+        for (name, value) in given.into_iter().chain(choice) {
+            request.accept(&name, &value).map_err(|problem| ApiError::invalid(&name, problem))?;
         }
-        let has = |field: &str| request.fields.contains_key(field);
-        if !has(task.required_field()) {
-            return Err(invalid(task.required_field(), "is required"));
+        if request.top_logprobs > 0 {
+            request.fields.insert("logprobs".into(), true.into());
         }
-        if has("tools") && has("logprobs") {
-            return Err(invalid("logprobs", "cannot be combined with `tools`"));
+        if !request.fields.contains_key(task.required_field()) {
+            return Err(ApiError::invalid(task.required_field(), "is required"));
         }
-        if !has("tools")
-            && matches!(request.fields.get("tool_choice"), Some(Field::Checked(choice)) if choice == "required")
-        {
-            return Err(invalid("tool_choice", "needs `tools`"));
+        if !request.format.functions.is_empty() && request.fields.contains_key("logprobs") {
+            return Err(ApiError::invalid("logprobs", "cannot be combined with `tools`"));
         }
         Ok(request)
     }
 
     /// Validates and stores one field. An error continues the sentence "The field ...".
-    fn accept(&mut self, name: &str, raw: &RawValue) -> Result<(), String> {
+    fn accept(&mut self, name: &str, given: &OrderedJson) -> Result<(), String> {
         use Task::{Chat, Completion, Embedding};
-        // This also limits the nesting of verbatim fields, which the engine reads recursively.
-        let mut value: Value =
-            serde_json::from_str(raw.get()).map_err(|error| format!("is invalid: {error}"))?;
+        let mut value = given.to_value();
         match (self.task, name) {
-            _ if value.is_null() => return Ok(()),
+            _ if neutral_value(name).is_some_and(|neutral| neutral == value) => return Ok(()),
             // Client libraries send these unasked. They have no effect, because nothing is stored.
             (
                 _,
-                "model" | "user" | "metadata" | "store" | "service_tier" | "safety_identifier"
-                | "prompt_cache_key",
+                "user" | "metadata" | "store" | "service_tier" | "safety_identifier" | "prompt_cache_key",
             ) => return Ok(()),
             (Chat | Completion, "stream") => return boolean(&value).map(|on| self.is_streamed = on),
             (Chat | Completion, "stream_options") => {
@@ -133,101 +138,66 @@ impl InferenceRequest {
             (Chat | Completion, "temperature") => number(&value, 0.0..=2.0)?,
             (Chat | Completion, "top_p" | "min_p") => number(&value, 0.0..=1.0)?,
             (Chat | Completion, "frequency_penalty" | "presence_penalty") => number(&value, -2.0..=2.0)?,
-            (Chat | Completion, "seed" | "top_k") => require(value.is_i64(), "an integer")?,
+            (Chat | Completion, "top_k") => {
+                value = value.as_i64().ok_or("must be an integer")?.clamp(0, i32::MAX.into()).into()
+            }
+            // The engine's seeds have 32 bits.
+            (Chat | Completion, "seed") => {
+                value = (value.as_i64().ok_or("must be an integer")? & 0xffff_ffff).into()
+            }
             (Chat | Completion, "stop") => strings(&value, 0..=MAX_STOP_SEQUENCES)?,
             (Chat, "messages") => check_messages(&mut value)?,
-            (Chat, "logprobs") if value == false => return Ok(()),
-            (Chat, "logprobs" | "parallel_tool_calls") => boolean(&value).map(drop)?,
+            (Chat, "logprobs") => boolean(&value).map(drop)?,
             // More alternatives would take over 100 MB for a long answer.
             (Chat, "top_logprobs") => {
                 self.top_logprobs = serde_json::from_value(value).unwrap_or(usize::MAX);
                 return require(self.top_logprobs <= 5, "an integer from 0 to 5");
             }
-            // The engine enforces JSON only if it has a schema.
-            (Chat, "response_format") if value["type"] == "json_object" => {
-                value = json!({"type": "json_schema", "json_schema": {"schema": {"type": "object"}}});
+            (Chat, "response_format") => return self.format.set_response_format(given),
+            (Chat, "tools") => return self.format.set_tools(given),
+            (Chat, "tool_choice") => return self.format.choose(&value),
+            (Chat, "parallel_tool_calls") => {
+                return boolean(&value).map(|on| self.format.allows_parallel_calls = Some(on));
             }
-            (Chat, "response_format")
-                if value["type"] == "json_schema" && !value["json_schema"]["schema"].is_object() =>
-            {
-                return Err("must have its schema in `json_schema.schema`".into());
+            (Chat, "reasoning_effort") => {
+                self.reasoning_effort = value.as_str().map(str::to_owned);
+                return one_of(&value, &EFFORTS);
             }
-            // The engine would silently ignore the choice of one named function.
-            (Chat, "tool_choice") => one_of(&value, &["auto", "none", "required"]).map_err(|problem| {
-                format!("{problem}; to force a function, list only that one in `tools`")
-            })?,
-            (Chat, "tools" | "response_format") => {
-                self.fields.insert(name.to_owned(), Field::Verbatim(raw.to_owned()));
-                return if name == "tools" {
-                    require(value.is_array(), "a list")
-                } else {
-                    require(value.is_object(), "an object")
-                };
+            (Chat, "chat_template_kwargs") => require(value.is_object(), "an object")?,
+            (Embedding, "dimensions") => require(value.as_u64() > Some(0), "a positive integer")?,
+            (Embedding, "input") if value[0].is_array() => {
+                return require(
+                    false,
+                    "text, not token ids; with LangChain, set check_embedding_ctx_length=False",
+                );
             }
             (Completion, "prompt") => strings(&value, 1..=1)?,
             (Embedding, "input") => strings(&value, 1..=MAX_INPUTS)?,
             (Embedding, "encoding_format") => one_of(&value, &["float", "base64"])?,
-            _ => return Err("is not supported here; remove it".into()),
+            _ => return Err(unsupported(name)),
         }
-        self.fields.insert(name.to_owned(), Field::Checked(value));
+        self.fields.insert(name.to_owned(), value);
         Ok(())
     }
 }
 
-/// Returns the items of a list, or else the value as the only item.
-pub(crate) fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+/// Returns the value with which a field asks for nothing. Client libraries send such defaults, also of fields that are not supported.
+pub(crate) fn neutral_value(name: &str) -> Option<Value> {
+    Some(match name {
+        "logit_bias" => json!({}),
+        "logprobs" | "echo" | "background" => json!(false),
+        "suffix" | "stop" => json!(""),
+        "top_logprobs" => json!(0),
+        "modalities" => json!(["text"]),
+        "verbosity" => json!("medium"),
+        "truncation" => json!("disabled"),
+        _ => return None,
+    })
 }
 
-fn require(holds: bool, expected: &str) -> Result<(), String> {
-    holds.then_some(()).ok_or_else(|| format!("must be {expected}"))
-}
-
-fn boolean(value: &Value) -> Result<bool, String> {
-    value.as_bool().ok_or_else(|| "must be true or false".into())
-}
-
-fn number(value: &Value, range: RangeInclusive<f64>) -> Result<(), String> {
-    let holds = value.as_f64().is_some_and(|number| range.contains(&number));
-    require(holds, &format!("a number from {} to {}", range.start(), range.end()))
-}
-
-fn one_of(value: &Value, choices: &[&str]) -> Result<(), String> {
-    require(choices.iter().any(|choice| value == choice), &format!("one of {}", choices.join(", ")))
-}
-
-/// Accepts a string or a list of them. Token ids are refused, because clients compute them with another model's vocabulary.
-fn strings(value: &Value, count: RangeInclusive<usize>) -> Result<(), String> {
-    let items = items(value);
-    require(items.iter().all(Value::is_string), "text, not token ids or objects")?;
-    if items.len() < *count.start() || items.iter().any(|item| item == "") {
-        return Err("must not be empty or contain an empty string".into());
+pub(crate) fn unsupported(name: &str) -> String {
+    match neutral_value(name) {
+        Some(neutral) => format!("is supported here only as {neutral}"),
+        None => "is not supported here; remove it".to_owned(),
     }
-    require(items.len() <= *count.end(), &format!("a string, or a list of at most {}", count.end()))
-}
-
-fn check_messages(messages: &mut Value) -> Result<(), String> {
-    let messages = messages
-        .as_array_mut()
-        .filter(|list| !list.is_empty())
-        .ok_or("must be a list of at least one message")?;
-    for (index, message) in messages.iter_mut().enumerate() {
-        one_of(&message["role"], &ROLES)
-            .map_err(|problem| format!("has a message at index {index} whose role {problem}"))?;
-        let is_text = match &message["content"] {
-            // Other parts can name a URL or a file, which the engine would open.
-            Value::Array(parts) => {
-                parts.iter().all(|part| part["type"] == "text" && part["text"].is_string())
-            }
-            Value::Null => message["tool_calls"].is_array(),
-            content => content.is_string(),
-        };
-        if !is_text {
-            return Err(format!("has a message at index {index} whose content is missing or is not text"));
-        }
-        // Clients send earlier answers back together with fields of their own.
-        let fields = MESSAGE_FIELDS.map(|field| (field.to_owned(), message[field].take()));
-        *message = fields.into_iter().filter(|(_, value)| !value.is_null()).collect::<Map<_, _>>().into();
-    }
-    Ok(())
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::{Body, Bytes, HttpBody as _};
-use axum::extract::{FromRequestParts, Path, State};
+use axum::extract::{FromRequestParts, Path, Request, State};
 use axum::http::request::Parts;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use axum::middleware::{self, Next};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
@@ -15,14 +16,17 @@ use axum::{Json, Router};
 use futures::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use serde_json::{Value, json};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use crate::answer;
 use crate::error::ApiError;
 use crate::gateway::Gateway;
 use crate::keys::ApiKey;
+use crate::ordered_json::Members;
 use crate::relay::{Chunks, usage_json};
-use crate::request::{InferenceRequest, Task};
+use crate::request::{InferenceRequest, Task, read_fields};
+use crate::responses::{self, ResponseBuilder};
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest silence in a stream. Proxies close idle connections, and a long prompt can take minutes.
@@ -40,9 +44,36 @@ pub(crate) fn router(gateway: Arc<Gateway>) -> Router {
         router =
             router.route(task.path(), post(move |State(gateway), key, body| infer(gateway, key, task, body)));
     }
+    if tasks.contains(&Task::Chat) {
+        let handler = async |State(gateway), key, body| {
+            respond(gateway, key, body).await.map_err(responses::rename_field)
+        };
+        router = router.route("/v1/responses", post(handler));
+    }
     let served = tasks[0].path();
     let unknown = move |_: ApiKey| async move { ApiError::UnknownRoute { served } };
-    router.method_not_allowed_fallback(unknown).fallback(unknown).with_state(gateway)
+    router
+        .method_not_allowed_fallback(unknown)
+        .fallback(unknown)
+        .layer(middleware::from_fn(allow_any_origin))
+        .with_state(gateway)
+}
+
+/// Lets web pages call the API (CORS). A page gains nothing by it without a key, because browsers attach none by themselves.
+async fn allow_any_origin(request: Request, next: Next) -> Response {
+    let any = HeaderValue::from_static("*");
+    let mut response = if request.method() == Method::OPTIONS {
+        // A wildcard would not cover `Authorization`, so the requested names are repeated.
+        let names = request.headers().get(header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or(&any).clone();
+        let fixed =
+            [(header::ACCESS_CONTROL_ALLOW_METHODS, "GET, POST"), (header::ACCESS_CONTROL_MAX_AGE, "7200")];
+        (StatusCode::NO_CONTENT, fixed, [(header::ACCESS_CONTROL_ALLOW_HEADERS, names)]).into_response()
+    } else {
+        next.run(request).await
+    };
+    response.headers_mut().insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, any);
+    response.headers_mut().insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, header::RETRY_AFTER.into());
+    response
 }
 
 impl FromRequestParts<Arc<Gateway>> for ApiKey {
@@ -80,22 +111,58 @@ async fn usage(State(gateway): State<Arc<Gateway>>, key: ApiKey) -> Json<Value> 
     Json(usage_json(gateway.accounts.usage(&key.name)))
 }
 
-async fn infer(gateway: Arc<Gateway>, key: ApiKey, task: Task, body: Body) -> Result<Response, ApiError> {
+/// Counts a request towards the limits of its key, and reads its fields.
+async fn admit(
+    gateway: &Gateway,
+    key: &ApiKey,
+    body: Body,
+) -> Result<(OwnedSemaphorePermit, Members), ApiError> {
     gateway.engine.check_ready()?;
     let permit = gateway.accounts.admit(&key.name, Instant::now())?;
-    let limits = gateway.limits;
-    let body = read_body(body, limits.max_request_bytes.get() as usize).await?;
-    let request = InferenceRequest::parse(task, &body, &gateway.name, limits.max_output_tokens.get().into())?;
+    let body = read_body(body, gateway.limits.max_request_bytes.get() as usize).await?;
+    Ok((permit, read_fields(&body, &gateway.name)?))
+}
+
+async fn infer(gateway: Arc<Gateway>, key: ApiKey, task: Task, body: Body) -> Result<Response, ApiError> {
+    let (permit, fields) = admit(&gateway, &key, body).await?;
+    let request = InferenceRequest::new(task, fields, gateway.limits.max_output_tokens.get().into())?;
     let is_streamed = request.is_streamed;
     let mut chunks = gateway.relay(key, permit, request);
     if is_streamed {
-        return event_stream(chunks).await;
+        let encode = |next: NextChunk| {
+            let data = next.map(|chunk| chunk.unwrap_or_else(|error| error.to_json()).to_string());
+            vec![Event::default().data(data.as_deref().unwrap_or("[DONE]"))]
+        };
+        return event_stream(chunks, encode).await;
     }
     let mut merged = Value::Null;
     while let Some(chunk) = chunks.next().await {
         answer::merge(&mut merged, chunk?);
     }
     Ok(Json(answer::finish(task, merged)).into_response())
+}
+
+async fn respond(gateway: Arc<Gateway>, key: ApiKey, body: Body) -> Result<Response, ApiError> {
+    let (permit, fields) = admit(&gateway, &key, body).await?;
+    let mut builder = ResponseBuilder::new(&gateway.name, &fields);
+    let request = responses::to_chat(fields, gateway.limits.max_output_tokens.get().into())?;
+    let is_streamed = request.is_streamed;
+    let mut chunks = gateway.relay(key, permit, request);
+    if is_streamed {
+        let encode = move |next: NextChunk| {
+            let events = match next {
+                Some(Ok(chunk)) => builder.push(&chunk),
+                end => builder.finish(end.and_then(Result::err)),
+            };
+            let named = |event: &Value| Event::default().event(event["type"].as_str().unwrap_or_default());
+            events.iter().map(|event| named(event).data(event.to_string())).collect()
+        };
+        return event_stream(chunks, encode).await;
+    }
+    while let Some(chunk) = chunks.next().await {
+        builder.push(&chunk?);
+    }
+    Ok(Json(&builder.finish(None).pop().unwrap_or_default()["response"]).into_response())
 }
 
 async fn read_body(body: Body, limit: usize) -> Result<Bytes, ApiError> {
@@ -109,19 +176,23 @@ async fn read_body(body: Body, limit: usize) -> Result<Bytes, ApiError> {
     }
 }
 
-async fn event_stream(mut chunks: Chunks) -> Result<Response, ApiError> {
+/// A chunk of an answer, its failure, or its end.
+type NextChunk = Option<Result<Value, ApiError>>;
+
+async fn event_stream(
+    mut chunks: Chunks,
+    encode: impl FnMut(NextChunk) -> Vec<Event> + Send + 'static,
+) -> Result<Response, ApiError> {
     // Waiting for the first chunk lets an early failure have its own HTTP status.
     let first = timeout(KEEP_ALIVE, chunks.next()).await.ok().flatten().transpose()?;
     let rest = stream::unfold(Some(chunks), async |chunks| {
         let mut chunks = chunks?;
-        Some(match chunks.next().await {
-            Some(Ok(chunk)) => (chunk.to_string(), Some(chunks)),
-            Some(Err(error)) => (error.to_json().to_string(), None),
-            None => ("[DONE]".to_owned(), None),
-        })
+        let next = chunks.next().await;
+        let remaining = matches!(next, Some(Ok(_))).then_some(chunks);
+        Some((next, remaining))
     });
-    let events = stream::iter(first.map(|chunk| chunk.to_string())).chain(rest);
-    let events = events.map(|data| Ok::<_, Infallible>(Event::default().data(data)));
+    let all = stream::iter(first.map(|chunk| Some(Ok(chunk)))).chain(rest);
+    let events = all.map(encode).flat_map(stream::iter).map(Ok::<_, Infallible>);
     // Without this header, nginx would hold the tokens back.
     Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
         .into_response())

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import openai
 
-# scripts/test-tools puts the models into this Python environment.
-MODELS = Path(sys.prefix)
+# scripts/test-tools puts the models into one of its Python environments.
+MODELS = Path(sys.prefix).with_name("openai")
 
 
 def until(condition):
@@ -25,13 +25,26 @@ def until(condition):
     return result
 
 
+def failure(call, *arguments, **options):
+    try:
+        call(*arguments, **options)
+    except openai.APIError as error:
+        return error
+    raise AssertionError(f"accepted: {options}")
+
+
 class Gateway:
-    def __init__(self, model, flags=""):
+    def __init__(self, model, flags="", template=None):
         self.temporary = tempfile.TemporaryDirectory(dir="/tmp")
         self.dir = Path(self.temporary.name)
         self.command = [os.environ["GATEWAY"], "--model", MODELS / f"{model}.gguf", *flags.split()]
         self.command += "--name m --keys keys --state-dir state --listen 127.0.0.1:0 --threads 1".split()
         self.command += ["--log-format", "json"]
+        if template:
+            (self.dir / "template").write_text(template)
+            (self.dir / "engine").write_text('#!/bin/sh\nexec llama-server --chat-template-file template "$@"\n')
+            (self.dir / "engine").chmod(0o755)
+            self.command += ["--engine", "./engine"]
         self.set_keys("a", "b")
 
     def __enter__(self):
@@ -66,12 +79,13 @@ class Gateway:
         lines = [f"{hashlib.sha256(f'secret-{name}'.encode()).hexdigest()} {name}\n" for name in names]
         (self.dir / "keys").write_text("".join(lines))
 
-    def client(self, key="a"):
+    def client(self, key="a", **options):
         return openai.OpenAI(
             base_url=f"http://{self.address}/v1",
             api_key=f"secret-{key}",
             max_retries=0,
             http_client=openai.DefaultHttpxClient(trust_env=False),
+            **options,
         )
 
     def chat(self, text="Hello", key="a", **fields):

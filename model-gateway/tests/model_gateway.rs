@@ -1,19 +1,23 @@
-//! Runs the scenarios of `scenarios.py`, which use the official Python client, llama.cpp and real models.
+//! Runs the scenarios of the Python files, which use real clients, llama.cpp and real models.
 
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-fn python(arguments: &[&str]) {
-    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools/openai");
-    let has_engine = Command::new("llama-server").arg("--version").output().is_ok();
-    if !has_engine || !tools.join("smol.gguf").exists() {
+/// Runs Python in one of the environments of `scripts/test-tools`.
+fn python(environment: &str, arguments: &[&str]) {
+    let tools = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools");
+    let needed = [
+        ("llama-server", Command::new("llama-server").arg("--version").output().is_ok()),
+        ("test-models", tools.join("openai/smol.gguf").exists()),
+        (environment, tools.join(environment).exists()),
+    ];
+    if let Some((missing, _)) = needed.iter().find(|(_, is_installed)| !is_installed) {
         // The test runner reads this line. `eprintln!` would be captured.
-        let missing = if has_engine { "test-models" } else { "llama-server" };
         let _ = writeln!(std::io::stderr(), "\nSKIPPED: {missing} is not installed; see scripts/test-tools");
         return;
     }
-    let mut python = Command::new(tools.join("bin/python"));
+    let mut python = Command::new(tools.join(environment).join("bin/python"));
     python.arg("-B").args(arguments).env("GATEWAY", env!("CARGO_BIN_EXE_rempart-model-gateway"));
     let output = python.stdout(Stdio::inherit()).output().expect("Python starts");
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -22,15 +26,16 @@ fn python(arguments: &[&str]) {
 }
 
 macro_rules! scenarios {
-    ($($name:ident,)+) => {$(
+    ($file:literal in $environment:literal: $($name:ident,)+) => {$(
         #[test]
         fn $name() {
-            python(&["tests/scenarios.py", stringify!($name)]);
+            python($environment, &[$file, stringify!($name)]);
         }
     )+};
 }
 
 scenarios! {
+    "tests/scenarios.py" in "openai":
     answers_equal_those_of_the_bare_engine,
     a_tool_call_equals_that_of_the_bare_engine,
     abandoned_requests_stop_the_engine_and_are_counted,
@@ -47,8 +52,34 @@ scenarios! {
     a_managed_gateway_follows_its_host,
 }
 
+scenarios! {
+    "tests/compatibility.py" in "openai":
+    a_forced_function_is_called_by_any_model,
+    a_schema_is_enforced_or_refused_before_any_token,
+    reasoning_follows_its_settings,
+    responses_equal_chat_completions,
+    web_pages_may_call_the_api,
+}
+
+mod frameworks {
+    use super::python;
+
+    scenarios! {
+        "tests/frameworks.py" in "litellm":
+        pydantic_ai_works,
+        instructor_works,
+        langchain_works,
+        litellm_works,
+    }
+}
+
+scenarios! {
+    "tests/image.py" in "openai":
+    an_image_that_cannot_serve_is_not_published,
+}
+
 #[test]
 #[ignore = "a benchmark: make bench-gateway"]
 fn overhead() {
-    python(&["tests/overhead.py"]);
+    python("openai", &["tests/overhead.py"]);
 }

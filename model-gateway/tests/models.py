@@ -1,7 +1,7 @@
-"""Writes the GGUF files that the tests serve: `models.py toy|smol FILE`.
+"""Writes the GGUF files that the tests serve: `models.py toy|wide|smol FILE`.
 
 `smol` is SmolLM2, downloaded by name. `toy` has one layer of random weights: it needs no download, never ends an
-answer, and is fast enough for an emulated guest.
+answer, and is fast enough for an emulated guest. `wide` is a toy with the cache of a real model, 64 KiB a token.
 """
 
 import json
@@ -75,7 +75,7 @@ def smol(writer: gguf.GGUFWriter) -> None:
         writer.add_tensor(names.get_name(name, [".weight"]), gguf.quantize(weights, kind), raw_dtype=kind)
 
 
-def toy(writer: gguf.GGUFWriter) -> None:
+def toy(writer: gguf.GGUFWriter, heads: int = 2, head_size: int = 32) -> None:
     width = 64
     # A byte-level vocabulary spells each unprintable byte as a character from U+0100 on.
     tokens = CONTROL_TOKENS + [chr(c) for c in [*range(33, 127), *range(161, 173), *range(174, 324)]] + ["zz"]
@@ -83,11 +83,13 @@ def toy(writer: gguf.GGUFWriter) -> None:
         "num_hidden_layers": 1,
         "hidden_size": width,
         "intermediate_size": width,
-        "num_attention_heads": 2,
-        "num_key_value_heads": 2,
+        "num_attention_heads": heads,
+        "num_key_value_heads": heads,
         "rope_theta": 10000.0,
     }
     describe(writer, config, tokens, ["z z"])
+    writer.add_key_length(head_size)
+    writer.add_value_length(head_size)
     random = np.random.default_rng(1)
 
     def matrix(rows: int) -> np.ndarray:
@@ -99,14 +101,17 @@ def toy(writer: gguf.GGUFWriter) -> None:
     writer.add_tensor("output.weight", 10 * matrix(len(tokens)) * is_letter)
     for name in ["output_norm", "blk.0.attn_norm", "blk.0.ffn_norm"]:
         writer.add_tensor(f"{name}.weight", np.ones(width, np.float32))
-    for name in ["attn_q", "attn_k", "attn_v", "attn_output", "ffn_gate", "ffn_up", "ffn_down"]:
+    for name in ["attn_q", "attn_k", "attn_v"]:
+        writer.add_tensor(f"blk.0.{name}.weight", matrix(heads * head_size) / 8)
+    writer.add_tensor("blk.0.attn_output.weight", matrix(heads * head_size).reshape(width, -1) / 8)
+    for name in ["ffn_gate", "ffn_up", "ffn_down"]:
         writer.add_tensor(f"blk.0.{name}.weight", matrix(width) / 8)
 
 
 def main(model: str, path: str) -> None:
     partial = Path(f"{path}.partial")
     writer = gguf.GGUFWriter(partial, "llama")
-    {"smol": smol, "toy": toy}[model](writer)
+    {"smol": smol, "toy": toy, "wide": lambda writer: toy(writer, 128, 128)}[model](writer)
     writer.write_header_to_file()
     writer.write_kv_data_to_file()
     writer.write_tensors_to_file()

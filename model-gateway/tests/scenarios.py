@@ -2,6 +2,7 @@
 
 import ctypes
 import json
+import math
 import os
 import shutil
 import signal
@@ -14,19 +15,11 @@ from pathlib import Path
 
 import openai
 
-from gateway import MODELS, Gateway, ManagedGateway, until
+from gateway import MODELS, Gateway, ManagedGateway, failure, until
 
 CHAT = "/v1/chat/completions"
 # SmolLM2 goes on counting, for far longer than any test waits.
 ENDLESS = {"model": "m", "prompt": "1, 2, 3, 4, 5, 6,", "temperature": 0, "max_tokens": 4000}
-
-
-def failure(call, *arguments, **options):
-    try:
-        call(*arguments, **options)
-    except openai.APIError as error:
-        return error
-    raise AssertionError(f"accepted: {options}")
 
 
 def endless_stream(gateway, key="a"):
@@ -74,6 +67,7 @@ def a_tool_call_equals_that_of_the_bare_engine():
     request = {"messages": [question, answer] * 2 + [question], "max_tokens": 50, "temperature": 0}
     request["tools"] = [{"type": "function", "function": {"name": "W", "parameters": parameters}}]
     request |= {"tool_choice": "required", "parallel_tool_calls": False}
+    request["tools"].append({"type": "function", "function": {"name": "X", "parameters": parameters}})
     with Gateway("smol", "--parallel 1").start() as gateway:
         (ours,) = gateway.chat(**request).choices[0].message.tool_calls
         (bare,) = gateway.call("POST", CHAT, request, to_engine=True)[1]["choices"][0]["message"]["tool_calls"]
@@ -96,17 +90,15 @@ def abandoned_requests_stop_the_engine_and_are_counted():
         def length(text):
             return len(gateway.call("POST", "/tokenize", {"content": text}, to_engine=True)[1]["tokens"])
 
-        gateway.set_keys("a", "streamed", "whole", "held-back", "in-prompt")
+        gateway.set_keys("a", "streamed", "whole", "response", "in-prompt")
         until(lambda: len(gateway.log("loaded the API keys")) == 2)
         for key in ["streamed", "whole"]:
             generated = abandon(key, "/v1/completions", ENDLESS | {"stream": key == "streamed"}, lambda n: n[1] >= 10)
             assert gateway.usage(key) == (length(ENDLESS["prompt"]), generated)
 
-        # The engine cannot enforce this pattern, and sends no event for text that does not match it.
-        schema = {"type": "json_schema", "json_schema": {"schema": {"type": "string", "pattern": "^\\d+$"}}}
-        request = {"model": "m", "messages": [{"role": "user", "content": "Tell a story"}], "temperature": 0}
-        generated = abandon("held-back", CHAT, request | {"response_format": schema}, lambda n: n[1])
-        assert gateway.usage("held-back")[1] == generated
+        request = {"model": "m", "input": "Tell a long story", "temperature": 0, "stream": True}
+        generated = abandon("response", "/v1/responses", request, lambda n: n[1] >= 5)
+        assert gateway.usage("response")[1] == generated
 
         abandon("in-prompt", "/v1/completions", ENDLESS | {"prompt": "1 " * 2000}, lambda n: n[0])
         assert gateway.usage("in-prompt") == (length("1 " * 2000), 0)
@@ -127,9 +119,9 @@ def keys_change_without_a_restart():
 
 def only_listed_paths_and_fields_are_served():
     with Gateway("toy", "--max-output-tokens 9 --context-tokens 256 --max-request-bytes 4000").start() as gateway:
-        hidden = ["/", "/slots", "/metrics", "/props", "/completion", "/v1/responses", "/v1/embeddings", "/v1/../slots"]
+        hidden = ["/", "/slots", "/metrics", "/props", "/completion", "/v1/messages", "/v1/embeddings", "/v1/../slots"]
         for method in ["GET", "POST"]:
-            for path in [*hidden, CHAT, "/v1/completions", "/v1/models", "/v1/models/m", "/v1/usage"]:
+            for path in [*hidden, CHAT, "/v1/responses", "/v1/completions", "/v1/models", "/v1/models/m", "/v1/usage"]:
                 assert gateway.call(method, path, key=None)[0] == 401, path
             for path in hidden:
                 assert gateway.call(method, path)[1]["error"]["code"] == "unknown_url", path
@@ -189,6 +181,16 @@ def embeddings_are_served_and_counted():
             assert failure(create, model="m", input=invalid).param == "input"
         assert "/v1/embeddings" in failure(gateway.chat).message
         assert gateway.usage() == (bare["usage"]["prompt_tokens"], 0) == (answer.usage.prompt_tokens, 0)
+        start = answer.data[0].embedding[:64]
+        for encoding in [openai.omit, "float"]:
+            short = create(**request, dimensions=64, encoding_format=encoding).data[0].embedding
+            assert math.dist(short, [number / math.hypot(*start) for number in start]) < 0.05
+        assert "at most 576" in failure(create, **request, dimensions=577).message
+    for pooling, limit in [("mean", 256), ("last", 255)]:
+        with Gateway("toy", f"--embeddings --pooling {pooling} --context-tokens 256").start() as gateway:
+            create = gateway.client().embeddings.create
+            assert create(model="m", input=["a" * limit, "b"]).usage.prompt_tokens == limit + 1
+            assert failure(create, model="m", input=["b", "a" * (limit + 1)]).code == "context_length_exceeded"
 
 
 def counts_add_up_and_survive_restarts():
@@ -268,7 +270,12 @@ def a_stalled_engine_is_restarted_and_a_slow_one_is_not():
 def prompts_and_keys_leave_no_trace():
     with Gateway("toy").start() as gateway:
         answer = gateway.chat("CANARY", max_tokens=20).choices[0].message.content
-        assert "CANARY" in failure(gateway.chat, response_format={"type": "CANARY"}).message
+        assert (
+            "CANARY"
+            in failure(
+                gateway.chat, response_format={"type": "json_schema", "json_schema": {"schema": {"type": "CANARY"}}}
+            ).message
+        )
         assert failure(gateway.chat, tools=[{"type": "CANARY"}]).status_code == 400
         failure(gateway.chat, key="CANARY")
         gateway.call("GET", "/CANARY?CANARY")

@@ -1,6 +1,5 @@
 //! The differences between llama.cpp and OpenAI's API: its command line, its running counts and its errors.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,15 +8,16 @@ use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
-use super::{Engine, EngineEvent, Slot};
+use super::forced_calls::ForcedCalls;
+use super::{Engine, EngineEvent, ModelTraits, Slot, schema};
 use crate::accounts::TokenCount;
 use crate::error::ApiError;
-use crate::request::{Field, InferenceRequest, items};
+use crate::ordered_json::Members;
+use crate::request::InferenceRequest;
+use crate::request::values::items;
 use crate::settings::EngineSettings;
 
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// An upper bound for the tokens that a tokenizer adds around a text.
-const SPECIAL_TOKENS: usize = 8;
 
 pub(super) fn batch_tokens(settings: &EngineSettings) -> u64 {
     // The input of an embedding has to fit into one batch.
@@ -63,23 +63,43 @@ pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, so
     }
 }
 
-/// Refuses a text that is too long to embed. The engine would first work on all other texts, and then report no count.
-pub(super) async fn check_inputs(engine: &Engine, request: &InferenceRequest) -> Result<(), ApiError> {
-    let Some(Field::Checked(input)) = request.fields.get("input") else { return Ok(()) };
-    let limit = engine.settings.context_tokens.get() as usize;
-    for text in
-        items(input).iter().filter_map(Value::as_str).filter(|text| text.len() + SPECIAL_TOKENS >= limit)
-    {
-        let answer: Value =
-            engine.post("/tokenize", &json!({"content": text, "add_special": true})).await?.json().await?;
-        if items(&answer["tokens"]).len() >= limit {
-            return Err(ApiError::ContextExceeded { limit: limit as u64 });
-        }
-    }
-    Ok(())
+pub(super) async fn traits(engine: &Engine) -> Result<ModelTraits, ApiError> {
+    let response = engine.client.get("http://localhost/props").send().await?;
+    let properties: Value = response.error_for_status()?.json().await?;
+    let context = properties["default_generation_settings"]["n_ctx"].as_u64().unwrap_or(u64::MAX);
+    Ok(ModelTraits {
+        context_tokens: context.min(engine.settings.context_tokens.get().into()),
+        dimensions: 0,
+        calls_tools: properties["chat_template_caps"]["supports_tool_calls"] != false,
+        has_effort_levels: properties["chat_template"]
+            .as_str()
+            .is_some_and(|text| text.contains("reasoning_effort")),
+    })
 }
 
-pub(super) fn body(request: InferenceRequest, slot: &Slot<'_>) -> BTreeMap<String, Field> {
+/// Passes the effort to the chat template. If that has no levels, the effort limits the length of the reasoning instead.
+fn add_reasoning_effort(fields: &mut Map<String, Value>, effort: &str, traits: ModelTraits) {
+    if let Value::Object(variables) = fields.entry("chat_template_kwargs").or_insert(json!({})) {
+        variables.entry("enable_thinking").or_insert(json!(effort != "none"));
+        variables.entry("reasoning_effort").or_insert(json!(effort));
+    }
+    let budget = match effort {
+        "none" => 0,
+        _ if traits.has_effort_levels => return,
+        "minimal" => 128,
+        "low" => 1024,
+        "medium" => 4096,
+        _ => return,
+    };
+    fields.insert("thinking_budget_tokens".into(), budget.into());
+}
+
+/// Returns the engine's request, and the reader of its answer.
+pub(super) fn prepare(
+    request: InferenceRequest,
+    slot: &Slot<'_>,
+    traits: ModelTraits,
+) -> Result<(Members, EventReader), ApiError> {
     let mut fields = request.fields;
     let mut added = vec![
         ("max_tokens", json!(request.max_tokens)),
@@ -92,29 +112,31 @@ pub(super) fn body(request: InferenceRequest, slot: &Slot<'_>) -> BTreeMap<Strin
         ("timings_per_token", json!(true)),
     ];
     // In a completion, the engine ignores a stop sequence that is not in a list.
-    if let Some(Field::Checked(stop)) = fields.get("stop") {
+    if let Some(stop) = fields.get("stop") {
         added.push(("stop", json!(items(stop))));
     }
     // The engine computes 20 alternatives by default, and no probability at all for none.
     if fields.contains_key("logprobs") {
         added.push(("top_logprobs", json!(request.top_logprobs.max(1))));
     }
-    fields.extend(added.into_iter().map(|(name, value)| (name.to_owned(), Field::Checked(value))));
-    fields
+    if let Some(effort) = &request.reasoning_effort {
+        add_reasoning_effort(&mut fields, effort, traits);
+    }
+    fields.extend(added.into_iter().map(|(name, value)| (name.to_owned(), value)));
+    let mut body = fields.into_iter().map(|(name, value)| (name, value.into())).collect();
+    let forced_calls = schema::add_format(&mut body, request.format, traits)?;
+    Ok((body, EventReader { top_logprobs: request.top_logprobs, forced_calls, stale_count: None }))
 }
 
 /// The reader of one answer's events.
 pub(super) struct EventReader {
     top_logprobs: usize,
+    forced_calls: Option<ForcedCalls>,
     /// The count of the slot's previous answer, which the engine shows until it has read the whole prompt.
     stale_count: Option<u64>,
 }
 
 impl EventReader {
-    pub(super) fn new(request: &InferenceRequest) -> Self {
-        Self { top_logprobs: request.top_logprobs, stale_count: None }
-    }
-
     /// Separates the counts from a chunk.
     pub(super) fn read(
         &mut self,
@@ -141,6 +163,9 @@ impl EventReader {
             chunk.pointer_mut("/choices/0/logprobs/content/0/top_logprobs")
         {
             alternatives.truncate(self.top_logprobs);
+        }
+        if let Some((calls, choice)) = self.forced_calls.as_mut().zip(chunk.pointer_mut("/choices/0")) {
+            calls.convert(choice);
         }
         Ok(EngineEvent { tokens, chunk: chunk["choices"][0].is_object().then_some(chunk) })
     }
@@ -171,9 +196,11 @@ pub(super) fn error(error: &Value, settings: &EngineSettings) -> ApiError {
     }
     match error["code"].as_u64() {
         Some(503) => ApiError::Loading,
-        _ if message.starts_with("Failed to parse input") => ApiError::UnusableAnswer,
-        // Clients would retry these mistakes of theirs, which the engine reports as its own.
-        _ if message.starts_with("Failed to parse") => ApiError::EngineRefused(message),
+        _ if message.starts_with("Failed to parse input")
+            || message.contains("does not match the expected") =>
+        {
+            ApiError::UnusableAnswer
+        }
         Some(400..500) => ApiError::EngineRefused(message),
         _ => ApiError::EngineFailed(message),
     }
