@@ -108,8 +108,8 @@ pub struct Arguments {
     /// Memory to offer; defaults to all of the host's memory.
     #[arg(long, env = "REMPART_AGENT_MEMORY_MIB")]
     pub memory_mib: Option<u64>,
-    /// GPUs to offer, as comma-separated MODEL=ADDRESS, such as l40s=0000:41:00.0. Instance SKUs refer to the model; each device must be
-    /// bound to vfio-pci.
+    /// GPUs to offer, as comma-separated MODEL=ADDRESS or MODEL=ADDRESS@ID, such as l40s=0000:41:00.0@10de:26b9. Instance SKUs refer to
+    /// the model; each device must be bound to vfio-pci.
     #[arg(long, env = "REMPART_AGENT_GPUS", value_delimiter = ',')]
     pub gpus: Vec<OfferedGpu>,
     /// Disk space to offer; defaults to the space that is free or used by volumes, minus a reserve of 5 % (at most 100 GiB).

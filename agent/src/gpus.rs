@@ -9,8 +9,9 @@
 //! ```
 //!
 //! Invariants: a device is reset successfully just before every start that uses it; a device that any process has open is never reset.
-//! The kernel knows both facts, so nothing is persisted, and a crash of the agent or of QEMU loses nothing.
+//! The kernel knows both facts, so a crash of the agent or of QEMU loses nothing. Only the configured card is opened or reset.
 
+mod identity;
 mod pci;
 mod setting;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use crate::execute::SharedLedger;
 use crate::periodic;
 use crate::vm::definition::passed_through;
 use crate::vm::{GuestGpu, Hypervisor};
+use identity::KnownCards;
 use pci::{PciBus, ResetError};
 use rempart_proto::agent::v1 as wire;
 use std::path::PathBuf;
@@ -47,6 +49,7 @@ pub struct Gpus {
 #[derive(Debug)]
 struct Device {
     bus: PciBus,
+    known: KnownCards,
     offer: OfferedGpu,
     state: DeviceState,
 }
@@ -85,13 +88,13 @@ pub struct GpuShortage {
 }
 
 impl Gpus {
-    /// Creates the list of GPUs. `root` is the directory that contains `sys` and `dev`.
-    pub fn new(offered: Vec<OfferedGpu>, root: PathBuf) -> Self {
-        let bus = PciBus { root };
+    /// Creates the list of GPUs. `root` is the directory that contains `sys` and `dev`, and `id_dir` keeps the IDs of the cards.
+    pub fn new(offered: Vec<OfferedGpu>, root: PathBuf, id_dir: PathBuf) -> Self {
+        let (bus, known) = (PciBus { root }, KnownCards(id_dir));
         let device = |offer: OfferedGpu| {
             let state =
-                bus.inspect(offer.address).map_or_else(DeviceState::Unavailable, |_| DeviceState::Unknown);
-            Device { bus: bus.clone(), offer, state }
+                known.identify(&bus, &offer).map_or_else(DeviceState::Unavailable, |_| DeviceState::Unknown);
+            Device { bus: bus.clone(), known: known.clone(), offer, state }
         };
         let devices: Vec<_> = offered.into_iter().map(device).collect();
         let reported = devices.iter().map(Device::report).collect();
@@ -174,13 +177,13 @@ impl Gpus {
 impl Device {
     /// Returns the device's present state. Resets it, unless it is in use or still idle.
     fn examine(&self, now: Instant) -> DeviceState {
-        let outcome = self.bus.inspect(self.offer.address).map_err(ResetError::Problem).and_then(|gpu| {
-            match self.state {
+        let outcome = self.known.identify(&self.bus, &self.offer).map_err(ResetError::Problem).and_then(
+            |gpu| match self.state {
                 DeviceState::Idle => self.bus.open_groups(&gpu).map(|_| DeviceState::Idle),
                 _ if self.awaits_retry(now) => Ok(self.state.clone()),
                 _ => self.bus.reset(&gpu).map(|()| DeviceState::Idle),
-            }
-        });
+            },
+        );
         outcome.unwrap_or_else(|error| DeviceState::after(error, now))
     }
 
@@ -190,7 +193,7 @@ impl Device {
         if self.is_starting() || self.awaits_retry(now) {
             return None;
         }
-        let gpu = self.bus.inspect(self.offer.address).map_err(ResetError::Problem);
+        let gpu = self.known.identify(&self.bus, &self.offer).map_err(ResetError::Problem);
         let (state, gpu) = match gpu.and_then(|gpu| self.bus.reset(&gpu).map(|()| gpu)) {
             Ok(gpu) => (DeviceState::Starting(instance), Some(gpu)),
             // The next survey identifies the user.

@@ -6,6 +6,7 @@
 //!   identity/                     0700  this host's key and certificate (see `identity`); files 0600
 //!   ledger/                       0700  the desired state (see `ledger`)
 //!   network-policy.json           the network policy that the controllers sent last
+//!   gpus/<model>=<address>        the PCI ID of each offered card (see `gpus`)
 //!   images/<sha256>.<format>      0711  base images from the controllers (see `disk::image`); files 0444
 //!   image-records/                0700  their verification records
 //!   volumes/<uid>.qcow2           0711  directory; files 0600, libvirt hands them to QEMU's user; or links into a pool (see `disk::pool`)
@@ -144,6 +145,11 @@ impl DataDir {
     /// Returns the directory of this host's key and certificate.
     pub fn identity_dir(&self) -> PathBuf {
         self.root.join("identity")
+    }
+
+    /// Returns the directory with the IDs of the offered GPUs.
+    pub fn gpus_dir(&self) -> PathBuf {
+        self.root.join("gpus")
     }
 
     /// Returns the ledger's directory.

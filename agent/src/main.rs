@@ -156,7 +156,7 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     let admission = Admission::open(data.identity_dir().join("refused"));
     let ledger = SharedLedger::new(Ledger::open(&data.ledger_dir())?.await_confirmation(&boot_id))
         .with_admission(admission.clone())
-        .with_gpus(Gpus::new(arguments.gpus, "/".into()));
+        .with_gpus(Gpus::new(arguments.gpus, "/".into(), data.gpus_dir()));
     let host_shutdown = HostShutdown::from_file(arguments.libvirt_guests_file);
     let libvirt = Arc::new(Libvirt::connect(&arguments.libvirt_uri)?.heeding(host_shutdown));
     let hypervisor: Arc<dyn Hypervisor> = libvirt.clone();

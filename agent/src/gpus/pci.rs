@@ -26,6 +26,26 @@ pub enum GpuProblem {
         "There is no PCI device at this address. Find the card with lspci -D, and correct gpus in agent.toml."
     )]
     Missing,
+    /// The device at the address has this ID, and is no GPU.
+    #[error(
+        "The device at this address ({0}) is not a GPU; the addresses may have shifted. Find the card with lspci -Dnn, and correct gpus \
+         in agent.toml and the overrides of driverctl. To offer this device on purpose, end its entry with @{0}."
+    )]
+    NotGpu(String),
+    /// The device at the address is not the configured card.
+    #[error(
+        "The device at this address is {found}, not {expected}; the addresses may have shifted. Find the card with lspci -Dnn, and \
+         correct gpus in agent.toml and the overrides of driverctl. If you have replaced the card, end its entry with @{found}."
+    )]
+    OtherDevice {
+        /// The ID of the device.
+        found: String,
+        /// The ID of the card.
+        expected: String,
+    },
+    /// The file with the card's ID cannot be read or written.
+    #[error("Its ID cannot be kept in {0}: {1}. Check that file and its disk.")]
+    Unrecorded(PathBuf, String),
     /// The device has no IOMMU group.
     #[error(
         "The host has no active IOMMU. Enable VT-d or AMD-Vi in its firmware, add intel_iommu=on to the kernel's command line if its \
@@ -51,7 +71,7 @@ pub enum GpuProblem {
     ForeignUser(String),
     /// The kernel cannot reset it.
     #[error(
-        "The kernel has no method to reset it, so it cannot pass safely between tenants. A card with several functions needs a function-level reset (FLR)."
+        "The kernel has no method to reset it, so it cannot pass safely between tenants. A card with several functions needs a function-level reset (FLR), or Linux 6.13 or later."
     )]
     NoReset,
     /// A reset returned an error.
@@ -100,24 +120,23 @@ impl PciBus {
 
     /// Returns the device at `address` with all its functions, if it is isolated and bound to VFIO.
     pub(super) fn inspect(&self, address: PciFunction) -> Result<GuestGpu, GpuProblem> {
-        if !self.directory(address).exists() {
-            return Err(GpuProblem::Missing);
-        }
         let candidates = (0..8).map(|function| PciFunction { function, ..address });
         let functions: Vec<_> = candidates.filter(|function| self.directory(*function).exists()).collect();
         // The problems of the hardware come first, so that nobody unbinds a driver in vain.
         for function in &functions {
             self.group(*function).ok_or(GpuProblem::NoIommu)?;
             let members = functions_in(&self.directory(*function).join("iommu_group/devices"));
-            if let Some(other) =
-                members.into_iter().find(|other| other.device() != address && !self.is_bridge(*other))
+            if let Some(other) = members
+                .into_iter()
+                .find(|other| other.device() != address && !self.has_class(*other, &BRIDGE_CLASSES))
             {
                 return Err(GpuProblem::SharedGroup(other));
             }
         }
         for function in &functions {
             match self.link_name(*function, "driver") {
-                Some(driver) if driver == VFIO_DRIVER => {}
+                // Some cards have a variant of the driver, such as `nvgrace_gpu_vfio_pci`.
+                Some(driver) if driver.replace('_', "-").ends_with(VFIO_DRIVER) => {}
                 Some(driver) => return Err(GpuProblem::HostDriver(*function, driver)),
                 None => return Err(GpuProblem::Unbound(*function)),
             }
@@ -145,11 +164,11 @@ impl PciBus {
     pub(super) fn reset(&self, gpu: &GuestGpu) -> Result<(), ResetError> {
         let _exclusive = self.open_groups(gpu)?;
         for function in &gpu.functions {
-            let Err(error) = self.reset_function(*function) else { continue };
+            let Err(error) = self.reset_through(*function, "reset") else { continue };
             let is_unsupported =
                 error.kind() == io::ErrorKind::NotFound || Errno::from_io_error(&error) == Some(Errno::NOTTY);
             match (is_unsupported, function.function) {
-                (true, 0) => return Err(ResetError::Problem(GpuProblem::NoReset)),
+                (true, 0) => return self.reset_bus(gpu, *function).map_err(ResetError::Problem),
                 // A card's audio function often has no reset of its own.
                 (true, _) => {}
                 (false, _) => {
@@ -160,9 +179,19 @@ impl PciBus {
         Ok(())
     }
 
-    fn reset_function(&self, function: PciFunction) -> io::Result<()> {
+    /// Resets all functions of a card through its bridge, which Linux offers from 6.13 on. The card must be alone behind that bridge.
+    fn reset_bus(&self, gpu: &GuestGpu, first: PciFunction) -> Result<(), GpuProblem> {
+        let bridge = self.directory(first).join("..");
+        if !bridge.join("reset_subordinate").exists() || !functions_in(&bridge).iter().eq(&gpu.functions) {
+            return Err(GpuProblem::NoReset);
+        }
+        self.reset_through(first, "../reset_subordinate")
+            .map_err(|error| GpuProblem::ResetFailed(first, error.to_string()))
+    }
+
+    fn reset_through(&self, function: PciFunction, attribute: &str) -> io::Result<()> {
         let directory = self.directory(function);
-        File::options().write(true).open(directory.join("reset"))?.write_all(b"1")?;
+        File::options().write(true).open(directory.join(attribute))?.write_all(b"1")?;
         // Some cards report success and then drop off the bus, after which every read returns ones.
         let mut vendor = [0; 2];
         File::open(directory.join("config"))?.read_exact(&mut vendor)?;
@@ -181,9 +210,9 @@ impl PciBus {
         resources.lines().take(BARS_PER_FUNCTION).filter_map(size).sum()
     }
 
-    fn is_bridge(&self, function: PciFunction) -> bool {
+    pub(super) fn has_class(&self, function: PciFunction, prefixes: &[&str]) -> bool {
         self.read(function, "class")
-            .is_some_and(|class| BRIDGE_CLASSES.iter().any(|bridge| class.starts_with(bridge)))
+            .is_some_and(|class| prefixes.iter().any(|prefix| class.starts_with(prefix)))
     }
 
     fn group(&self, function: PciFunction) -> Option<u32> {

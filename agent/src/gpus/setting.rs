@@ -48,6 +48,8 @@ pub struct OfferedGpu {
     pub model: String,
     /// The address of its first function.
     pub address: PciFunction,
+    /// The vendor and device ID that it must have, such as `10de:26b9`.
+    pub pci_id: Option<String>,
 }
 
 impl FromStr for OfferedGpu {
@@ -58,6 +60,10 @@ impl FromStr for OfferedGpu {
             .split_once('=')
             .ok_or_else(|| format!("{text:?} is not of the form MODEL=ADDRESS, such as l40s=0000:41:00.0"))?;
         let model = value::server_name(model.trim()).map_err(|why| format!("the GPU model {why}"))?;
+        let (address, pci_id) = match address.split_once('@') {
+            Some((address, id)) => (address, Some(parse_pci_id(id)?)),
+            None => (address, None),
+        };
         let address = PciFunction::parse(address.trim()).ok_or_else(|| {
             format!("{address:?} is not a PCI address such as 0000:41:00.0; list them with lspci -D")
         })?;
@@ -67,7 +73,18 @@ impl FromStr for OfferedGpu {
                 address.device()
             ));
         }
-        Ok(Self { model, address })
+        Ok(Self { model, address, pci_id })
+    }
+}
+
+fn parse_pci_id(text: &str) -> Result<String, String> {
+    let id = text.trim().trim_matches(['[', ']']).to_ascii_lowercase();
+    let is_number = |part: &str| part.len() == 4 && part.bytes().all(|byte| byte.is_ascii_hexdigit());
+    match id.split_once(':') {
+        Some((vendor, device)) if is_number(vendor) && is_number(device) => Ok(id),
+        _ => Err(format!(
+            "{text:?} is not a vendor and device ID such as 10de:26b9; list them with lspci -Dnn"
+        )),
     }
 }
 

@@ -48,8 +48,11 @@ impl Host {
     }
 
     fn offer(&self, entries: &[&str]) -> Gpus {
-        let gpus =
-            Gpus::new(entries.iter().map(|entry| entry.parse().unwrap()).collect(), self.0.path().into());
+        let gpus = Gpus::new(
+            entries.iter().map(|entry| entry.parse().unwrap()).collect(),
+            self.0.path().into(),
+            self.0.path().join("gpus"),
+        );
         survey(&gpus, Duration::ZERO);
         gpus
     }
@@ -93,6 +96,7 @@ fn setting_accepts_addresses_as_lspci_prints_them() {
         ("l40s=10de:26b9", "lspci -D"),
         ("l40s=../41:00.0", "lspci -D"),
         ("l40s=41:20.0", "lspci -D"),
+        ("l40s=41:00.0@nvidia", "lspci -Dnn"),
         ("l40s=41:00.1", "name 0000:41:00.0 instead"),
     ] {
         let error = text.parse::<OfferedGpu>().unwrap_err();
@@ -212,4 +216,44 @@ fn slow_start_keeps_its_device_and_blocks_no_other() {
     });
     assert!(failed.is_err());
     assert_eq!(states(&gpus), [wire::GpuState::Idle, wire::GpuState::InUse]);
+}
+
+#[test]
+fn device_that_is_not_the_configured_card_is_never_reset() {
+    let host = Host::new();
+    host.add("01:00.0", Some(1), VFIO).write("01:00.0", "class", "0x010802");
+    host.add("02:00.0", Some(2), Some("nvme")).write("02:00.0", "class", "0x010802");
+    host.add("03:00.0", Some(3), VFIO).add("04:00.0", Some(4), Some("nvgrace_gpu_vfio_pci"));
+    let running = host.offer(&["l4=04:00.0"]);
+    assert!(host.take_reset("04:00.0"));
+    host.write("04:00.0", "device", "0x2330");
+    start(&running, "l4", 1).unwrap_err();
+    for (entry, expected) in [
+        ("01:00.0", "is not a GPU"),
+        ("02:00.0", "is not a GPU"),
+        ("03:00.0@1002:744c", "is 10de:26b9, not 1002:744c"),
+        ("04:00.0", "is 10de:2330, not 10de:26b9"),
+    ] {
+        let gpus = host.offer(&[&format!("l4={entry}")]);
+        start(&gpus, "l4", 1).unwrap_err();
+        assert!(
+            gpus.report()[0].problem.contains(expected) && !host.take_reset(&entry[..7]),
+            "{:?}",
+            gpus.report()
+        );
+    }
+    start(&host.offer(&["l4=01:00.0@[10DE:26B9]", "l4=04:00.0@10de:2330"]), "l4", 2).unwrap();
+}
+
+#[test]
+fn bus_is_reset_only_if_the_card_is_alone_on_it() {
+    let host = Host::new();
+    host.add("01:00.0", Some(1), VFIO).add("01:00.1", Some(1), VFIO);
+    fs::remove_file(host.path("01:00.0", "reset")).unwrap();
+    for (state, written) in [(wire::GpuState::Idle, "1"), (wire::GpuState::Quarantined, "")] {
+        host.write("01:00.0", "../reset_subordinate", "");
+        assert_eq!(states(&host.offer(&["l4=01:00.0"])), [state]);
+        assert_eq!(fs::read_to_string(host.path("01:00.0", "../reset_subordinate")).unwrap(), written);
+        host.add("01:01.0", None, None);
+    }
 }

@@ -72,22 +72,26 @@ pub(super) async fn check(servers: &StockServers) {
 }
 
 /// Follows the manual, and the advice of `host check`.
-async fn offer_cards(servers: &StockServers) {
+pub(super) async fn offer_cards(servers: &StockServers) {
     let configure = |server, gpus: &str| {
         servers.on(server, &format!("sed -i -e '1i gpus = [{gpus}]' -e '/^gpus/d' /etc/rempart/agent.toml; systemctl restart rempart-agent"));
     };
-    configure(1, r#""card=01:00.0", "card=03:01.0""#);
+    configure(1, r#""card=01:00.0@1af4:1044", "card=03:01.0@1234:11e8", "card=03:02.0""#);
     wait_for_state(servers, 1, "unavailable").await;
     assert_check_fails(
         servers,
-        &["driver virtio-pci still uses 0000:01:00.0", "shares its IOMMU group with 0000:03:02.0"],
+        &[
+            "driver virtio-pci still uses 0000:01:00.0",
+            "shares its IOMMU group with 0000:03:02.0",
+            "is not a GPU",
+        ],
     );
     for server in SERVERS {
         servers.on(
             server,
             "driverctl set-override 0000:01:00.0 vfio-pci; driverctl set-override 0000:01:00.1 vfio-pci",
         );
-        configure(server, r#""card=01:00.0""#);
+        configure(server, r#""card=01:00.0@1af4:1044""#);
         wait_for_state(servers, server, "idle").await;
     }
     servers.log_progress(&servers.run("rempart fleet gpus"));
@@ -105,7 +109,7 @@ async fn quarantine_card(servers: &StockServers) {
     servers.log_progress("the card is quarantined");
 }
 
-async fn wait_for_state(servers: &StockServers, server: usize, state: &str) {
+pub(super) async fn wait_for_state(servers: &StockServers, server: usize, state: &str) {
     let filter = format!(r#".[] | select(.name == "server-{server}") | .gpus[0].state == "{state}""#);
     servers.wait_for(&format!("rempart fleet gpus -o json | jq -e '{filter}' || ! sleep 2")).await;
 }
