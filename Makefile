@@ -81,13 +81,13 @@ packages: ## Build the Debian packages of a release, with checksums and SBOMs (P
 # ENGINE=PATH: a source tree or an installation of llama.cpp. The default, conda-forge's build, uses few of a modern CPU's instructions.
 ENGINE_PATH := $(patsubst ~/%,$(HOME)/%,$(ENGINE))
 .PHONY: endpoint-image
-endpoint-image: setup ## Build and test the image for model endpoints, and print its path (ENGINE=PATH names llama.cpp's source or installation)
+endpoint-image: setup ## Build and test the image for model endpoints, and print its path (ENGINE=PATH names llama.cpp's source or installation; GPU=1 adds drivers)
 	@[[ -n "$(ENGINE)" ]] || scripts/test-tools llama-server
 	@[[ -z "$(ENGINE)" || -e "$(ENGINE_PATH)" ]] || { echo "$(ENGINE) does not exist. Set ENGINE to a source tree or an installation of llama.cpp." >&2; exit 1; }
 	@[[ ! -f "$(ENGINE_PATH)/CMakeLists.txt" ]] || scripts/setup --engine
 	$(CARGO) build --release --locked -p rempart-model-gateway
 	PATH="$$PATH:$(abspath $(TARGET))/test-tools/bin" REMPART_ENGINE="$(ENGINE_PATH)" \
-		REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint
+		REMPART_GATEWAY=$(TARGET)/release/rempart-model-gateway images/build model-endpoint$(if $(filter-out 0 no false,$(GPU)),-gpu)
 
 .PHONY: bench
 bench: ## Benchmark release builds: requests, simulated hosts, memory, guest start, failover, packets (docs/reference/performance.md)

@@ -21,7 +21,7 @@ pub struct SkuGpus {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 64))]
     pub vendor: Option<String>,
-    /// Memory of each GPU in gigabytes, for information; 1..65536.
+    /// Memory of each GPU in gigabytes, by which model endpoints are sized; 1..65536.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(range(min = 1, max = 65536))]
     pub ram: Option<u32>,

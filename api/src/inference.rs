@@ -9,7 +9,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Status;
-pub use endpoint::{ApiKey, DEFAULT_IMAGE, ModelEndpointSpec, ModelEndpointStatus, PrivateKey};
+pub use endpoint::{
+    ApiKey, DEFAULT_GPU_IMAGE, DEFAULT_IMAGE, ModelEndpointSpec, ModelEndpointStatus, PrivateKey,
+};
 pub use selection::{SelectionError, select_file};
 
 /// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.

@@ -16,7 +16,7 @@ pub(crate) fn prepare() -> anyhow::Result<()> {
         "llama.cpp or a model is not installed; run: scripts/test-tools models"
     );
     print_line("  Preparing the image 'model-endpoint'. The first build takes about a minute.\n");
-    endpoint_image().map(drop)
+    endpoint_image("model-endpoint").map(drop)
 }
 
 /// Serves a model as the endpoint `chat`, and has the instance `client` ask it a question.
@@ -29,7 +29,8 @@ pub(crate) fn show(dir: &Path, screen: &Screen, client: &str) -> anyhow::Result<
     print_line(
         "\nThe operator shares the image for model endpoints, and adds a language model to the catalogue.",
     );
-    let (image, file) = (endpoint_image()?.display().to_string(), test_model(model).display().to_string());
+    let (image, file) =
+        (endpoint_image("model-endpoint")?.display().to_string(), test_model(model).display().to_string());
     screen.run(&[
         "--context",
         "operator",

@@ -7,6 +7,7 @@ INPUT_PACKAGES=(mmdebstrap e2fsprogs mtools dosfstools fdisk grub-common grub-ef
 # The Debian release defaults to that of the build system; other recipes can override it.
 THIS_RELEASE=$(. /etc/os-release && printf '%s' "$VERSION_CODENAME")
 RELEASE=$THIS_RELEASE
+COMPONENTS=main
 
 # Packages in addition to Debian's minimal base; apt adds their dependencies.
 PACKAGES=(
@@ -30,10 +31,11 @@ SPARE_MIB=300
 
 # Prints the build system's Debian sources for the image's release in one-line format, whatever their format in /etc/apt.
 sources() {
-    apt-get indextargets --format '$(ORIGIN) $(CODENAME) $(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' \
+    apt-get indextargets --format '$(ORIGIN) $(CODENAME) $(REPO_URI) $(RELEASE)' 'Created-By: Packages' \
         'Architecture: amd64' 2>/dev/null |
-        awk -v this="$THIS_RELEASE" -v wanted="$RELEASE" '$1 == "Debian" && ($2 == this || index($2, this "-") == 1) &&
-            $2 !~ /-backports/ { sub("^" this, wanted, $4); print "deb [arch=amd64]", $3, $4, $5 }' | sort -u
+        awk -v this="$THIS_RELEASE" -v wanted="$RELEASE" -v components="$COMPONENTS" \
+            '$1 == "Debian" && ($2 == this || index($2, this "-") == 1) &&
+            $2 !~ /-backports/ { sub("^" this, wanted, $4); print "deb [arch=amd64]", $3, $4, components }' | sort -u
 }
 
 # For a different release than the build system's, apt uses temporary package lists.

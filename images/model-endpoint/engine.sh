@@ -5,7 +5,7 @@
 locate_engine() { # PATH CACHE
     local given=$1 cache=$2 program
     if [[ -f "$given/CMakeLists.txt" && -d "$given/ggml" ]]; then
-        "$HERE/model-endpoint/compile-engine" "$given" "$cache" ||
+        "$HERE/model-endpoint/compile-engine" "$given" "$cache" "-DGGML_VULKAN=$VULKAN" ||
             fail "llama.cpp in $given could not be compiled; the cause is above. The compiler comes from: scripts/setup --engine"
         return
     fi
@@ -32,7 +32,7 @@ engine_plugins() {
     local directory name='lib(ggml-[^/]*\.so|mkl_(core|gnu_thread|intel_lp64|(vml_)?(def|cmpt|mc3|avx2|avx512|avx10))\.so\.[0-9]+)'
     engine_directories | while read -r directory; do
         (cd "$directory" && find . -maxdepth 3 -type f -regextype posix-extended -regex "\./(ggml/(.*/)?)?$name" -exec realpath {} +)
-    done | sort -u
+    done | sort -u | if [[ $VULKAN == ON ]]; then cat; else sed /libggml-vulkan/d; fi
 }
 
 # Prints the libraries that these files are linked with, or fails if one is missing.

@@ -11,6 +11,8 @@
 # shellcheck source=engine.sh
 . "$HERE/model-endpoint/engine.sh"
 
+VULKAN=${VULKAN:-OFF}
+TRIAL_OPTIONS=()
 GATEWAY=${REMPART_GATEWAY:-$(command -v rempart-model-gateway || true)}
 [[ -f "$GATEWAY" && -x "$GATEWAY" ]] ||
     fail "cannot find rempart-model-gateway. Set REMPART_GATEWAY to its path, or run: make endpoint-image"
@@ -45,6 +47,8 @@ make_initramfs() {
     (cd "$root" && find . -print0 | sort -z | cpio --quiet -o -0 -H newc -R 0:0) | zstd -q -o "$work/initrd"
 }
 
+add_drivers() { :; } # WORK TREE
+
 # The programs are on a partition, so that only the pages in use take up memory. It also holds the token counts.
 make_programs_partition() {
     local work=$1 tree=$1/opt library name
@@ -59,6 +63,7 @@ make_programs_partition() {
         # The engine looks for its backends beside itself.
         [[ "$name" != libggml-*.so ]] || ln -sf "../lib/$name" "$tree/bin/"
     done
+    add_drivers "$work" "$tree"
     PROGRAMS_MIB=$(($(du -sm --apparent-size "$tree" | cut -f 1) * 21 / 20 + STATE_MIB))
     mke2fs -q -t ext4 -O ^metadata_csum -L endpoint -m 0 -d "$tree" "$work/programs.img" "${PROGRAMS_MIB}M" >/dev/null
 }
@@ -76,7 +81,7 @@ make_disk() {
 
 check_image() {
     local work=$1
-    python3 "$HERE/model-endpoint/trial.py" "$work" "${REMPART_OLDEST_CPU:-Westmere}" ||
+    python3 "$HERE/model-endpoint/trial.py" "$work" "${REMPART_OLDEST_CPU:-Westmere}" "${TRIAL_OPTIONS[@]}" ||
         fail "the image was not published, because it did not serve a test model." \
             "It had $ENGINE and these libraries: $(cd "$work/opt/lib" && echo *)"
 }

@@ -1,6 +1,7 @@
-"""Boots a new image as its host would, and waits until it serves a model: `trial.py WORK CPU`.
+"""Boots a new image as its host would, and waits until it serves a model: `trial.py WORK CPU [--gpu]`.
 
 The guest has no network. Its CPU is emulated, so an instruction that CPU lacks fails even if this server has it.
+With `--gpu`, the engine must also find Mesa's software device. Computing on that would take far too long here.
 """
 
 import json
@@ -64,26 +65,31 @@ def blank_model() -> bytes:
     return header + bytes(offset + -(len(header) + offset) % SECTOR_BYTES)
 
 
-def boot(work: Path, cpu: str) -> subprocess.Popen[bytes]:
+def boot(work: Path, cpu: str, has_gpu: bool) -> subprocess.Popen[bytes]:
     size = (work / "model.img").write_bytes(blank_model())
-    (work / "user-data").write_text(f"model-bytes={size}\n")
+    (work / "user-data").write_text(f"model-bytes={size}\n" + ("software-gpu\n" if has_gpu else ""))
     subprocess.run("mformat -C -f 360 -i seed.img".split(), cwd=work, check=True)
     subprocess.run("mcopy -i seed.img user-data ::".split(), cwd=work, check=True)
-    (work / "serial.log").touch()
-    options = """-nodefaults -no-reboot -display none -machine q35 -accel tcg -m 1024 -serial file:serial.log
+    (work / "serial.log").write_bytes(b"")
+    options = """-nodefaults -no-reboot -display none -machine q35 -accel tcg -m 2048 -serial file:serial.log
         -drive if=none,id=boot,file=image.qcow2,format=qcow2,snapshot=on -device virtio-blk,drive=boot,bootindex=0
         -drive if=none,id=model,file=model.img,format=raw -device virtio-blk,drive=model
         -drive if=none,id=seed,file=seed.img,format=raw -device virtio-blk,drive=seed,serial=rempart-seed
         -device virtio-rng -device virtio-serial
         -chardev stdio,id=host -device virtserialport,chardev=host,name=org.qemu.guest_agent.0"""
+    if has_gpu:
+        # Cards with much memory need UEFI.
+        options += " -bios /usr/share/ovmf/OVMF.fd"
     command = ["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64", "-cpu", f"{cpu},check=off", *options.split()]
     return subprocess.Popen(command, cwd=work, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
 
 
-def find_fault(guest: subprocess.Popen[bytes], serial_log: Path) -> str | None:
-    """Returns the reason why the guest does not serve its model, or nothing once it does."""
+def find_fault(guest: subprocess.Popen[bytes], serial_log: Path, has_gpu: bool) -> str | None:
+    """Returns the reason why the guest fails the trial, if it does."""
     assert guest.stdin and guest.stdout
-    document = json.dumps({"serving": {"name": "trial", "task": "chat", "contextTokens": 256}, "apiKeys": []})
+    # With one GPU too many, the gateway reports how many it has found.
+    task = {"purpose": "chat", "gpus": 2} if has_gpu else "chat"
+    document = json.dumps({"serving": {"name": "trial", "task": task, "contextTokens": 256}, "apiKeys": []})
     command = json.dumps({"execute": "rempart-configure", "arguments": {"document": document}}).encode() + b"\n"
     deadline = time.monotonic() + TIMEOUT_SECONDS
     guest.stdin.write(command)
@@ -94,20 +100,23 @@ def find_fault(guest: subprocess.Popen[bytes], serial_log: Path) -> str | None:
             break
         status: dict[str, str] = json.loads(line)["return"]
         if status["state"] != "starting":
-            return None if status["state"] == "ready" else status["message"]
+            is_expected = "found 1 of the 2 GPUs" in status["message"] if has_gpu else status["state"] == "ready"
+            return None if is_expected else status["message"]
         time.sleep(0.5)
         guest.stdin.write(command)
     return "The guest did not become ready. Its log ends with:\n" + serial_log.read_text(errors="replace")[-2000:]
 
 
-def main(work: Path, cpu: str) -> str | None:
-    print(f"images/build: starting the image on an emulated {cpu} CPU", file=sys.stderr)
-    with boot(work, cpu) as guest:
+def run_trial(work: Path, cpu: str, has_gpu: bool) -> str | None:
+    with boot(work, cpu, has_gpu) as guest:
         try:
-            return find_fault(guest, work / "serial.log")
+            return find_fault(guest, work / "serial.log", has_gpu)
         finally:
             guest.kill()
 
 
 if __name__ == "__main__":
-    sys.exit(main(Path(sys.argv[1]), sys.argv[2]))
+    work, cpu = Path(sys.argv[1]), sys.argv[2]
+    print(f"images/build: starting the image on an emulated {cpu} CPU", file=sys.stderr)
+    fault = run_trial(work, cpu, has_gpu=False)
+    sys.exit(run_trial(work, cpu, has_gpu=True) if "--gpu" in sys.argv and not fault else fault)

@@ -7,7 +7,7 @@ KERNEL_META_PACKAGE="linux-image-cloud-amd64"
 GUEST_PACKAGES=(dropbear-bin dhcpcd-base qemu-guest-agent libtomcrypt1 libtommath1 libgmp10 libcrypt1 zlib1g)
 # Packages that affect the image; their versions are part of the cache key.
 INPUT_PACKAGES=(busybox-static jq libjq1 libonig5 libc6 grub-common grub-pc-bin grub-efi-amd64-bin
-    mtools dosfstools cpio zstd kmod fdisk qemu-utils)
+    mtools dosfstools cpio xz-utils zstd kmod fdisk qemu-utils)
 
 # Required kernel modules that are not built in. Their dependencies are added automatically.
 MODULES=(virtio_pci virtio_blk virtio_net virtio_console virtio_balloon virtio-rng button evdev
@@ -79,8 +79,8 @@ install_modules() {
         modprobe -d "$work/debian" -S "$release" --show-depends "$module"
     done | awk '$1 == "insmod" && !seen[$2]++ { print $2 }' >"$work/modules"
     while read -r module; do
-        cp "$module" "$root/modules/"
-        basename "$module"
+        xz -dcf "$module" >"$root/modules/$(basename "$module" .xz)"
+        basename "$module" .xz
     done <"$work/modules" >"$root/modules/order"
 }
 
@@ -177,6 +177,11 @@ install_bios_grub() {
 make_image() {
     local work=$1 inputs=$2
     fetch_packages "$work" "$inputs"
+    assemble_image "$work"
+}
+
+assemble_image() {
+    local work=$1
     make_initramfs "$work"
     make_esp "$work"
     make_disk "$work"

@@ -9,11 +9,6 @@ use crate::request::Task;
 /// The fields whose text arrives in pieces. For every other field, the last value counts.
 const TEXT_FIELDS: [&str; 4] = ["content", "reasoning_content", "text", "arguments"];
 
-/// Returns a unique id in OpenAI's style.
-pub(crate) fn new_id(prefix: &str) -> String {
-    format!("{prefix}_{}", uuid::Uuid::new_v4().simple())
-}
-
 /// Adds a chunk to the answer so far.
 pub(crate) fn merge(answer: &mut Value, chunk: Value) {
     match (answer, chunk) {

@@ -2,6 +2,7 @@
 
 mod embeddings;
 mod forced_calls;
+mod format;
 mod llama_cpp;
 mod pattern;
 mod process;
@@ -13,6 +14,7 @@ use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use serde::Serialize;
@@ -40,15 +42,16 @@ pub(crate) struct Engine {
 }
 
 /// The abilities of the loaded model.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 struct ModelTraits {
     /// The length of the longest input, which is less than the setting if the model was trained for less.
     context_tokens: u64,
     /// The length of an embedding.
     dimensions: usize,
     calls_tools: bool,
-    /// Whether the chat template tells the model how long to reason.
-    has_effort_levels: bool,
+    calls_tools_in_parallel: bool,
+    enforces_schemas: bool,
+    chat_template: Arc<str>,
 }
 
 /// A report of the engine about a request.
@@ -93,7 +96,7 @@ impl Engine {
     }
 
     fn traits(&self) -> ModelTraits {
-        *self.traits.borrow()
+        self.traits.borrow().clone()
     }
 
     /// Starts to generate text.
@@ -103,7 +106,7 @@ impl Engine {
         slot: Slot<'a>,
     ) -> Result<Generation<'a>, ApiError> {
         let path = request.task.path();
-        let (body, reader) = llama_cpp::prepare(request, &slot, self.traits())?;
+        let (body, reader) = llama_cpp::prepare(request, &slot, &self.traits())?;
         // The stream begins before any computation, so an earlier failure is about the request, such as messages that the chat
         // template rejects. The engine reports those as its own, and clients would retry them.
         let response = self.post(path, &body).await.map_err(|error| match error {

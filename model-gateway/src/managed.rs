@@ -96,7 +96,8 @@ impl Managed<'_> {
     async fn start(&self, started_with: (ServingSettings, bool)) -> anyhow::Result<Running> {
         let (serving, has_certificate) = (&started_with.0, started_with.1);
         let (mut engine, mut limits) = (self.settings.engine.clone(), self.settings.limits);
-        engine.embeddings = serving.task == ModelTask::Embeddings;
+        let task = serving.task.details();
+        (engine.embeddings, engine.gpus) = (task.purpose == ModelTask::Embeddings, task.gpus);
         engine.context_tokens = serving.context_tokens.unwrap_or(engine.context_tokens);
         engine.parallel = serving.parallel_requests.unwrap_or(engine.parallel);
         limits.requests_per_minute = serving.requests_per_minute.unwrap_or(limits.requests_per_minute);

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 use crate::ordered_json::{Members, OrderedJson};
 pub(crate) use format::{AnswerFormat, Function, ToolChoice};
-use messages::check_messages;
+use messages::normalise_messages;
 use values::{boolean, number, one_of, require, strings};
 
 const MAX_INPUTS: usize = 2048;
@@ -146,7 +146,7 @@ impl InferenceRequest {
                 value = (value.as_i64().ok_or("must be an integer")? & 0xffff_ffff).into()
             }
             (Chat | Completion, "stop") => strings(&value, 0..=MAX_STOP_SEQUENCES)?,
-            (Chat, "messages") => check_messages(&mut value)?,
+            (Chat, "messages") => normalise_messages(&mut value)?,
             (Chat, "logprobs") => boolean(&value).map(drop)?,
             // More alternatives would take over 100 MB for a long answer.
             (Chat, "top_logprobs") => {

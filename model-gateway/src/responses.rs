@@ -86,7 +86,12 @@ fn translate(chat: &mut Members, name: &str, given: OrderedJson) -> Result<(), A
         ("previous_response_id" | "conversation" | "prompt", _) => return Err(invalid(NOT_STORED.into())),
         ("text.verbosity" | "top_logprobs" | "logprobs", _) => return Err(invalid(unsupported(last_name))),
         (_, other) => match RENAMED.iter().find(|(of_chat, _)| *of_chat == name) {
-            Some((_, own)) => return Err(ApiError::invalid(own, format!("takes the place of `{name}` in the Responses API"))),
+            Some((_, own)) => {
+                return Err(ApiError::invalid(
+                    own,
+                    format!("takes the place of `{name}` in the Responses API"),
+                ));
+            }
             None => other,
         },
     };

@@ -57,6 +57,9 @@ pub(crate) struct EngineSettings {
     /// The number of requests that the engine works on at once. Others wait for their turn.
     #[arg(long, default_value = "2", value_name = "N")]
     pub(crate) parallel: NonZeroU16,
+    /// Hold the whole model on this many GPUs, and fail if the engine finds fewer.
+    #[arg(long, value_name = "N")]
+    pub(crate) gpus: Option<NonZeroU32>,
     /// The engine's CPU threads [default: one for each core].
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<NonZeroU16>,

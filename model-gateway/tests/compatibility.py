@@ -43,6 +43,9 @@ def a_forced_function_is_called_by_any_model():
             assert (choice.finish_reason, choice.message.content) == ("tool_calls", None)
             (call,) = gateway.chat(**request, tool_choice=function("f")).choices[0].message.tool_calls
             assert json.loads(call.function.arguments) == {}
+            assert re.fullmatch("[a-z0-9]{9}", call.id)
+            described = request | {"tools": [function("f", description="a" * 500)]}
+            assert gateway.chat(**described, tool_choice="required").usage.prompt_tokens > 500
             assert failure(gateway.chat, **request, tool_choice=function("h")).param == "tool_choice"
             assert failure(gateway.chat, **request, response_format=schema_format(NESTED)).param == "response_format"
             assert not template or "must name one" in failure(gateway.chat, **request, tool_choice="required").message
@@ -58,7 +61,19 @@ def a_schema_is_enforced_or_refused_before_any_token():
         for schema in schemas:
             assert failure(gateway.chat, response_format=schema_format(schema)).param == "response_format"
             assert failure(gateway.chat, tools=[function("f", schema, strict=True)]).param == "tools"
+        for impossible in [
+            {"type": "integer", "minimum": 5, "maximum": 2},
+            {"type": ["integer", "null"], "exclusiveMinimum": 0, "exclusiveMaximum": 1},
+            {"type": "string", "minLength": 3, "maxLength": 2},
+            {"type": "array", "items": {}, "maxItems": -1},
+        ]:
+            assert "no value satisfies" in failure(gateway.chat, tools=[function("f", record(a=impossible))]).message
         assert gateway.usage() == (0, 0)
+        schemas += [
+            record(a={"type": "array", "items": {"$ref": "#"}, "maxItems": 1990}),
+            record(a={"type": "integer", "minimum": -(2**63), "maximum": 2**63 - 1}),
+            record(a={"$ref": "#/components/A"}) | {"components": {"A": {"pattern": r"^\d$"}}},
+        ]
         for schema in schemas:
             answer = gateway.chat(tools=[function("f", schema)], tool_choice=function("f"), max_tokens=99)
             assert '"a"' in answer.choices[0].message.tool_calls[0].function.arguments
@@ -77,6 +92,11 @@ def a_schema_is_enforced_or_refused_before_any_token():
                 assert re.search(pattern, json.loads(answer.choices[0].message.content)["a"], re.ASCII), answer
         open_ended = gateway.chat(response_format=schema_format(record(a={"pattern": r"^\d-"})), max_tokens=99)
         assert re.search(r'"\d-\w', open_ended.choices[0].message.content), open_ended
+    # These markers select the engine's own code for Kimi's models, which has no support for schemas.
+    markers = "{# <|tool_calls_section_begin|> <|tool_call_begin|> #}"
+    prompt = "{% if add_generation_prompt %}<|im_assistant|>assistant<|im_middle|>{% endif %}"
+    with Gateway("toy", template=markers + "{{ messages[0].content }}" + prompt).start() as gateway:
+        assert "chat template" in failure(gateway.chat, response_format=schema_format(NESTED)).message
 
 
 def reasoning_follows_its_settings():
@@ -103,6 +123,9 @@ def reasoning_follows_its_settings():
         gateway.chat(messages=[system, system, user], logit_bias={}, tools=[], modalities=["text"], seed=2**40)
         error = failure(gateway.chat, messages=[user, system, user])
         assert error.status_code == 400 and "must come first" in error.message
+    always_reasons = STRICT_TEMPLATE.replace("{% if enable_thinking is false %}</think>{% endif %}", "{{ '\\n' }}")
+    with Gateway("toy", template=always_reasons).start() as gateway:
+        assert gateway.chat(reasoning_effort="none", max_tokens=50).choices[0].message.content
 
 
 def responses_equal_chat_completions():

@@ -50,6 +50,7 @@ scenarios! {
     prompts_and_keys_leave_no_trace,
     a_cached_prompt_serves_only_its_own_key,
     a_managed_gateway_follows_its_host,
+    an_engine_uses_its_gpus_or_fails,
 }
 
 scenarios! {

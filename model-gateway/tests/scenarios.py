@@ -311,6 +311,28 @@ def a_managed_gateway_follows_its_host():
         assert status["state"] == "failed" and "newer image" in status["message"]
 
 
+def an_engine_uses_its_gpus_or_fails():
+    def outcome(gpus):
+        task = {"purpose": "chat", "gpus": gpus}
+        until(lambda: gateway.configure(["a"], task=task)["state"] != "starting")
+        return gateway.configure(["a"], task=task)["message"]
+
+    # Mesa's software device stands in for a card. The engine ignores it unless it is selected.
+    os.environ["VK_DRIVER_FILES"] = str(next(Path("/usr/share/vulkan/icd.d").glob("lvp_icd*.json")))
+    with ManagedGateway("toy").start() as gateway:
+        assert "found 0 of the 1 GPUs" in outcome(1) and failure(gateway.chat).code == "model_failed"
+        until(lambda: gateway.configure(["a"])["state"] == "ready")
+        on_cpu = gateway.chat().choices
+    os.environ["GGML_VK_VISIBLE_DEVICES"] = "0"
+    with ManagedGateway("toy").start() as gateway:
+        assert "found 1 of the 2 GPUs" in outcome(2)
+        assert outcome(1) == "" and gateway.chat().choices == on_cpu
+        assert "--device\0Vulkan0\0" in Path(f"/proc/{gateway.engine_pid()}/cmdline").read_text()
+    os.environ["GATEWAY"] = str(MODELS / "../../released/cbd8cd2c/rempart-model-gateway")
+    with ManagedGateway("toy").start() as gateway:
+        assert "choose a newer image" in outcome(1)
+
+
 def a_cached_prompt_serves_only_its_own_key():
     with Gateway("toy", "--parallel 1").start() as gateway:
 

@@ -11,6 +11,9 @@ use crate::{Reference, Status, Timestamp};
 /// Prefix of the names of the shared images that a new endpoint uses by default. The newest one is chosen.
 pub const DEFAULT_IMAGE: &str = "model-endpoint";
 
+/// Like [`DEFAULT_IMAGE`], for an endpoint whose SKU has GPUs.
+pub const DEFAULT_GPU_IMAGE: &str = "model-endpoint-gpu";
+
 /// A language model that is served from an instance of its own. Clients give the endpoint's name as `model`.
 ///
 /// Another model, SKU or image replaces the instance. The addresses and keys stay. A change that fails is rolled back.
@@ -21,7 +24,7 @@ pub struct ModelEndpointSpec {
     /// Model in the catalogue.
     #[schemars(extend("x-reference" = ["model"]))]
     pub model_ref: Reference,
-    /// Instance SKU. Its memory must hold the model, and the context of each parallel request.
+    /// Instance SKU. Its memory, or that of its GPUs, must hold the model, and the context of each parallel request.
     #[schemars(extend("x-reference" = ["instance-sku"]))]
     pub sku_ref: Reference,
     /// Image with the engine and the gateway.

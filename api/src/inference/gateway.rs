@@ -39,8 +39,8 @@ pub struct GatewayConfiguration {
 pub struct ServingSettings {
     /// The name that clients give as `model`.
     pub name: String,
-    /// The purpose of the model.
-    pub task: ModelTask,
+    /// The work of the engine.
+    pub task: EngineTask,
     /// The context length of each request.
     pub context_tokens: Option<NonZeroU32>,
     /// The number of requests that the engine works on at once.
@@ -49,6 +49,46 @@ pub struct ServingSettings {
     pub requests_per_minute: Option<NonZeroU32>,
     /// Tokens a minute, for each key.
     pub tokens_per_minute: Option<NonZeroU32>,
+}
+
+/// The work of an engine, with the settings that a gateway must not ignore.
+///
+/// The gateway of 0.4.0 skips fields that it does not know, but refuses a task that is not a name, and then asks for a newer image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum EngineTask {
+    /// Work that every gateway knows.
+    Plain(ModelTask),
+    /// Work for the gateways of later releases.
+    Extended(TaskDetails),
+}
+
+/// See [`EngineTask`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct TaskDetails {
+    /// The purpose of the model.
+    pub purpose: ModelTask,
+    /// The number of GPUs that must hold the model.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub gpus: Option<NonZeroU32>,
+}
+
+impl From<TaskDetails> for EngineTask {
+    fn from(details: TaskDetails) -> Self {
+        let plain = Self::Plain(details.purpose);
+        if plain.details() == details { plain } else { Self::Extended(details) }
+    }
+}
+
+impl EngineTask {
+    /// Returns the task in its general form.
+    pub fn details(self) -> TaskDetails {
+        match self {
+            Self::Plain(purpose) => TaskDetails { purpose, ..TaskDetails::default() },
+            Self::Extended(details) => details,
+        }
+    }
 }
 
 #[cfg(test)]

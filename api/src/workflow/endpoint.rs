@@ -16,7 +16,10 @@ pub struct Serve {
     /// Name of the instance SKU; defaults to the smallest one with memory for the model and the contexts of its parallel requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sku: Option<String>,
-    /// Name of the image; defaults to the newest shared image whose name begins with `model-endpoint`.
+    /// Chooses the smallest SKU whose GPUs hold the model, also for an existing endpoint. Excludes `sku`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub gpu: bool,
+    /// Name of the image; defaults to the newest shared image whose name begins with `model-endpoint`, or `model-endpoint-gpu` with GPUs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// Name of the storage SKU; defaults to the default one.

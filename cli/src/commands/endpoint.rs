@@ -70,6 +70,9 @@ pub(crate) struct Serve {
     /// Instance SKU (default: the smallest one that holds the model and its contexts)
     #[arg(long, value_parser = argument::target)]
     sku: Option<String>,
+    /// Choose the smallest SKU whose GPUs hold the model
+    #[arg(long, conflicts_with = "sku")]
+    gpu: bool,
     /// Image with the engine (default: the newest shared model-endpoint image)
     #[arg(long)]
     image: Option<String>,
@@ -137,7 +140,7 @@ impl Serve {
         let (mut request, access, limits) = (api::Serve::default(), &self.access, &self.limits);
         request.sku =
             self.sku.as_ref().map(|sku| name_beside(session, urn, Kind::InstanceSku, sku)).transpose()?;
-        (request.model, request.image) = (self.model.clone(), self.image.clone());
+        (request.model, request.image, request.gpu) = (self.model.clone(), self.image.clone(), self.gpu);
         (request.volume_sku, request.zone) = (self.volume_sku.clone(), self.zone.clone());
         (request.network, request.create_workspace) = (self.network.clone(), self.create_workspace);
         (request.context_tokens, request.parallel_requests) =

@@ -38,13 +38,13 @@ pub fn built_image(name: &str) -> anyhow::Result<PathBuf> {
     build(name, &mut Command::new(repository().join("images/build")))
 }
 
-/// Builds the image `model-endpoint` from this build's gateway and the `llama-server` in `PATH`, unless it is cached.
+/// Builds the image `model-endpoint` or `model-endpoint-gpu` from this build's gateway and the `llama-server` in `PATH`, unless it is cached.
 ///
 /// # Errors
 /// If a program is missing, or the build fails.
-pub fn endpoint_image() -> anyhow::Result<PathBuf> {
+pub fn endpoint_image(name: &str) -> anyhow::Result<PathBuf> {
     let mut command = Command::new(repository().join("images/build"));
-    build("model-endpoint", command.env("REMPART_GATEWAY", binary("rempart-model-gateway")?))
+    build(name, command.env("REMPART_GATEWAY", binary("rempart-model-gateway")?))
 }
 
 /// Returns a model that `scripts/test-tools` writes: `smol`, or `toy`, which answers nonsense but is fast enough for an emulated guest.

@@ -4,7 +4,8 @@
 
 use serde_json::{Value, json};
 
-use crate::answer::new_id;
+/// The chat templates of Mistral's models accept only call ids of nine letters or digits.
+const ID_LENGTH: usize = 9;
 
 #[derive(Default)]
 pub(super) struct ForcedCalls {
@@ -28,8 +29,9 @@ impl ForcedCalls {
         for character in choice["delta"]["content"].take().as_str().unwrap_or_default().chars() {
             match (self.depth, character) {
                 (0, '{') => {
+                    let id = uuid::Uuid::new_v4().simple().to_string();
                     let function = json!({"name": self.function, "arguments": ""});
-                    calls.push(json!({"index": self.count, "id": new_id("call"), "type": "function", "function": function}));
+                    calls.push(json!({"index": self.count, "id": id[..ID_LENGTH], "type": "function", "function": function}));
                     self.count += 1;
                 }
                 (0, _) => continue,
@@ -48,7 +50,7 @@ impl ForcedCalls {
         if !calls.is_empty() {
             choice["delta"]["tool_calls"] = calls.into();
         }
-        if choice["finish_reason"] == "stop" && self.count > 0 {
+        if choice["finish_reason"] == "stop" && self.count > 0 && self.depth == 0 {
             choice["finish_reason"] = "tool_calls".into();
         }
     }

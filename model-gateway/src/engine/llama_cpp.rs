@@ -9,12 +9,12 @@ use serde_json::{Map, Value, json};
 use tokio::process::Command;
 
 use super::forced_calls::ForcedCalls;
-use super::{Engine, EngineEvent, ModelTraits, Slot, schema};
+use super::{Engine, EngineEvent, ModelTraits, Slot, format};
 use crate::accounts::TokenCount;
 use crate::error::ApiError;
 use crate::ordered_json::Members;
-use crate::request::InferenceRequest;
 use crate::request::values::items;
+use crate::request::{InferenceRequest, Task};
 use crate::settings::EngineSettings;
 
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -29,7 +29,18 @@ pub(super) async fn slots(engine: &Engine) -> Option<Value> {
     engine.client.get("http://localhost/slots").send().await.ok()?.json().await.ok().filter(Value::is_array)
 }
 
-pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, socket: &Path) {
+/// Reads lines such as `  Vulkan0: AMD Radeon (24560 MiB, 24000 MiB free)`. BLAS is listed too, but its name has no number.
+pub(super) fn gpu_names(listing: &str) -> impl Iterator<Item = String> {
+    let names = listing.lines().filter_map(|line| Some(line.strip_prefix("  ")?.split_once(':')?.0));
+    names.filter(|name| name.ends_with(|last: char| last.is_ascii_digit())).map(str::to_owned)
+}
+
+pub(super) fn add_arguments(
+    command: &mut Command,
+    settings: &EngineSettings,
+    socket: &Path,
+    gpus: &[String],
+) {
     let (context, slots) = (u64::from(settings.context_tokens.get()), u64::from(settings.parallel.get()));
     let batch = batch_tokens(settings);
     command.arg("--model").arg(&settings.model).arg("--host").arg(socket);
@@ -55,6 +66,10 @@ pub(super) fn add_arguments(command: &mut Command, settings: &EngineSettings, so
         command.arg(flag).arg(value.to_string());
     }
     command.args(settings.embeddings.then_some("--embeddings"));
+    if !gpus.is_empty() {
+        // By default, the engine moves whatever does not fit to the CPU.
+        command.args(["--device", &gpus.join(","), "--n-gpu-layers", "all", "--fit", "off"]);
+    }
     if let Some(pooling) = &settings.pooling {
         command.args(["--pooling", pooling]);
     }
@@ -71,21 +86,39 @@ pub(super) async fn traits(engine: &Engine) -> Result<ModelTraits, ApiError> {
         context_tokens: context.min(engine.settings.context_tokens.get().into()),
         dimensions: 0,
         calls_tools: properties["chat_template_caps"]["supports_tool_calls"] != false,
-        has_effort_levels: properties["chat_template"]
-            .as_str()
-            .is_some_and(|text| text.contains("reasoning_effort")),
+        calls_tools_in_parallel: properties["chat_template_caps"]["supports_parallel_tool_calls"] == true,
+        enforces_schemas: !engine.settings.embeddings && enforces_schemas(engine).await,
+        chat_template: properties["chat_template"].as_str().unwrap_or_default().into(),
     })
 }
 
+/// Returns whether `response_format` has an effect, which it lacks with some chat templates. Only in that case does the engine fall back
+/// on its own field `json_schema`, so an invalid value there tells the two cases apart.
+async fn enforces_schemas(engine: &Engine) -> bool {
+    let request = json!({
+        "messages": [{"role": "user", "content": "a"}], "max_tokens": 1, "json_schema": {"type": "invalid"},
+        "response_format": {"type": "json_schema", "json_schema": {"schema": {"type": "object"}}},
+    });
+    !matches!(engine.post(Task::Chat.path(), &request).await, Err(ApiError::EngineRefused(_)))
+}
+
 /// Passes the effort to the chat template. If that has no levels, the effort limits the length of the reasoning instead.
-fn add_reasoning_effort(fields: &mut Map<String, Value>, effort: &str, traits: ModelTraits) {
+fn add_reasoning_effort(fields: &mut Map<String, Value>, effort: &str, template: &str) {
+    // All templates with levels know low, medium and high. Those that know another one name it.
+    let level = match effort {
+        _ if ['"', '\''].iter().any(|quote| template.contains(&format!("{quote}{effort}{quote}"))) => effort,
+        "none" | "minimal" => "low",
+        "xhigh" | "max" => "high",
+        common => common,
+    };
     if let Value::Object(variables) = fields.entry("chat_template_kwargs").or_insert(json!({})) {
         variables.entry("enable_thinking").or_insert(json!(effort != "none"));
-        variables.entry("reasoning_effort").or_insert(json!(effort));
+        variables.entry("reasoning_effort").or_insert(json!(level));
     }
     let budget = match effort {
-        "none" => 0,
-        _ if traits.has_effort_levels => return,
+        // This is for models that always reason. The end of the prompt counts too, and the engine can crash if that exhausts the budget.
+        "none" => 16,
+        _ if template.contains("reasoning_effort") => return,
         "minimal" => 128,
         "low" => 1024,
         "medium" => 4096,
@@ -98,7 +131,7 @@ fn add_reasoning_effort(fields: &mut Map<String, Value>, effort: &str, traits: M
 pub(super) fn prepare(
     request: InferenceRequest,
     slot: &Slot<'_>,
-    traits: ModelTraits,
+    traits: &ModelTraits,
 ) -> Result<(Members, EventReader), ApiError> {
     let mut fields = request.fields;
     let mut added = vec![
@@ -120,11 +153,11 @@ pub(super) fn prepare(
         added.push(("top_logprobs", json!(request.top_logprobs.max(1))));
     }
     if let Some(effort) = &request.reasoning_effort {
-        add_reasoning_effort(&mut fields, effort, traits);
+        add_reasoning_effort(&mut fields, effort, &traits.chat_template);
     }
     fields.extend(added.into_iter().map(|(name, value)| (name.to_owned(), value)));
     let mut body = fields.into_iter().map(|(name, value)| (name, value.into())).collect();
-    let forced_calls = schema::add_format(&mut body, request.format, traits)?;
+    let forced_calls = format::add_format(&mut body, request.format, traits)?;
     Ok((body, EventReader { top_logprobs: request.top_logprobs, forced_calls, stale_count: None }))
 }
 

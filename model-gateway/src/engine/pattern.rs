@@ -7,8 +7,8 @@
 
 use regex_syntax::hir::{Class, ClassUnicode, ClassUnicodeRange, Hir, HirKind, Look};
 
-/// The engine refuses to count further than this.
-pub(super) const MAX_REPETITIONS: u32 = 1999;
+/// The engine allows 2,000 rules for a repetition, and needs a few of them besides one for each count.
+pub(super) const MAX_REPETITIONS: u32 = 1990;
 const MAX_PATTERN_BYTES: usize = 4096;
 /// The characters that JSON writes with a backslash, each with the one that follows it.
 const ESCAPES: [(char, char); 5] = [('"', '"'), ('\\', '\\'), ('\n', 'n'), ('\r', 'r'), ('\t', 't')];

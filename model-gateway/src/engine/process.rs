@@ -15,17 +15,20 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 use tokio::io::AsyncReadExt as _;
-use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep};
+use tokio::process::Command;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Engine, llama_cpp};
 use crate::error::ApiError;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+const DEVICE_TIMEOUT: Duration = Duration::from_secs(300);
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const SLOWEST_RETRY: Duration = Duration::from_secs(60);
 /// The first errors name the cause; later ones only repeat that loading failed.
 const KEPT_OUTPUT_BYTES: u64 = 1024;
+/// The variables that select libraries and GPUs. Others could make the engine write a log file.
+const PASSED_VARIABLES: [&str; 4] = ["PATH", "LD_LIBRARY_PATH", "VK_DRIVER_FILES", "GGML_VK_VISIBLE_DEVICES"];
 
 #[derive(Debug, thiserror::Error)]
 enum StartError {
@@ -37,6 +40,10 @@ enum StartError {
     ProbeRefused(String),
     #[error("it stalled while it was loading the model")]
     Stalled,
+    #[error(
+        "it found {found} of the {needed} GPUs that it must use; choose an image with a Vulkan driver for this card, or a SKU without GPUs"
+    )]
+    MissingGpus { found: usize, needed: usize },
 }
 
 fn exit_cause(status: ExitStatus, output: &str) -> &str {
@@ -79,7 +86,11 @@ impl Engine {
 
     /// Runs the engine once, and returns how it ended if it was ready before.
     async fn run(&self) -> Result<ExitStatus, StartError> {
-        let mut child = self.spawn()?;
+        // A killed engine leaves its socket behind, and the next one could not bind it.
+        let _ = std::fs::remove_file(&self.socket);
+        let mut command = self.confined_command();
+        llama_cpp::add_arguments(&mut command, &self.settings, &self.socket, &self.find_gpus().await?);
+        let mut child = command.stdout(Stdio::null()).spawn()?;
         let pid = child.id().unwrap_or_default();
         let mut errors = child.stderr.take().ok_or(io::Error::from(io::ErrorKind::BrokenPipe))?;
         let (mut output, mut discarded) = (Vec::new(), tokio::io::sink());
@@ -124,9 +135,29 @@ impl Engine {
         }
     }
 
-    fn spawn(&self) -> io::Result<Child> {
-        // A killed engine leaves its socket behind, and the next one could not bind it.
-        let _ = std::fs::remove_file(&self.socket);
+    /// Returns the names of the GPUs to use. Unless they are named, an engine that finds none silently computes on the CPU.
+    async fn find_gpus(&self) -> Result<Vec<String>, StartError> {
+        let Some(needed) = self.settings.gpus.map(|count| count.get() as usize) else {
+            return Ok(Vec::new());
+        };
+        let listing = self.confined_command().arg("--list-devices").output();
+        let listing = timeout(DEVICE_TIMEOUT, listing).await.map_err(|_| StartError::Stalled)??;
+        if !listing.status.success() {
+            return Err(StartError::Exited {
+                status: listing.status,
+                output: String::from_utf8_lossy(&listing.stderr).into_owned(),
+            });
+        }
+        let gpus: Vec<String> =
+            llama_cpp::gpu_names(&String::from_utf8_lossy(&listing.stdout)).take(needed).collect();
+        if gpus.len() < needed {
+            Err(StartError::MissingGpus { found: gpus.len(), needed })
+        } else {
+            Ok(gpus)
+        }
+    }
+
+    fn confined_command(&self) -> Command {
         // In an empty network namespace, the engine can send nothing anywhere. The kernel ends it if the gateway is killed.
         let mut command = Command::new("unshare");
         command.args([
@@ -138,12 +169,9 @@ impl Engine {
             "KILL",
             "--",
         ]);
-        llama_cpp::add_arguments(command.arg(&self.settings.program), &self.settings, &self.socket);
-        // Other variables could make the engine write a log file.
+        let variables = PASSED_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+        command.arg(&self.settings.program).env_clear().envs(variables);
+        command.stdin(Stdio::null()).stderr(Stdio::piped()).process_group(0).kill_on_drop(true);
         command
-            .env_clear()
-            .envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "LD_LIBRARY_PATH"));
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        command.process_group(0).kill_on_drop(true).spawn()
     }
 }

@@ -5,6 +5,7 @@
 //! or if it lasts far longer than any batch could.
 
 use std::convert::Infallible;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,20 +14,23 @@ use tokio::time::sleep;
 use super::{Engine, llama_cpp};
 
 const CHECKS_PER_TIMEOUT: u32 = 12;
-/// The factor by which the timeout is at least longer for an engine that computes.
+/// An engine that computes may be silent for at least this many timeouts.
 const BUSY_FACTOR: u32 = 10;
+/// An engine that computes or reads its model may take this many timeouts to start.
+const LOADING_FACTOR: u32 = 60;
 /// The unit of the CPU times in `/proc`.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 
 impl Engine {
     /// Returns once the engine has stalled. `probe_time` is the duration of its smallest request, which shows how fast it is.
-    /// While that is unknown, the engine may compute for any length of time.
+    /// It is `None` while the model loads.
     pub(super) async fn wait_for_stall(&self, pid: u32, probe_time: Option<Duration>) {
         let timeout = Duration::from_secs(self.settings.stall_seconds.get().into());
         let interval = timeout / CHECKS_PER_TIMEOUT;
-        // No token of a batch takes longer than that whole request did.
+        // The probe has several tokens, so its duration is a generous allowance for each token of a batch.
         let batch = u32::try_from(llama_cpp::batch_tokens(&self.settings)).unwrap_or(u32::MAX);
-        let busy_timeout = probe_time.map_or(Duration::MAX, |time| timeout * BUSY_FACTOR + time * batch);
+        let busy_timeout =
+            probe_time.map_or(timeout * LOADING_FACTOR, |time| timeout * BUSY_FACTOR + time * batch);
         let watch = async {
             // Checks are counted instead of reading a clock, so a pause of the whole guest is not a stall.
             let (mut silent, mut idle) = (Duration::ZERO, Duration::ZERO);
@@ -67,7 +71,7 @@ impl Engine {
 }
 
 /// Returns the fields of a process's or thread's `stat` file from its state on; none if it has ended.
-fn stat_fields(directory: &std::path::Path) -> Vec<String> {
+fn stat_fields(directory: &Path) -> Vec<String> {
     let stat = std::fs::read_to_string(directory.join("stat")).unwrap_or_default();
     stat.rsplit(')').next().unwrap_or_default().split_whitespace().map(str::to_owned).collect()
 }

@@ -30,6 +30,8 @@ pub(crate) struct AnswerFormat {
     pub(crate) choice: ToolChoice,
     pub(crate) allows_parallel_calls: Option<bool>,
     pub(crate) schema: Option<OrderedJson>,
+    /// Whether the client has stated that it does not rely on every constraint of the schema.
+    pub(crate) is_schema_lenient: bool,
 }
 
 impl AnswerFormat {
@@ -46,7 +48,13 @@ impl AnswerFormat {
             };
             let parameters = match function.get("parameters") {
                 Some(OrderedJson::Object(schema)) if !schema.is_empty() => {
-                    OrderedJson::Object(schema.clone())
+                    let mut schema = schema.clone();
+                    if schema.entry("type".into()).or_insert("object".into()).to_value() != "object" {
+                        return Err(format!(
+                            "has a tool at index {index} whose `parameters` does not have the type object"
+                        ));
+                    }
+                    OrderedJson::Object(schema)
                 }
                 Some(OrderedJson::Object(_)) | None => json!({"type": "object", "properties": {}}).into(),
                 Some(_) => {
@@ -100,10 +108,11 @@ impl AnswerFormat {
 
     pub(super) fn set_response_format(&mut self, format: &OrderedJson) -> Result<(), String> {
         let schema = format.get("json_schema").and_then(|wrapper| wrapper.get("schema"));
+        self.is_schema_lenient =
+            format.get("json_schema").is_some_and(|wrapper| wrapper.scalar("strict") == false);
         self.schema = match (format.scalar("type").as_str(), schema) {
-            (None | Some("text"), None) | (Some("text"), _) if matches!(format, OrderedJson::Object(_)) => {
-                None
-            }
+            (Some("text"), _) => None,
+            (None, _) if matches!(format, OrderedJson::Object(members) if members.is_empty()) => None,
             (Some("json_schema"), Some(OrderedJson::Object(members))) if !members.is_empty() => {
                 schema.cloned()
             }

@@ -1,4 +1,4 @@
-//! Validates the messages of a chat, and gives them a form that every chat template accepts.
+//! Validates the messages of a chat, and removes the peculiarities of clients that chat templates reject.
 
 use serde_json::{Map, Value, json};
 
@@ -8,7 +8,7 @@ const ROLES: [&str; 5] = ["system", "developer", "user", "assistant", "tool"];
 const MESSAGE_FIELDS: [&str; 6] =
     ["role", "content", "name", "reasoning_content", "tool_calls", "tool_call_id"];
 
-pub(super) fn check_messages(messages: &mut Value) -> Result<(), String> {
+pub(super) fn normalise_messages(messages: &mut Value) -> Result<(), String> {
     let messages = messages
         .as_array_mut()
         .filter(|list| !list.is_empty())

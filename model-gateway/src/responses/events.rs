@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use serde_json::{Value, json};
 
-use crate::answer::{merge, new_id};
+use crate::answer::merge;
 use crate::error::ApiError;
 use crate::ordered_json::Members;
 
@@ -216,4 +216,9 @@ impl ResponseBuilder {
         self.sequence_number += 1;
         self.events.push(event);
     }
+}
+
+/// Returns a unique id in OpenAI's style.
+fn new_id(prefix: &str) -> String {
+    format!("{prefix}_{}", uuid::Uuid::new_v4().simple())
 }

@@ -38,7 +38,7 @@ impl Scenario {
         if !require_program("llama-server") {
             return None;
         }
-        let image = endpoint_image().expect("the image");
+        let image = endpoint_image("model-endpoint").expect("the image");
         let scenario =
             Scenario { fixture: Fixture::open_with(replicas, |_, _| {}).await, key: String::new() };
         scenario.fixture.create_network("default").await;

@@ -2,6 +2,7 @@
 
 use rempart_tests::{cached_image, test_model};
 
+use super::gpus::{offer_cards, wait_for_state};
 use super::servers::StockServers;
 
 const IS_ACTIVE: &str = "rempart endpoint show chat -o json | jq -e '.status.state == \"active\"'";
@@ -36,4 +37,28 @@ pub(super) async fn check(servers: &StockServers) {
     assert!(ask(servers, "first").contains("invalid_api_key"));
     assert!(ask(servers, "second").contains(r#""completion_tokens":2"#));
     servers.run("rempart endpoint delete chat --yes --timeout 900");
+}
+
+/// The emulated card has no Vulkan driver, so the endpoint must fail with it, and serve once it has a SKU without one.
+pub(super) async fn check_with_gpu(servers: &StockServers) {
+    let sku = "{kind: instance-sku, metadata: {tenant: public, name: gpu}, spec: {vCPU: 1, ram: 2, gpu: {count: 1, model: card, ram: 4}}}";
+    offer_cards(servers).await;
+    servers.run(&format!(
+        "echo '{sku}' | rempart apply -f -; rempart host cordon server-2
+         rempart image upload {} --name model-endpoint-gpu --boot bios
+         rempart model upload toy {} --license mit
+         rempart model serve chat --model toy --gpu --image model-endpoint-gpu --no-wait -o json | jq -r .apiKey >key",
+        cached_image("model-endpoint-gpu").display(),
+        test_model("toy").display()
+    ));
+    wait_for_state(servers, 1, "in-use").await;
+    servers.log_progress("the endpoint has the card");
+    servers.wait_for("rempart endpoint show chat -o json | grep 'found 0 of the 1 GPUs' || ! sleep 5").await;
+    assert!(ask(servers, "key").contains("model_failed"));
+    servers.log_progress("the endpoint reports that it has no usable GPU");
+
+    servers.run("rempart model serve chat --sku dxs --yes --no-wait");
+    wait_for_state(servers, 1, "idle").await;
+    servers.wait_for(&format!("{IS_ACTIVE} || ! sleep 5")).await;
+    assert!(ask(servers, "key").contains(r#""completion_tokens":2"#));
 }

@@ -63,7 +63,7 @@ async fn guest_uses_the_only_nic_of_its_server() {
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-endpoint"]
 async fn endpoint_answers_under_kvm_and_apparmor() {
-    rempart_tests::endpoint_image().expect("the image");
+    rempart_tests::endpoint_image("model-endpoint").expect("the image");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     endpoint::check(&servers).await;
     assert_no_denials(&servers);
@@ -74,6 +74,15 @@ async fn endpoint_answers_under_kvm_and_apparmor() {
 async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
     let Some(servers) = StockServers::start_with(["host", "host"], &gpus::DEVICES).await else { return };
     gpus::check(&servers).await;
+    assert_no_denials(&servers);
+}
+
+#[tokio::test]
+#[ignore = "two emulated servers with a guest, for 30 minutes: make soak PART=stock-gpu-endpoint"]
+async fn gpu_endpoint_gets_its_card_and_does_not_fall_back_to_the_cpu() {
+    rempart_tests::endpoint_image("model-endpoint-gpu").expect("the image");
+    let Some(servers) = StockServers::start_with(["host", "host"], &gpus::DEVICES).await else { return };
+    endpoint::check_with_gpu(&servers).await;
     assert_no_denials(&servers);
 }
 

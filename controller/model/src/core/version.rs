@@ -217,6 +217,9 @@ impl ClusterVersion {
     /// The first version that sizes a model endpoint by its context, and rolls back a change that fails.
     pub const WITH_ENDPOINT_ROLLOUTS: ClusterVersion = ClusterVersion(6);
 
+    /// The first version in which a model endpoint can have GPUs.
+    pub const WITH_GPU_ENDPOINTS: ClusterVersion = ClusterVersion(6);
+
     /// Returns the next version.
     #[must_use]
     pub const fn next(self) -> ClusterVersion {

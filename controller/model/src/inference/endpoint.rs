@@ -16,7 +16,7 @@ pub(crate) mod status;
 use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 
-use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings};
+use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings, TaskDetails};
 use rempart_api::inference::{ModelEndpointSpec, PrivateKey};
 use rempart_api::{Kind, Phase};
 
@@ -25,6 +25,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
+use crate::core::version::ClusterVersion;
 use crate::network::certificates::facts::normalise_pem;
 pub(crate) use parts::{PartNames, revision};
 
@@ -52,7 +53,11 @@ impl State {
         let default_context = file.context_tokens.filter(|tokens| *tokens < DEFAULT_CONTEXT_TOKENS);
         let serving = ServingSettings {
             name: endpoint.urn.name().to_owned(),
-            task: file.task,
+            task: TaskDetails {
+                purpose: file.task,
+                gpus: NonZeroU32::new(self.endpoint_capacity(endpoint).map_or(0, |size| size.gpus)),
+            }
+            .into(),
             context_tokens: spec.context_tokens.or(default_context).and_then(NonZeroU32::new),
             parallel_requests: spec
                 .parallel_requests
@@ -96,7 +101,9 @@ impl State {
             }
         }
         let sku = self.linked(endpoint, Kind::InstanceSku).next();
-        if matches!(sku.map(|sku| &sku.spec), Some(Spec::InstanceSku(sku)) if sku.gpu.is_some()) {
+        if matches!(sku.map(|sku| &sku.spec), Some(Spec::InstanceSku(sku)) if sku.gpu.is_some())
+            && self.core.version < ClusterVersion::WITH_GPU_ENDPOINTS
+        {
             let why = "model endpoints run on CPUs; choose a SKU without a GPU";
             return Err(Refusal::invalid(vec![FieldError::new("/spec/skuRef", why)]));
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rempart_api::inference::gateway::ServingSettings;
-use rempart_api::inference::{ApiKey, DEFAULT_IMAGE, ModelEndpointSpec};
+use rempart_api::inference::{ApiKey, DEFAULT_GPU_IMAGE, DEFAULT_IMAGE, ModelEndpointSpec};
 use rempart_api::workflow::{ChangeAction, RevokeKey, Serve};
 use rempart_api::{ErrorCode, Kind, Phase, Reference, Urn};
 use serde_json::{Value, json};
@@ -22,6 +22,12 @@ fn serving(state: &State, endpoint: &Object) -> Option<ServingSettings> {
     Some(state.gateway_configuration(endpoint)?.serving)
 }
 
+fn is_default_image(image: &Urn, has_gpus: bool) -> bool {
+    image.tenant() == SHARED_TENANT
+        && image.name().starts_with(DEFAULT_IMAGE)
+        && image.name().starts_with(DEFAULT_GPU_IMAGE) == has_gpus
+}
+
 impl Planner<'_> {
     pub(super) fn serve(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
         let workspace = workspace_of(urn);
@@ -30,6 +36,9 @@ impl Planner<'_> {
         }
         self.authorise(urn, VerbSet::PUT, "create")?;
         self.existing(&workspace)?;
+        if request.gpu && request.sku.is_some() {
+            return Err(invalid("/gpu", "chooses the SKU itself; omit one of the two"));
+        }
         match self.live(urn).filter(|_| request.api_key.is_none()) {
             Some(old) => self.change_endpoint(&old, request)?,
             None => self.create_endpoint(urn, request)?,
@@ -59,10 +68,10 @@ impl Planner<'_> {
         let zone = request.zone.clone().unwrap_or_else(|| self.default_zone(&[]));
         let mut spec = self.stated_settings(urn, request, &zone)?;
         if request.sku.is_none() {
-            spec["skuRef"] = relative(&self.smallest_sku_for(urn, &model, request)?);
+            spec["skuRef"] = relative(&self.smallest_sku_for(urn, &model, &spec, request.gpu)?);
         }
         if request.image.is_none() {
-            spec["imageRef"] = json!(Reference::new(self.default_endpoint_image()?.path()));
+            spec["imageRef"] = self.default_endpoint_image(self.asks_for_gpus(urn, request)?)?;
         }
         if request.volume_sku.is_none() {
             spec["storageSkuRef"] = relative(&self.sku(urn, Kind::StorageSku, "/volumeSku", None)?);
@@ -80,6 +89,18 @@ impl Planner<'_> {
         merged["privateKey"].take();
         if let Value::Object(stated) = self.stated_settings(urn, request, &zone)? {
             stated.into_iter().for_each(|(field, value)| merged[field] = value);
+        }
+        let current = |kind| self.state().targets(old, kind).next();
+        if let Some(model) = current(Kind::Model).filter(|_| request.gpu) {
+            let model = self.model(urn, request.model.as_deref().unwrap_or(model.name()))?;
+            merged["skuRef"] = relative(&self.smallest_sku_for(urn, &model, &merged, true)?);
+        }
+        // The default image for CPUs has no drivers. The one for GPUs also runs without them, so it stays.
+        if request.image.is_none()
+            && self.asks_for_gpus(urn, request)?
+            && current(Kind::Image).is_some_and(|image| is_default_image(&image, false))
+        {
+            merged["imageRef"] = self.default_endpoint_image(true)?;
         }
         let mut spec = self.put(urn, &merged)?.spec;
         self.seal(urn, &mut spec)?;
@@ -144,26 +165,44 @@ impl Planner<'_> {
         })
     }
 
-    fn smallest_sku_for(&self, endpoint: &Urn, model: &Object, request: &Serve) -> Result<Urn, Refusal> {
+    fn smallest_sku_for(
+        &self,
+        endpoint: &Urn,
+        model: &Object,
+        spec: &Value,
+        has_gpus: bool,
+    ) -> Result<Urn, Refusal> {
         // A model that is not stored yet is refused later, whatever the SKU.
         let Some(stored) = model.stored_model() else {
             return self.sku(endpoint, Kind::InstanceSku, "/sku", None);
         };
-        let demand = stored.memory_demand(request.context_tokens, request.parallel_requests);
-        let sku = self.state().smallest_sku_with(endpoint.tenant(), demand.gb);
-        sku.ok_or_else(|| Refusal::conflict(demand.exceeds_every_sku()))
+        let setting = |field: &str| spec[field].as_u64()?.try_into().ok();
+        let demand = stored.memory_demand(setting("contextTokens"), setting("parallelRequests"));
+        self.state().smallest_sku_for(endpoint.tenant(), &demand, has_gpus).map_err(Refusal::conflict)
     }
 
-    fn default_endpoint_image(&self) -> Result<Urn, Refusal> {
-        let shared = self.state().of_tenant(Kind::Image, SHARED_TENANT);
-        let usable = shared.filter(|image| {
-            image.urn.name().starts_with(DEFAULT_IMAGE) && image.status.state == Phase::Active
-        });
-        usable.max_by_key(|image| image.created_at).map(|image| image.urn.clone()).ok_or_else(|| {
+    fn asks_for_gpus(&self, endpoint: &Urn, request: &Serve) -> Result<bool, Refusal> {
+        let Some(name) = &request.sku else { return Ok(request.gpu) };
+        let sku = self.live(&self.sku(endpoint, Kind::InstanceSku, "/sku", Some(name))?);
+        Ok(sku.is_some_and(|sku| matches!(&sku.spec, Spec::InstanceSku(size) if size.gpu.is_some())))
+    }
+
+    /// Returns the reference to the newest shared image for endpoints. Without GPUs, an image with their drivers is the second choice.
+    fn default_endpoint_image(&self, has_gpus: bool) -> Result<Value, Refusal> {
+        let newest = |has_gpus| {
+            let shared = self.state().of_tenant(Kind::Image, SHARED_TENANT);
+            let usable = shared.filter(|image| {
+                is_default_image(&image.urn, has_gpus) && image.status.state == Phase::Active
+            });
+            usable.max_by_key(|image| image.created_at)
+        };
+        let name = if has_gpus { DEFAULT_GPU_IMAGE } else { DEFAULT_IMAGE };
+        let image = newest(has_gpus).or_else(|| newest(true)).ok_or_else(|| {
             Refusal::conflict(format!(
-                "this installation has no image for model endpoints; ask the operator to share one named {DEFAULT_IMAGE}"
+                "this installation has no image for model endpoints; ask the operator to share one named {name}"
             ))
-        })
+        })?;
+        Ok(json!(Reference::new(image.urn.path())))
     }
 
     pub(super) fn add_key(&mut self, urn: &Urn, key: &ApiKey) -> Result<(), Refusal> {

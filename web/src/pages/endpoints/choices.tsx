@@ -6,9 +6,9 @@ import type { Model, Sku } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { useTick } from "../../api/tick";
 import { Select } from "../../components/field";
-import { mebibytes, plainSize } from "../../components/format";
+import { mebibytes } from "../../components/format";
 import { t } from "../../locales/endpoints";
-import { smallestFirst } from "../instances/sizes";
+import { describeSize, smallestFirst } from "../instances/sizes";
 import { rate } from "../price";
 
 /** Returns the models that can be served, or `undefined` until the catalogue has been read. */
@@ -47,9 +47,9 @@ export function ModelSelect({ models = [], ...field }: Choice & { models: readon
 export function SkuSelect({ tenant, isOptional, ...field }: Choice & { tenant: string; isOptional?: boolean }) {
   const [skus, setSkus] = useState<Sku[]>([]);
   useEffect(() => void listSkus<Sku>("instances", tenant).then(setSkus, () => {}), [tenant]);
-  const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu)).map((sku) => {
+  const options = smallestFirst(skus.filter(({ spec }) => !spec.gpu || spec.gpu.ram)).map((sku) => {
     const { metadata, spec } = sku;
-    const facts = [metadata.name.replace(/^seca\./, ""), `${spec.vCPU} vCPU`, plainSize(spec.ram), rate(sku, "instance")];
+    const facts = [metadata.name.replace(/^seca\./, ""), describeSize(spec), rate(sku, "instance")];
     return [metadata.name, facts.filter(Boolean).join(" · ")] as const;
   });
   return <Select {...field} label={t.instanceSize} options={isOptional ? [["", t.smallestSize], ...options] : options} />;

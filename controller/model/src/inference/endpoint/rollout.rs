@@ -51,15 +51,15 @@ impl State {
     ) -> Option<EndpointRollout> {
         let Spec::ModelEndpoint(new) = &endpoint.spec else { return None };
         let (old, new) = (EngineSettings::of(old), EngineSettings::of(new));
-        let working = match endpoint.rollout() {
+        let was_working = match endpoint.rollout() {
             _ if self.core.version < ClusterVersion::WITH_ENDPOINT_ROLLOUTS => return None,
-            Some(EndpointRollout::Pending(working)) => (**working).clone(),
+            // This also holds for a return to the working settings, because their guest may be gone by now.
+            Some(rollout @ EndpointRollout::Pending(_)) => return Some(rollout.clone()),
             Some(rollout @ EndpointRollout::RollingBack(_)) if old == new => return Some(rollout.clone()),
-            Some(EndpointRollout::RollingBack(_)) => old,
-            _ if self.has_working_guest(endpoint) => old,
-            _ => return None,
+            Some(EndpointRollout::RollingBack(_)) => true,
+            _ => self.has_working_guest(endpoint),
         };
-        (working != new).then(|| EndpointRollout::Pending(Box::new(working)))
+        (was_working && old != new).then(|| EndpointRollout::Pending(Box::new(old)))
     }
 
     /// Returns whether the endpoint's guest has served its model, and is not known to fail now.
@@ -84,6 +84,9 @@ impl Tx {
         else {
             return Err(Refusal::plan_changed());
         };
+        if **working == EngineSettings::of(spec) {
+            return Err(Refusal::plan_changed());
+        }
         working.clone().write_into(Arc::make_mut(spec));
         let has_private_key = spec.private_key.is_some();
         let guest = self.state.get(&PartNames::of(urn).instance).filter(|guest| !guest.is_deleting());

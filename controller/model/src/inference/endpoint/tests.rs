@@ -1,3 +1,4 @@
+mod gpus;
 mod memory;
 mod rollout;
 

@@ -53,7 +53,10 @@ fn a_sliding_window_counts_with_its_checkpoints_and_not_with_the_context() {
     let ModelDetail::Stored(mut model) = stored_model("b") else { panic!() };
     model.footprint =
         Some(ModelFootprint { window_token_bytes: 1 << 20, window_tokens: 512, ..ModelFootprint::default() });
-    assert_eq!([4096, 32768].map(|tokens| model.memory_demand(Some(tokens), None).gb), [7, 7]);
+    assert_eq!(
+        [4096, 32768].map(|tokens| model.memory_demand(Some(tokens), None).ram_gb_without_gpus),
+        [7, 7]
+    );
     model.footprint = Some(ModelFootprint { token_bytes: u64::MAX, state_bytes: u64::MAX, ..typical() });
-    assert!(model.memory_demand(Some(u32::MAX), Some(u32::MAX)).gb > u64::MAX.into());
+    assert!(model.memory_demand(Some(u32::MAX), Some(u32::MAX)).ram_gb_without_gpus > u64::MAX.into());
 }

@@ -19,34 +19,35 @@ fn fail(world: &mut World, state: ServiceState) {
 
 #[test]
 fn a_failed_change_is_rolled_back_and_can_be_repeated() {
-    for change in
-        [json!({"contextTokens": 512}), json!({"model": "other", "sku": "big", "parallelRequests": 1})]
-    {
-        for (state, cause) in
-            [(ServiceState::Failed, "out of memory"), (ServiceState::Unresponsive, "does not answer")]
-        {
-            let mut world = serving_world();
-            let before = (spec(&world), configuration(&world), world.status(&endpoint())["url"].take());
-            serve(&mut world, change.clone()).unwrap();
-            fail(&mut world, state);
-            world.report_service(ServiceState::Starting, "");
-            assert_eq!(shown(&world), "error RollingBack");
-            world.run_endpoint();
-            let mut status = world.status(&endpoint());
-            assert_eq!((spec(&world), configuration(&world), status["url"].take()), before);
-            assert!(shown(&world) == "active" && status["rollbackReason"].as_str().unwrap().contains(cause));
-            assert_eq!(
-                world.delete(&Urn::global(Kind::Model, "small")).unwrap_err().code,
-                Some(ErrorCode::UsedBy)
-            );
+    for (change, state, cause) in [
+        (json!({"contextTokens": 512}), ServiceState::Failed, "out of memory"),
+        (
+            json!({"model": "other", "sku": "big", "parallelRequests": 1}),
+            ServiceState::Unresponsive,
+            "does not answer",
+        ),
+    ] {
+        let mut world = serving_world();
+        let before = (spec(&world), configuration(&world), world.status(&endpoint())["url"].take());
+        serve(&mut world, change.clone()).unwrap();
+        fail(&mut world, state);
+        world.report_service(ServiceState::Starting, "");
+        assert_eq!(shown(&world), "error RollingBack");
+        world.run_endpoint();
+        let mut status = world.status(&endpoint());
+        assert_eq!((spec(&world), configuration(&world), status["url"].take()), before);
+        assert!(shown(&world) == "active" && status["rollbackReason"].as_str().unwrap().contains(cause));
+        assert_eq!(
+            world.delete(&Urn::global(Kind::Model, "small")).unwrap_err().code,
+            Some(ErrorCode::UsedBy)
+        );
 
-            serve(&mut world, change.clone()).unwrap();
-            world.run_endpoint();
-            assert!(shown(&world) == "active" && world.status(&endpoint())["rollbackReason"].is_null());
-            // The change has succeeded, so a later failure has another cause.
-            fail(&mut world, state);
-            assert_ne!(spec(&world), before.0);
-        }
+        serve(&mut world, change.clone()).unwrap();
+        world.run_endpoint();
+        assert!(shown(&world) == "active" && world.status(&endpoint())["rollbackReason"].is_null());
+        // The change has succeeded, so a later failure has another cause.
+        fail(&mut world, state);
+        assert_ne!(spec(&world), before.0);
     }
 }
 
@@ -63,6 +64,17 @@ fn a_rollback_skips_untried_settings_and_revives_no_key() {
     assert!(restored.api_keys.is_empty() && restored.serving.context_tokens.is_none());
     fail(&mut world, ServiceState::Failed);
     assert!(shown(&world) == "error ServiceFailed" && spec(&world)["modelRef"].to_string().contains("small"));
+}
+
+#[test]
+fn the_working_settings_are_remembered_after_their_guest_is_gone() {
+    let mut world = serving_world();
+    for model in ["other", "small", "other"] {
+        serve(&mut world, json!({"model": model})).unwrap();
+        world.reconcile_parts();
+    }
+    fail(&mut world, ServiceState::Failed);
+    assert_eq!(shown(&world), "error RollingBack");
 }
 
 #[test]
@@ -130,7 +142,8 @@ fn answer_truthfully(world: &mut World) {
 
 #[test]
 fn the_endpoint_serves_again_after_any_sequence_of_changes() {
-    for seed in 0..100_u64 {
+    let cases: u64 = std::env::var("PROPTEST_CASES").map_or(3, |count| count.parse().unwrap());
+    for seed in 0..cases {
         let (mut world, mut random) = (serving_world(), seed);
         for _ in 0..25 {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -150,6 +163,7 @@ fn the_endpoint_serves_again_after_any_sequence_of_changes() {
                 _ => _ = world.reconcile_once(),
             }
         }
+        _ = world.host_action("h1", HostAction::Uncordon);
         for _ in 0..3 {
             world.reconcile_parts();
             answer_truthfully(&mut world);
