@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use rempart_api::inference::ModelTask;
-use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings};
+use rempart_api::inference::gateway::{GatewayDocument, ServingSettings};
 use rempart_daemon::http::{ListenerLimits, TowerToHyperService, serve_over};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -25,10 +25,18 @@ use crate::settings::Settings;
 use channel::Status;
 use tls::Tls;
 
+/// The settings whose change restarts the gateway.
+#[derive(PartialEq)]
+struct StartSettings {
+    serving: ServingSettings,
+    gpus: Option<NonZeroU32>,
+    /// The first certificate must end the connections without TLS.
+    has_certificate: bool,
+}
+
 /// A gateway that runs with one set of serving settings.
 struct Running {
-    /// The settings, and whether it has a certificate. The first certificate must end the connections without TLS.
-    started_with: (ServingSettings, bool),
+    started_with: StartSettings,
     gateway: Arc<Gateway>,
     stop: watch::Sender<bool>,
     task: JoinHandle<()>,
@@ -71,12 +79,14 @@ pub(crate) async fn run(settings: &Settings, mut stopped: watch::Receiver<bool>)
 
 impl Managed<'_> {
     async fn configure(&mut self, document: &str) -> anyhow::Result<Status> {
-        // The parser's message is dropped, because it could quote the private key.
-        let configuration: GatewayConfiguration = serde_json::from_str(document)
-            .ok()
+        let GatewayDocument { configuration, gpus } = GatewayDocument::parse(document)
             .context("it does not understand these settings; choose a newer image")?;
         self.keys.replace(configuration.api_keys.into_iter().map(|key| (key.sha256, key.name)).collect());
-        let wanted = (configuration.serving, configuration.tls.is_some());
+        let wanted = StartSettings {
+            serving: configuration.serving,
+            gpus,
+            has_certificate: configuration.tls.is_some(),
+        };
         self.tls.replace(configuration.tls).context("the certificate or its key is unusable")?;
         let running = match self.running.as_ref().filter(|running| running.started_with == wanted) {
             Some(running) => running,
@@ -93,11 +103,10 @@ impl Managed<'_> {
         })
     }
 
-    async fn start(&self, started_with: (ServingSettings, bool)) -> anyhow::Result<Running> {
-        let (serving, has_certificate) = (&started_with.0, started_with.1);
+    async fn start(&self, started_with: StartSettings) -> anyhow::Result<Running> {
+        let StartSettings { ref serving, gpus, has_certificate } = started_with;
         let (mut engine, mut limits) = (self.settings.engine.clone(), self.settings.limits);
-        let task = serving.task.details();
-        (engine.embeddings, engine.gpus) = (task.purpose == ModelTask::Embeddings, task.gpus);
+        (engine.embeddings, engine.gpus) = (serving.task == ModelTask::Embeddings, gpus);
         engine.context_tokens = serving.context_tokens.unwrap_or(engine.context_tokens);
         engine.parallel = serving.parallel_requests.unwrap_or(engine.parallel);
         limits.requests_per_minute = serving.requests_per_minute.unwrap_or(limits.requests_per_minute);

@@ -5,6 +5,7 @@
 use std::num::{NonZeroU16, NonZeroU32};
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::{ApiKey, ModelTask, PrivateKey};
 
@@ -39,8 +40,8 @@ pub struct GatewayConfiguration {
 pub struct ServingSettings {
     /// The name that clients give as `model`.
     pub name: String,
-    /// The work of the engine.
-    pub task: EngineTask,
+    /// The purpose of the model.
+    pub task: ModelTask,
     /// The context length of each request.
     pub context_tokens: Option<NonZeroU32>,
     /// The number of requests that the engine works on at once.
@@ -51,43 +52,44 @@ pub struct ServingSettings {
     pub tokens_per_minute: Option<NonZeroU32>,
 }
 
-/// The work of an engine, with the settings that a gateway must not ignore.
+/// A configuration, and the later settings that no gateway may ignore.
 ///
 /// The gateway of 0.4.0 skips fields that it does not know, but refuses a task that is not a name, and then asks for a newer image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum EngineTask {
-    /// Work that every gateway knows.
-    Plain(ModelTask),
-    /// Work for the gateways of later releases.
-    Extended(TaskDetails),
-}
-
-/// See [`EngineTask`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct TaskDetails {
-    /// The purpose of the model.
-    pub purpose: ModelTask,
+/// These settings are therefore sent inside the task.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GatewayDocument {
+    /// The settings that every gateway knows.
+    pub configuration: GatewayConfiguration,
     /// The number of GPUs that must hold the model.
-    #[serde(skip_serializing_if = "Option::is_none", default)]
     pub gpus: Option<NonZeroU32>,
 }
 
-impl From<TaskDetails> for EngineTask {
-    fn from(details: TaskDetails) -> Self {
-        let plain = Self::Plain(details.purpose);
-        if plain.details() == details { plain } else { Self::Extended(details) }
-    }
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ExtendedTask {
+    purpose: ModelTask,
+    gpus: Option<NonZeroU32>,
 }
 
-impl EngineTask {
-    /// Returns the task in its general form.
-    pub fn details(self) -> TaskDetails {
-        match self {
-            Self::Plain(purpose) => TaskDetails { purpose, ..TaskDetails::default() },
-            Self::Extended(details) => details,
+impl GatewayDocument {
+    /// Returns the document as the host sends it.
+    pub fn to_json(&self) -> Value {
+        let mut document = json!(self.configuration);
+        if self.gpus.is_some() {
+            document["serving"]["task"] =
+                json!(ExtendedTask { purpose: self.configuration.serving.task, gpus: self.gpus });
         }
+        document
+    }
+
+    /// Parses a document. A failure has no message, because that could quote the private key.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (mut document, mut gpus) = (text.parse::<Value>().ok()?, None);
+        if let Some(task) = document.pointer_mut("/serving/task").filter(|task| task.is_object()) {
+            let extended = ExtendedTask::deserialize(&*task).ok()?;
+            (*task, gpus) = (json!(extended.purpose), extended.gpus);
+        }
+        Some(Self { configuration: serde_json::from_value(document).ok()?, gpus })
     }
 }
 
@@ -102,9 +104,9 @@ mod tests {
             env!("CARGO_MANIFEST_DIR"),
             "/../tests/released/cbd8cd2c/files/gateway-configuration.json"
         );
-        let released: serde_json::Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-        let configuration = GatewayConfiguration::deserialize(&released).unwrap();
-        assert!(configuration.tls.is_some());
-        assert_eq!(serde_json::json!(configuration), released);
+        let released: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+        let document = GatewayDocument::parse(&released.to_string()).unwrap();
+        assert!(document.configuration.tls.is_some());
+        assert_eq!(document.to_json(), released);
     }
 }

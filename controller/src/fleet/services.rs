@@ -17,9 +17,9 @@ pub(super) fn desired(
 ) -> Result<Option<proto::Service>, Status> {
     let Some(owner) = instance.manager().and_then(|manager| state.get(manager)) else { return Ok(None) };
     let owner = fleet.inner.sealer.open(owner).map_err(|closed| Status::internal(closed.to_string()))?;
-    Ok(state.gateway_configuration(&owner).map(|configuration| proto::Service {
+    Ok(state.gateway_document(&owner).map(|document| proto::Service {
         revision: owner.resource_version,
-        configuration: serde_json::json!(configuration).to_string(),
+        configuration: document.to_json().to_string(),
     }))
 }
 

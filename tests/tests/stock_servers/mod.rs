@@ -17,6 +17,8 @@ mod routers;
 mod servers;
 mod uplink;
 
+use rempart_tests::{built_image, endpoint_image, has_own_network};
+
 use servers::{SERVERS, StockServers};
 
 #[tokio::test]
@@ -63,7 +65,7 @@ async fn guest_uses_the_only_nic_of_its_server() {
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 20 minutes: make soak PART=stock-endpoint"]
 async fn endpoint_answers_under_kvm_and_apparmor() {
-    rempart_tests::endpoint_image("model-endpoint").expect("the image");
+    endpoint_image("model-endpoint").expect("the image");
     let Some(servers) = StockServers::start(["host", "host"]).await else { return };
     endpoint::check(&servers).await;
     assert_no_denials(&servers);
@@ -80,7 +82,15 @@ async fn pci_device_is_passed_through_under_kvm_and_apparmor() {
 #[tokio::test]
 #[ignore = "two emulated servers with a guest, for 30 minutes: make soak PART=stock-gpu-endpoint"]
 async fn gpu_endpoint_gets_its_card_and_does_not_fall_back_to_the_cpu() {
-    rempart_tests::endpoint_image("model-endpoint-gpu").expect("the image");
+    // Even a cached image needs the package lists of Debian 13, which the test's own network cannot reach.
+    let build_images = || {
+        for image in [built_image("host"), built_image("tiny"), endpoint_image("model-endpoint-gpu")] {
+            image.expect("the image is built");
+        }
+    };
+    if !has_own_network(build_images) {
+        return;
+    }
     let Some(servers) = StockServers::start_with(["host", "host"], &gpus::DEVICES).await else { return };
     endpoint::check_with_gpu(&servers).await;
     assert_no_denials(&servers);

@@ -16,7 +16,7 @@ pub(crate) mod status;
 use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 
-use rempart_api::inference::gateway::{GatewayConfiguration, ServingSettings, TaskDetails};
+use rempart_api::inference::gateway::{GatewayConfiguration, GatewayDocument, ServingSettings};
 use rempart_api::inference::{ModelEndpointSpec, PrivateKey};
 use rempart_api::{Kind, Phase};
 
@@ -53,11 +53,7 @@ impl State {
         let default_context = file.context_tokens.filter(|tokens| *tokens < DEFAULT_CONTEXT_TOKENS);
         let serving = ServingSettings {
             name: endpoint.urn.name().to_owned(),
-            task: TaskDetails {
-                purpose: file.task,
-                gpus: NonZeroU32::new(self.endpoint_capacity(endpoint).map_or(0, |size| size.gpus)),
-            }
-            .into(),
+            task: file.task,
             context_tokens: spec.context_tokens.or(default_context).and_then(NonZeroU32::new),
             parallel_requests: spec
                 .parallel_requests
@@ -71,6 +67,13 @@ impl State {
             .zip(spec.private_key.as_ref())
             .map(|(chain, key)| (normalise_pem(chain), PrivateKey(normalise_pem(&key.0).into())));
         Some(GatewayConfiguration { serving, api_keys: spec.api_keys.clone().unwrap_or_default(), tls })
+    }
+
+    /// Returns all that the gateway of an endpoint is sent. The private key must be unsealed.
+    pub fn gateway_document(&self, endpoint: &Object) -> Option<GatewayDocument> {
+        let configuration = self.gateway_configuration(endpoint)?;
+        let gpus = self.endpoint_capacity(endpoint).and_then(|capacity| NonZeroU32::new(capacity.gpus));
+        Some(GatewayDocument { configuration, gpus })
     }
 
     /// Gives a new volume its content, if it is the model volume of an endpoint.

@@ -16,7 +16,7 @@ fn gpu_world() -> World {
 }
 
 fn task(world: &World) -> Value {
-    json!(configuration(world).serving.task)
+    world.state.gateway_document(world.get(&endpoint())).unwrap().to_json()["serving"]["task"].take()
 }
 
 #[test]
