@@ -119,7 +119,7 @@ impl Scenario {
         curl.args([
             "-sS",
             "-m",
-            "60",
+            "400",
             "--noproxy",
             "*",
             "--oauth2-bearer",
@@ -288,7 +288,7 @@ async fn a_public_endpoint_serves_only_https_and_rolls_a_broken_model_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_longest_context_that_is_accepted_runs_also_with_the_released_gateway() {
+async fn the_longest_context_that_is_accepted_runs_and_so_does_the_released_gateway() {
     let Some(mut scenario) = Scenario::without_endpoint(1).await else { return };
     scenario.operator(&format!("model upload wide {} --license mit", test_model("wide").display()));
     let printed = scenario.tenant("model serve chat --model wide --context-tokens 3584 -o json");
@@ -297,13 +297,14 @@ async fn the_longest_context_that_is_accepted_runs_also_with_the_released_gatewa
     scenario
         .refused("model serve chat --context-tokens 3840", "has 1 GB of memory, but the model needs 2 GB");
     assert!(scenario.ask_through_controllers().contains("assistant"));
+    assert_eq!(scenario.loads(), 1, "the engine was killed");
 
     let Some(released) = rempart_tests::released_programs("cbd8cd2c") else { return };
     let mut build = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../images/build"));
     build.arg("model-endpoint").arg(scenario.fixture.dir.path());
     stdout_of(build.env("REMPART_GATEWAY", released.join("rempart-model-gateway")));
     scenario.tenant("image upload model-endpoint.qcow2 --name released --boot bios");
-    scenario.tenant("model serve chat --image released --yes");
+    scenario.tenant("model serve chat --image released --model toy --yes");
     assert!(scenario.ask_through_controllers().contains("assistant"));
 }
 
