@@ -167,6 +167,9 @@ impl Generation<'_> {
 
     /// Returns the next event; `None` only if the answer is complete.
     pub(crate) async fn next(&mut self) -> Result<Option<EngineEvent>, ApiError> {
+        if self.reader.has_ended_early() {
+            return Ok(None);
+        }
         loop {
             let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') else {
                 self.unread.extend_from_slice(&self.response.chunk().await?.ok_or(ApiError::EngineLost)?);

@@ -170,6 +170,11 @@ pub(super) struct EventReader {
 }
 
 impl EventReader {
+    /// Returns whether the answer is complete, although the engine would go on.
+    pub(super) fn has_ended_early(&self) -> bool {
+        self.forced_calls.as_ref().is_some_and(|calls| calls.has_repeated)
+    }
+
     /// Separates the counts from a chunk.
     pub(super) fn read(
         &mut self,

@@ -11,7 +11,7 @@ const IS_ACTIVE: &str = "rempart endpoint show chat -o json | jq -e '.status.sta
 fn ask(servers: &StockServers, key_file: &str) -> String {
     servers.run(&format!(
         r#"rempart endpoint connect chat --port 8000 >/dev/null & trap "kill $!" EXIT
-        curl -sS -m 600 --retry 10 --retry-connrefused --oauth2-bearer "$(cat {key_file})" http://127.0.0.1:8000/v1/completions \
+        curl -sS -m 600 --retry 10 --retry-delay 1 --retry-connrefused --oauth2-bearer "$(cat {key_file})" http://127.0.0.1:8000/v1/completions \
             -d '{{"model": "chat", "prompt": "Hello", "max_tokens": 2}}'"#
     ))
 }
