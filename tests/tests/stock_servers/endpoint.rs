@@ -47,18 +47,18 @@ pub(super) async fn check_with_gpu(servers: &StockServers) {
         "echo '{sku}' | rempart apply -f -; rempart host cordon server-2
          rempart image upload {} --name model-endpoint-gpu --boot bios
          rempart model upload toy {} --license mit
-         rempart model serve chat --model toy --gpu --image model-endpoint-gpu --no-wait -o json | jq -r .apiKey >key",
+         rempart model serve chat --model toy --gpu --image model-endpoint-gpu --no-wait -o json | jq -r .apiKey >api-key",
         cached_image("model-endpoint-gpu").display(),
         test_model("toy").display()
     ));
     wait_for_state(servers, 1, "in-use").await;
     servers.log_progress("the endpoint has the card");
     servers.wait_for("rempart endpoint show chat -o json | grep 'found 0 of the 1 GPUs' || ! sleep 5").await;
-    assert!(ask(servers, "key").contains("model_failed"));
+    assert!(ask(servers, "api-key").contains("model_failed"));
     servers.log_progress("the endpoint reports that it has no usable GPU");
 
     servers.run("rempart model serve chat --sku dxs --yes --no-wait");
     wait_for_state(servers, 1, "idle").await;
     servers.wait_for(&format!("{IS_ACTIVE} || ! sleep 5")).await;
-    assert!(ask(servers, "key").contains(r#""completion_tokens":2"#));
+    assert!(ask(servers, "api-key").contains(r#""completion_tokens":2"#));
 }
