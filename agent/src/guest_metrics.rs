@@ -66,7 +66,9 @@ pub fn spawn(
                 guest,
                 nics: nics.filter_map(|nic| Some((nic.uid, *traffic.get(&nic.uid)?))).collect(),
             };
-            samples.extend(before.get(uid).and_then(|before| sample(*uid, before, &reading)));
+            let tokens = ledger.services().tokens(&record.instance).into_iter().collect();
+            let rates = before.get(uid).and_then(|before| sample(*uid, before, &reading));
+            samples.extend(rates.map(|rates| Sample { tokens, ..rates }));
             previous.insert(*uid, reading);
         }
         let counters = HostCounters::read(
@@ -109,6 +111,7 @@ fn sample(uid: Uuid, before: &Reading, now: &Reading) -> Option<Sample> {
         disk_write: rate(old.written_bytes, new.written_bytes),
         network_receive: of_nics(|traffic| traffic.received_bytes),
         network_send: of_nics(|traffic| traffic.sent_bytes),
+        ..Sample::default()
     })
 }
 

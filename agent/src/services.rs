@@ -16,6 +16,7 @@ use crate::execute::SharedLedger;
 use crate::periodic;
 use crate::vm::{Hypervisor, HypervisorError};
 use rempart_proto::agent::v1::{ServiceObserved, ServiceState};
+use rempart_proto::metrics::v1::TokenCount;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -35,6 +36,9 @@ const BOOT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time for which a guest may be silent later.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_MESSAGE_CHARACTERS: usize = 512;
+/// An endpoint has at most 100 keys, whose names have at most 64 characters.
+const MAX_KEYS: usize = 100;
+const MAX_KEY_BYTES: usize = 256;
 
 /// One start of a guest on this host. Observations of an earlier one say nothing about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,18 +55,30 @@ impl GuestRun {
     }
 }
 
+#[derive(Debug, Clone)]
+struct Observation {
+    state: ServiceObserved,
+    /// The counts change with every request, so they are reported as metrics, which cause no log entries.
+    tokens: Vec<(String, TokenCount)>,
+}
+
 /// The newest observation of each service. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct ServiceStates(Arc<Mutex<BTreeMap<GuestRun, ServiceObserved>>>);
+pub struct ServiceStates(Arc<Mutex<BTreeMap<GuestRun, Observation>>>);
 
 impl ServiceStates {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GuestRun, ServiceObserved>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GuestRun, Observation>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns all observations.
     pub fn all(&self) -> BTreeMap<GuestRun, ServiceObserved> {
-        self.lock().clone()
+        self.lock().iter().map(|(run, observed)| (*run, observed.state.clone())).collect()
+    }
+
+    /// Returns the token counts of the service in `instance`, by the name of the API key.
+    pub fn tokens(&self, instance: &Instance) -> Vec<(String, TokenCount)> {
+        self.lock().get(&GuestRun::of(instance)).map(|observed| observed.tokens.clone()).unwrap_or_default()
     }
 }
 
@@ -122,7 +138,7 @@ impl ServiceMonitor {
         first.filter(|(run, service)| due_at(run, service).is_none_or(|at| at <= now))
     }
 
-    /// Records the outcome of a call, and returns whether the observation has changed.
+    /// Records the outcome of a call, and returns whether the state of the service has changed.
     fn record(
         &mut self,
         run: GuestRun,
@@ -142,7 +158,7 @@ impl ServiceMonitor {
             // An unavailable libvirt is reported for the host, and is not the guest's fault.
             Err(HypervisorError::Unavailable(_)) => (last.clone(), last_deadline.max(now + SILENCE_TIMEOUT)),
             _ if now < last_deadline => (last.clone(), last_deadline),
-            _ => (Some(unresponsive), last_deadline),
+            _ => (Some(Observation { state: unresponsive, tokens: Vec::new() }), last_deadline),
         };
         self.schedules
             .insert(run, Schedule { sent: service.clone(), next_call: now + CHECK_INTERVAL, deadline });
@@ -150,7 +166,7 @@ impl ServiceMonitor {
             Some(observed) => states.insert(run, observed.clone()),
             None => states.remove(&run),
         };
-        observed != last
+        observed.map(|observed| observed.state) != last.map(|last| last.state)
     }
 }
 
@@ -165,9 +181,12 @@ struct Status {
     state: String,
     #[serde(default)]
     message: String,
+    /// The prompt and completion tokens of each key. The gateway of 0.4.0 omits them.
+    #[serde(default)]
+    tokens: BTreeMap<String, [u64; 2]>,
 }
 
-fn parse(response: &str, revision: u64) -> Option<ServiceObserved> {
+fn parse(response: &str, revision: u64) -> Option<Observation> {
     let Response { status } = serde_json::from_str(response).ok()?;
     let state = match status.state.as_str() {
         "starting" => ServiceState::Starting,
@@ -176,5 +195,11 @@ fn parse(response: &str, revision: u64) -> Option<ServiceObserved> {
         _ => return None,
     };
     let message = status.message.chars().take(MAX_MESSAGE_CHARACTERS).collect();
-    Some(ServiceObserved { revision, state: state.into(), message })
+    let counts = status.tokens.into_iter().filter(|(name, _)| name.len() <= MAX_KEY_BYTES).take(MAX_KEYS);
+    Some(Observation {
+        state: ServiceObserved { revision, state: state.into(), message },
+        tokens: counts
+            .map(|(name, [prompt, completion])| (name, TokenCount { prompt, completion }))
+            .collect(),
+    })
 }

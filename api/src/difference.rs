@@ -8,7 +8,7 @@ use crate::ResourceView;
 const MAX_SHOWN_LEN: usize = 40;
 
 /// Fields whose values are secret and never shown.
-const SECRET_FIELDS: [&str; 4] = ["userData", "secretAccessKey", "bmcPassword", "privateKey"];
+const SECRET_FIELDS: [&str; 5] = ["userData", "secretAccessKey", "bmcPassword", "privateKey", "hubToken"];
 
 /// Describes the changes that writing `body` would make to a resource.
 pub fn changes(there: &ResourceView, body: &Value) -> Vec<String> {

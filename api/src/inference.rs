@@ -12,7 +12,7 @@ use crate::Status;
 pub use endpoint::{
     ApiKey, DEFAULT_GPU_IMAGE, DEFAULT_IMAGE, ModelEndpointSpec, ModelEndpointStatus, PrivateKey,
 };
-pub use selection::{SelectionError, select_file};
+pub use selection::{SelectionError, select_file, select_parts};
 
 /// A language model in GGUF format. The controllers download it from a model hub, or an operator uploads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -36,6 +36,7 @@ pub struct ModelSpec {
     #[schemars(length(min = 1, max = 256), extend("x-immutable" = true))]
     pub file: Option<String>,
     /// SHA-256 of the file; immutable. Required for an upload; a download is otherwise compared with the hub's checksum.
+    /// The file of a split model is the concatenation of its parts.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 64, max = 64), extend("x-immutable" = true))]
     pub sha256: Option<String>,
@@ -43,6 +44,22 @@ pub struct ModelSpec {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 128))]
     pub license: Option<String>,
+    /// Access token for a gated or private repository. It is stored encrypted until the download has succeeded, and never returned.
+    /// An update that omits it keeps the current one.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(with = "Option<String>", extend("x-since" = 6))]
+    pub hub_token: Option<HubToken>,
+}
+
+/// An access token of a model hub. `Debug` omits it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct HubToken(pub Box<str>);
+
+impl std::fmt::Debug for HubToken {
+    fn fmt(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to.write_str("HubToken")
+    }
 }
 
 /// Status of a model.
@@ -73,10 +90,13 @@ pub struct ModelFile {
     pub architecture: String,
     /// The purpose of the model.
     pub task: ModelTask,
+    /// Whether the model ranks documents by their relevance to a query. Its `task` is `embeddings`, because older clients know no other.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub reranker: bool,
     /// The context length that the model was trained for.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub context_tokens: Option<u32>,
-    /// Path in the repository, if the file was downloaded.
+    /// Path in the repository, if the file was downloaded. A split model has the path of its first part.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub path: Option<String>,
     /// The commit that it was downloaded from.

@@ -1,4 +1,4 @@
-//! Provider `rempart.metrics`: the CPU, memory, disk and network use of instances and hosts.
+//! Provider `rempart.metrics`: the CPU, memory, disk and network use of instances and hosts, and the tokens of model endpoints.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,9 @@ pub const HISTORY: &str =
     "/providers/rempart.metrics/v1/tenants/{tenant}/workspaces/{workspace}/instances/{name}/history";
 /// Path of a host's history, with the same parameter. Operators only.
 pub const HOST_HISTORY: &str = "/providers/rempart.metrics/v1/hosts/{name}/history";
+/// Path of the token counts of a model endpoint.
+pub const TOKEN_USAGE: &str =
+    "/providers/rempart.metrics/v1/tenants/{tenant}/workspaces/{workspace}/model-endpoints/{name}/tokens";
 
 /// The time that a history covers, up to now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -82,4 +85,28 @@ pub struct InstanceMetrics {
 pub struct InstanceMetricsList {
     /// The instances, by workspace and name.
     pub items: Vec<InstanceMetrics>,
+}
+
+/// The tokens that a model endpoint has processed since its instance was created.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TokenUsage {
+    /// The time of the counts. Absent if the endpoint reports none: it has no keys, is starting, or has an image of release 0.4.0.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub at: Option<Timestamp>,
+    /// The counts of each API key, ordered by name.
+    pub items: Vec<KeyUsage>,
+}
+
+/// The tokens of one API key.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct KeyUsage {
+    /// Name of the key.
+    pub name: String,
+    /// Tokens of prompts and other input.
+    pub prompt_tokens: u64,
+    /// Generated tokens.
+    pub completion_tokens: u64,
 }

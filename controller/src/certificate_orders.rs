@@ -2,7 +2,7 @@
 //!
 //! Each tenant has one order at a time, so none can hold up the others. A new leader starts an order again.
 //!
-//! Invariant: an order of the shared account succeeds only by challenges that the certificate's own load balancers have answered.
+//! Invariant: an order of the shared account succeeds only by challenges that the certificate's own load balancers or endpoint have answered.
 //! It accepts no earlier validation, and no other order has one of its names at the same time.
 
 mod acme;
@@ -180,7 +180,7 @@ impl CertificateOrders {
         })
     }
 
-    /// Places an order through the shared account, and waits until the certificate's load balancers answer its challenges.
+    /// Places an order through the shared account, and waits until the certificate's load balancers or endpoint answer its challenges.
     async fn open_shared(
         &self,
         session: &AcmeSession,
@@ -205,7 +205,9 @@ impl CertificateOrders {
             let state = self.replica.state();
             let holders = state.challenge_holders(certificate);
             let confirmed = Vec::from_iter(
-                holders.map(|(host, balancer)| self.fleet.answers_challenges(host, balancer, &challenges)),
+                holders
+                    .map(|(host, balancer)| self.fleet.answers_challenges(host, balancer, &challenges))
+                    .chain(state.service_answers_challenges(certificate.uid)),
             );
             // A balancer that stays silent may not be the one that the names resolve to.
             if Instant::now() > deadline || !confirmed.contains(&false) {

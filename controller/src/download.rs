@@ -1,6 +1,7 @@
 //! Downloads from servers outside the installation.
 //!
-//! Invariant: each hop of a redirect is checked like the first, so a foreign server cannot direct a controller into the operator's network.
+//! Invariants: a token goes only to its own origin; each hop of a redirect is checked like the first, so a foreign server cannot direct a
+//! controller into the operator's network.
 
 use std::error::Error;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ipnet::IpNet;
 use rempart_outbound::Proxy;
-use reqwest::header::{HeaderMap, HeaderValue, LOCATION, RANGE, USER_AGENT};
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue, LINK, LOCATION, RANGE, USER_AGENT};
 use reqwest::{Response, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
@@ -77,20 +78,31 @@ fn failed(url: &Url, error: reqwest::Error) -> DownloadError {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Downloader {
     /// The networks that may be reached in addition to public addresses.
     allowed: Vec<IpNet>,
     refusal: &'static str,
     proxy: Option<Proxy>,
+    /// A server, and the header `Authorization` for its origin.
+    authorization: Option<(Url, HeaderValue)>,
 }
 
 impl Downloader {
     pub(crate) fn for_operators(allowed: &[IpNet], proxy: Option<Proxy>) -> Downloader {
-        Downloader { allowed: allowed.into(), refusal: REFUSED, proxy }
+        Downloader { allowed: allowed.into(), refusal: REFUSED, proxy, authorization: None }
     }
 
     pub(crate) fn for_tenants(allowed: &[IpNet], proxy: Option<Proxy>) -> Downloader {
-        Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS, proxy }
+        Downloader { allowed: allowed.into(), refusal: REFUSED_TO_TENANTS, proxy, authorization: None }
+    }
+
+    /// Returns a downloader that sends a bearer token to `server`; `None` if the token is not one word of ASCII.
+    pub(crate) fn with_token(&self, server: Url, token: &str) -> Option<Downloader> {
+        let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
+        value.set_sensitive(true);
+        (!token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic()))
+            .then(|| Downloader { authorization: Some((server, value)), ..self.clone() })
     }
 
     /// Starts a download, and returns the host to which it was redirected, if any. It repeats the request after a transient failure, and
@@ -140,6 +152,8 @@ impl Downloader {
                 .filter(|_| offset > 0)
                 .map(|range| (RANGE, range)),
         );
+        let authorization = self.authorization.iter().filter(|(server, _)| server.origin() == url.origin());
+        headers.extend(authorization.map(|(_, value)| (AUTHORIZATION, value.clone())));
         if let Some(proxy) = &self.proxy
             && let Some(outcome) = Box::pin(proxy.get(url, &self.allowed, headers.clone())).await
         {
@@ -153,19 +167,18 @@ impl Downloader {
 
     /// Downloads a small file into memory.
     pub(crate) async fn document(&self, url: &Url) -> Result<Vec<u8>, DownloadError> {
-        let (mut file, mut body) = (self.file(url.clone(), None).await?, Vec::new());
-        while let Some(chunk) = file.next().await? {
-            body.extend_from_slice(&chunk);
-            if body.len() > MAX_DOCUMENT_BYTES {
-                return Err(DownloadError::UnexpectedDocument(host_of(url)));
-            }
-        }
-        Ok(body)
+        self.file(url.clone(), None).await?.read_to_end().await
     }
 
-    pub(crate) async fn json<T: DeserializeOwned>(&self, url: Url) -> Result<T, DownloadError> {
-        serde_json::from_slice(&self.document(&url).await?)
-            .map_err(|_| DownloadError::UnexpectedDocument(host_of(&url)))
+    /// Downloads a JSON document. If it is a page of a list, this also returns the link to the next page.
+    pub(crate) async fn json<T: DeserializeOwned>(
+        &self,
+        url: &Url,
+    ) -> Result<(T, Option<Url>), DownloadError> {
+        let file = self.file(url.clone(), None).await?;
+        let next = file.response.as_ref().and_then(|response| url.join(next_page(response.headers())?).ok());
+        let document = serde_json::from_slice(&file.read_to_end().await?);
+        Ok((document.map_err(|_| DownloadError::UnexpectedDocument(host_of(url)))?, next))
     }
 
     /// Starts to download a file, whose size defaults to the one that the server states. The caller must verify the content, which may
@@ -180,8 +193,39 @@ impl Downloader {
             mirror,
             received: 0,
             repeated: 0,
-            reported: (0, Instant::now()),
+            progress: DownloadProgress::start(),
         })
+    }
+}
+
+/// Returns the target of the link with the relation `next` (RFC 8288).
+fn next_page(headers: &HeaderMap) -> Option<&str> {
+    let values = headers.get_all(LINK).into_iter().filter_map(|value| value.to_str().ok());
+    let mut links = values.flat_map(|value| value.split('<')).filter_map(|link| link.split_once('>'));
+    links.find_map(|(target, parameters)| {
+        parameters.replace(['"', ' '], "").contains(";rel=next").then_some(target)
+    })
+}
+
+/// The last report on the progress of a download.
+pub(crate) struct DownloadProgress {
+    percent: u8,
+    at: Instant,
+}
+
+impl DownloadProgress {
+    pub(crate) fn start() -> Self {
+        Self { percent: 0, at: Instant::now() }
+    }
+
+    /// Returns the percentage that has been received, if it is time to report it.
+    pub(crate) fn next_report(&mut self, received: u64, size: u64) -> Option<u8> {
+        let percent = u8::try_from(received * 100 / size.max(1)).unwrap_or(100);
+        if percent.saturating_sub(self.percent) < REPORT_STEP_PERCENT || self.at.elapsed() < REPORT_INTERVAL {
+            return None;
+        }
+        *self = Self { percent, at: Instant::now() };
+        Some(percent)
     }
 }
 
@@ -197,21 +241,23 @@ pub(crate) struct FileDownload<'a> {
     pub(crate) received: u64,
     /// The bytes to skip, because a server without ranges has started again from the beginning.
     repeated: u64,
-    /// The percentage and the time of the last report.
-    reported: (u8, Instant),
+    progress: DownloadProgress,
 }
 
 impl FileDownload<'_> {
-    /// Returns the percentage that has been received, if it is time to report it.
     pub(crate) fn progress_to_report(&mut self) -> Option<u8> {
-        let percent = u8::try_from(self.received * 100 / self.size?.max(1)).unwrap_or(100);
-        let (reported, at) = self.reported;
-        (percent.saturating_sub(reported) >= REPORT_STEP_PERCENT && at.elapsed() >= REPORT_INTERVAL).then(
-            || {
-                self.reported = (percent, Instant::now());
-                percent
-            },
-        )
+        self.progress.next_report(self.received, self.size?)
+    }
+
+    async fn read_to_end(mut self) -> Result<Vec<u8>, DownloadError> {
+        let mut body = Vec::new();
+        while let Some(chunk) = self.next().await? {
+            body.extend_from_slice(&chunk);
+            if body.len() > MAX_DOCUMENT_BYTES {
+                return Err(DownloadError::UnexpectedDocument(host_of(&self.url)));
+            }
+        }
+        Ok(body)
     }
 
     fn is_complete(&self) -> bool {

@@ -15,7 +15,7 @@ use rempart_api::compute::PowerState;
 use rempart_api::metrics::{self as api, MetricsHistory, MetricsPoint, Period};
 use rempart_api::{Kind, Timestamp, Urn};
 use rempart_identity::{require_controller, require_host};
-use rempart_model::{Detail, Object};
+use rempart_model::{Detail, Object, Spec};
 use rempart_proto::metrics::v1::instance_metrics_client::InstanceMetricsClient;
 use rempart_proto::metrics::v1::instance_metrics_server::{
     InstanceMetrics as MetricsRpc, InstanceMetricsServer,
@@ -124,6 +124,24 @@ impl MetricsStore {
             memory_limit_bytes: sample.memory_limit_bytes,
             latest: point(timestamp(end.saturating_sub(seconds)), values_of(&sample)),
         })
+    }
+
+    /// Returns the latest token counts of a model endpoint. Its guest has reported them, so only the names of its keys are accepted.
+    pub(crate) fn token_usage(&self, endpoint: &Object) -> Option<api::TokenUsage> {
+        let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
+        let guest = self.replica.state().guest_of(endpoint)?.0.uid;
+        let (at, sample) = self.latest().get(&guest).filter(|(_, sample)| !sample.tokens.is_empty())?.clone();
+        let mut usage = api::TokenUsage::default();
+        usage.at = Some(timestamp(at));
+        for key in spec.api_keys.iter().flatten() {
+            let (mut item, count) =
+                (api::KeyUsage::default(), sample.tokens.get(&key.name).copied().unwrap_or_default());
+            (item.name, item.prompt_tokens, item.completion_tokens) =
+                (key.name.clone(), count.prompt, count.completion);
+            usage.items.push(item);
+        }
+        usage.items.sort_by(|one, other| one.name.cmp(&other.name));
+        Some(usage)
     }
 
     /// Returns the history of an instance from all controllers that answer in time, so a new or restarted one shows no gaps.

@@ -1,7 +1,7 @@
 //! Downloads the language models of the catalogue, one at a time, for as long as this controller is the leader.
 //!
 //! ```text
-//!   hub: commit, licence, checksum ──> download ──> blob: verify, replicate ──> Model (log)
+//!   hub: commit, licence, checksum ──> download ──> blob: verify, join parts, replicate ──> Model (log)
 //! ```
 //!
 //! A download keeps no state of its own. A failure, a deletion or the loss of leadership drops the partial file, and a new leader starts again.
@@ -9,16 +9,19 @@
 mod hub;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
+use aws_lc_rs::digest;
 use rempart_api::inference::ModelSpec;
 use rempart_model::{Command, ModelCommand, ModelDetail, Object, Spec, State, StoredModel};
 
 use crate::blob::{BlobError, Blobs};
-use crate::download::{DownloadError, Downloader};
+use crate::download::{DownloadError, DownloadProgress, Downloader};
+use crate::pki::Sealer;
 use crate::raft::Node;
 use crate::replica::{Replica, propose_as_system};
-use hub::HubError;
+use hub::{HubError, Repository};
 
 const PAUSE: Duration = Duration::from_millis(200);
 const FOOTPRINT_INTERVAL: Duration = Duration::from_secs(5);
@@ -37,6 +40,8 @@ enum ModelError {
     TooLarge(u64),
     #[error("The model could not be stored: {0}.")]
     NotStored(BlobError),
+    #[error("The stored token cannot be decrypted. Delete the model, and pull it again.")]
+    UnreadableToken,
 }
 
 impl From<BlobError> for ModelError {
@@ -52,6 +57,7 @@ pub(crate) struct ModelDownloads {
     pub(crate) node: Node,
     pub(crate) replica: Replica,
     pub(crate) blobs: Blobs,
+    pub(crate) sealer: Arc<Sealer>,
     pub(crate) downloader: Downloader,
     pub(crate) max_bytes: u64,
 }
@@ -73,12 +79,8 @@ impl ModelDownloads {
     async fn add_footprints(&self) -> Infallible {
         loop {
             for (model, stored) in self.replica.state().models_without_footprint() {
-                if let footprint @ Some(_) = self.blobs.model_footprint(&stored.content).await {
-                    self.record(
-                        model,
-                        ModelDetail::Stored(Box::new(StoredModel { footprint, ..stored.clone() })),
-                    )
-                    .await;
+                if let Some(completed) = self.blobs.analyse_model(stored).await {
+                    self.record(model, ModelDetail::Stored(Box::new(completed))).await;
                 }
             }
             tokio::time::sleep(FOOTPRINT_INTERVAL).await;
@@ -107,8 +109,11 @@ impl ModelDownloads {
     }
 
     async fn download_and_record(&self, model: &Object) {
-        let Spec::Model(spec) = &model.spec else { return };
-        let result = match self.download(model, spec).await {
+        let outcome = match self.sealer.open(model).as_deref() {
+            Ok(Object { spec: Spec::Model(spec), .. }) => self.download(model, spec).await,
+            _ => Err(ModelError::UnreadableToken),
+        };
+        let result = match outcome {
             Ok(stored) => ModelDetail::Stored(Box::new(stored)),
             Err(error) => {
                 tracing::warn!(urn = %model.urn, %error, "failed to download a model");
@@ -123,28 +128,33 @@ impl ModelDownloads {
     async fn download(&self, model: &Object, spec: &ModelSpec) -> Result<StoredModel, ModelError> {
         // An earlier leader may have reported some progress.
         self.record(model, ModelDetail::Awaited { percent: 0 }).await;
-        let published = hub::look_up(&self.downloader, spec).await?;
-        let size = published.size_bytes;
+        let mut repository = Repository::new(&self.downloader, spec)?;
+        let published = repository.look_up().await?;
+        let size = published.parts.iter().map(|part| part.size_bytes).fold(0, u64::saturating_add);
         if size > self.max_bytes {
             return Err(ModelError::TooLarge(size));
         }
-        let mut incoming = self.blobs.begin_model(&published.sha256, Some(size), size).await?;
-        let mut download = self
-            .downloader
-            .file(published.url, Some(size))
-            .await
-            .map_err(|error| HubError::of_request(&published.path, error))?;
-        while let Some(bytes) = download.next().await? {
-            incoming.push(bytes).await?;
-            if let Some(percent) = download.progress_to_report() {
-                self.record(model, ModelDetail::Awaited { percent }).await;
+        let mut incoming = self.blobs.begin_model(published.sha256.as_deref(), Some(size), size).await?;
+        let (mut received, mut progress) = (0, DownloadProgress::start());
+        for part in &published.parts {
+            let mut download = repository.download(&published.commit, part).await?;
+            let mut hasher = part.sha256.is_some().then(|| digest::Context::new(&digest::SHA256));
+            while let Some(bytes) = download.next().await? {
+                hasher.iter_mut().for_each(|hasher| hasher.update(&bytes));
+                received += bytes.len() as u64;
+                incoming.push(bytes).await?;
+                if let Some(percent) = progress.next_report(received, size) {
+                    self.record(model, ModelDetail::Awaited { percent }).await;
+                }
+            }
+            if hasher.map(|hasher| hex::encode(hasher.finish())) != part.sha256 {
+                return Err(ModelError::Corrupt);
             }
         }
-        let (content, mut file) = incoming.finish_model().await?;
-        self.blobs.replicate(&content).await?;
-        (file.path, file.commit) = (Some(published.path), Some(published.commit));
-        let footprint = self.blobs.model_footprint(&content).await;
-        Ok(StoredModel { content, file, license: published.license, footprint })
+        let mut stored = self.blobs.store_model(incoming, published.license).await?;
+        stored.file.path = published.parts.into_iter().next().map(|part| part.path);
+        stored.file.commit = Some(published.commit);
+        Ok(stored)
     }
 
     /// Proposes the new state of a model's file, and returns whether the log has decided on it.

@@ -6,6 +6,7 @@ mod format;
 mod llama_cpp;
 mod pattern;
 mod process;
+mod rerank;
 mod schema;
 mod slots;
 mod watchdog;
@@ -52,6 +53,7 @@ struct ModelTraits {
     calls_tools_in_parallel: bool,
     enforces_schemas: bool,
     chat_template: Arc<str>,
+    reranker: rerank::RerankerTraits,
 }
 
 /// A report of the engine about a request.
@@ -130,6 +132,9 @@ impl Engine {
         let request = |task, field: &str, value: Value| {
             InferenceRequest::new(task, [(field.into(), value.into())].into(), 1)
         };
+        if self.settings.rerank {
+            return self.probe_reranker().await;
+        }
         if self.settings.embeddings {
             let (answer, _) = self.embed(request(Task::Embedding, "input", json!("a"))?).await?;
             self.traits
@@ -163,6 +168,11 @@ impl Generation<'_> {
     pub(crate) async fn cancel(self) -> Option<u64> {
         drop(self.response);
         self.reader.final_count(self.engine, &self.slot).await
+    }
+
+    /// Returns whether the answer is complete although the engine goes on, and so has to be cancelled.
+    pub(crate) fn has_ended_early(&self) -> bool {
+        self.reader.has_ended_early()
     }
 
     /// Returns the next event; `None` only if the answer is complete.

@@ -9,6 +9,10 @@ use serde_json::{Value, json};
 pub(crate) enum ApiError {
     #[error("The API key is missing, wrong or revoked. Send a valid key as `Authorization: Bearer KEY`.")]
     InvalidKey,
+    #[error(
+        "This endpoint serves only HTTPS. Use an https:// URL, and replace any key that you have sent unencrypted."
+    )]
+    HttpsRequired,
     #[error("This endpoint does not serve that method and path. Use GET /v1/models, or POST {served}.")]
     UnknownRoute { served: &'static str },
     #[error("This endpoint serves only the model `{served}`. Set `model` to that name.")]
@@ -48,6 +52,7 @@ impl ApiError {
     fn status_and_code(&self) -> (StatusCode, &'static str) {
         match self {
             Self::InvalidKey => (StatusCode::UNAUTHORIZED, "invalid_api_key"),
+            Self::HttpsRequired => (StatusCode::FORBIDDEN, "https_required"),
             Self::UnknownRoute { .. } => (StatusCode::NOT_FOUND, "unknown_url"),
             Self::UnknownModel { .. } => (StatusCode::NOT_FOUND, "model_not_found"),
             Self::Malformed(_) => (StatusCode::BAD_REQUEST, "invalid_json"),

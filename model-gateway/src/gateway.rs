@@ -9,12 +9,13 @@ use anyhow::Context as _;
 use crate::accounts::Accounts;
 use crate::engine::Engine;
 use crate::keys::Keys;
+use crate::request::Task;
 use crate::settings::{EngineSettings, Limits};
 
 pub(crate) struct Gateway {
     /// The name that clients give as `model`.
     pub(crate) name: String,
-    pub(crate) serves_embeddings: bool,
+    pub(crate) task: Task,
     pub(crate) limits: Limits,
     pub(crate) keys: Keys,
     pub(crate) accounts: Accounts,
@@ -36,10 +37,10 @@ impl Gateway {
             format!("cannot read {}; repair it, or remove it to count from zero", usage.display())
         })?;
         accounts.check_writable().await.with_context(|| format!("cannot write {}", usage.display()))?;
-        let serves_embeddings = engine.embeddings;
+        let task = engine.task();
         let engine =
             Engine::new(engine, state_dir).context("cannot create the engine's socket in --state-dir")?;
-        Ok(Arc::new(Self { name: name.to_owned(), serves_embeddings, limits, keys, accounts, engine }))
+        Ok(Arc::new(Self { name: name.to_owned(), task, limits, keys, accounts, engine }))
     }
 
     /// Runs the engine and saves the token counts until `serve` has ended.

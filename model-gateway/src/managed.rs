@@ -4,6 +4,7 @@
 //! bring a revoked key back; the host gets its answer only after the keys are in force; new keys or a renewed certificate interrupt nothing.
 
 mod channel;
+mod plain_http;
 mod tls;
 
 use std::io;
@@ -12,9 +13,10 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use axum::middleware::from_fn_with_state;
 use rempart_api::inference::ModelTask;
 use rempart_api::inference::gateway::{GatewayDocument, ServingSettings};
-use rempart_daemon::http::{ListenerLimits, TowerToHyperService, serve_over};
+use rempart_daemon::http::{ListenerLimits, TowerToHyperService, serve, serve_over};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -23,6 +25,7 @@ use crate::gateway::Gateway;
 use crate::keys::Keys;
 use crate::settings::Settings;
 use channel::Status;
+use plain_http::Challenges;
 use tls::Tls;
 
 /// The settings whose change restarts the gateway.
@@ -30,8 +33,9 @@ use tls::Tls;
 struct StartSettings {
     serving: ServingSettings,
     gpus: Option<NonZeroU32>,
-    /// The first certificate must end the connections without TLS.
-    has_certificate: bool,
+    is_reranker: bool,
+    /// A change to HTTPS must end the connections without TLS.
+    requires_https: bool,
 }
 
 /// A gateway that runs with one set of serving settings.
@@ -48,14 +52,21 @@ struct Managed<'a> {
     listeners: [TcpListener; 2],
     keys: Keys,
     tls: Tls,
+    challenges: Challenges,
     running: Option<Running>,
 }
 
 /// Serves with the configurations that the host sends, until `stopped`.
 pub(crate) async fn run(settings: &Settings, mut stopped: watch::Receiver<bool>) -> anyhow::Result<()> {
     let listeners = [crate::listen(settings.listen)?, crate::listen(settings.listen_tls)?];
-    let mut managed =
-        Managed { settings, listeners, keys: Keys::default(), tls: Tls::default(), running: None };
+    let mut managed = Managed {
+        settings,
+        listeners,
+        keys: Keys::default(),
+        tls: Tls::default(),
+        challenges: Challenges::default(),
+        running: None,
+    };
     let mut requests = channel::open()?;
     loop {
         let (document, reply) = tokio::select! {
@@ -79,14 +90,16 @@ pub(crate) async fn run(settings: &Settings, mut stopped: watch::Receiver<bool>)
 
 impl Managed<'_> {
     async fn configure(&mut self, document: &str) -> anyhow::Result<Status> {
-        let GatewayDocument { configuration, gpus } = GatewayDocument::parse(document)
+        let GatewayDocument { configuration, required, acme } = GatewayDocument::parse(document)
             .context("it does not understand these settings; choose a newer image")?;
-        self.keys.replace(configuration.api_keys.into_iter().map(|key| (key.sha256, key.name)).collect());
+        self.keys.replace(configuration.api_keys.iter().cloned().map(|key| (key.sha256, key.name)).collect());
         let wanted = StartSettings {
             serving: configuration.serving,
-            gpus,
-            has_certificate: configuration.tls.is_some(),
+            gpus: required.gpus,
+            is_reranker: required.reranker,
+            requires_https: configuration.tls.is_some() || required.acme,
         };
+        self.challenges.send_replace(acme);
         self.tls.replace(configuration.tls).context("the certificate or its key is unusable")?;
         let running = match self.running.as_ref().filter(|running| running.started_with == wanted) {
             Some(running) => running,
@@ -96,17 +109,23 @@ impl Managed<'_> {
                 self.running.insert(started)
             }
         };
-        Ok(match running.gateway.engine.check_ready() {
+        let mut status = match running.gateway.engine.check_ready() {
             Ok(()) => Status::ready(),
             Err(ApiError::Loading) => Status::starting("The model is loading."),
             Err(failure) => Status::failed(failure.to_string()),
-        })
+        };
+        for key in configuration.api_keys {
+            let usage = running.gateway.accounts.usage(&key.name);
+            status.tokens.insert(key.name, [usage.prompt_tokens, usage.completion_tokens]);
+        }
+        Ok(status)
     }
 
     async fn start(&self, started_with: StartSettings) -> anyhow::Result<Running> {
-        let StartSettings { ref serving, gpus, has_certificate } = started_with;
+        let StartSettings { ref serving, gpus, is_reranker, requires_https } = started_with;
         let (mut engine, mut limits) = (self.settings.engine.clone(), self.settings.limits);
-        (engine.embeddings, engine.gpus) = (serving.task == ModelTask::Embeddings, gpus);
+        (engine.embeddings, engine.rerank, engine.gpus) =
+            (serving.task == ModelTask::Embeddings, is_reranker, gpus);
         engine.context_tokens = serving.context_tokens.unwrap_or(engine.context_tokens);
         engine.parallel = serving.parallel_requests.unwrap_or(engine.parallel);
         limits.requests_per_minute = serving.requests_per_minute.unwrap_or(limits.requests_per_minute);
@@ -121,16 +140,13 @@ impl Managed<'_> {
             Gateway::open(&serving.name, engine, limits, &self.settings.state_dir, self.keys.clone()).await?;
 
         let share = |listener: &TcpListener| tokio::net::TcpListener::from_std(listener.try_clone()?);
-        let service = TowerToHyperService::new(crate::routes::router(gateway.clone()));
-        let (stop, stopped) = watch::channel(false);
-        let admit = move |stream| async move { tls::admit_plain(stream, has_certificate) };
-        let http = serve_over(
-            share(&self.listeners[0])?,
-            ListenerLimits::new("http"),
-            service.clone(),
-            stopped.clone(),
-            admit,
-        );
+        let mut router = crate::routes::router(gateway.clone());
+        let service = TowerToHyperService::new(router.clone());
+        if requires_https {
+            router = router.layer(from_fn_with_state(self.challenges.clone(), plain_http::require_https));
+        }
+        let (plain, (stop, stopped)) = (TowerToHyperService::new(router), watch::channel(false));
+        let http = serve(share(&self.listeners[0])?, ListenerLimits::new("http"), plain, stopped.clone());
         let tls = self.tls.clone();
         let handshake = move |stream| tls.clone().accept(stream);
         let https =

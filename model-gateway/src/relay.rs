@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
@@ -82,6 +83,18 @@ impl Gateway {
             self.deliver(answer, client);
             return Ok(());
         }
+        if request.task == Task::Rerank {
+            let mut ranking = self.engine.rank(request).await?;
+            // The engine counts a batch only at its end, so a cancellation takes effect between batches.
+            while let Some(tokens) = ranking.score_batch().await? {
+                charge(tokens);
+                if let Some(outcome) = self.cancelled(key, client).now_or_never() {
+                    return outcome;
+                }
+            }
+            self.deliver(ranking.finish(), client);
+            return Ok(());
+        }
         let wants_usage = request.includes_usage || !request.is_streamed;
         let mut generation = self.engine.generate(request, slot).await?;
         // The first event has the length of the prompt, so it is read even if the client has left already.
@@ -91,6 +104,7 @@ impl Gateway {
         let outcome = tokio::select! {
             outcome = self.cancelled(key, client) => outcome,
             outcome = self.pass_on(&mut generation, &mut charge, wants_usage, client) => match outcome {
+                Ok(()) if generation.has_ended_early() => Ok(()),
                 // A lost engine cannot be asked for its count.
                 Ok(()) | Err(ApiError::EngineLost) => return outcome,
                 failure => failure,

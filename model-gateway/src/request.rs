@@ -28,6 +28,7 @@ pub(crate) enum Task {
     Chat,
     Completion,
     Embedding,
+    Rerank,
 }
 
 impl Task {
@@ -36,14 +37,16 @@ impl Task {
             Self::Chat => "/v1/chat/completions",
             Self::Completion => "/v1/completions",
             Self::Embedding => "/v1/embeddings",
+            Self::Rerank => "/v1/rerank",
         }
     }
 
-    fn required_field(self) -> &'static str {
+    fn required_fields(self) -> &'static [&'static str] {
         match self {
-            Self::Chat => "messages",
-            Self::Completion => "prompt",
-            Self::Embedding => "input",
+            Self::Chat => &["messages"],
+            Self::Completion => &["prompt"],
+            Self::Embedding => &["input"],
+            Self::Rerank => &["query", "documents"],
         }
     }
 }
@@ -103,8 +106,9 @@ impl InferenceRequest {
         if request.top_logprobs > 0 {
             request.fields.insert("logprobs".into(), true.into());
         }
-        if !request.fields.contains_key(task.required_field()) {
-            return Err(ApiError::invalid(task.required_field(), "is required"));
+        if let Some(missing) = task.required_fields().iter().find(|name| !request.fields.contains_key(**name))
+        {
+            return Err(ApiError::invalid(missing, "is required"));
         }
         if !request.format.functions.is_empty() && request.fields.contains_key("logprobs") {
             return Err(ApiError::invalid("logprobs", "cannot be combined with `tools`"));
@@ -114,9 +118,10 @@ impl InferenceRequest {
 
     /// Validates and stores one field. An error continues the sentence "The field ...".
     fn accept(&mut self, name: &str, given: &OrderedJson) -> Result<(), String> {
-        use Task::{Chat, Completion, Embedding};
+        use Task::{Chat, Completion, Embedding, Rerank};
         let mut value = given.to_value();
         match (self.task, name) {
+            (Rerank, "return_documents" | "truncation") => boolean(&value).map(drop)?,
             _ if neutral_value(name).is_some_and(|neutral| neutral == value) => return Ok(()),
             // Client libraries send these unasked. They have no effect, because nothing is stored.
             (
@@ -164,7 +169,9 @@ impl InferenceRequest {
                 return one_of(&value, &EFFORTS);
             }
             (Chat, "chat_template_kwargs") => require(value.is_object(), "an object")?,
-            (Embedding, "dimensions") => require(value.as_u64() > Some(0), "a positive integer")?,
+            (Embedding, "dimensions") | (Rerank, "top_n" | "max_tokens_per_doc") => {
+                require(value.as_u64() > Some(0), "a positive integer")?
+            }
             (Embedding, "input") if value[0].is_array() => {
                 return require(
                     false,
@@ -174,11 +181,21 @@ impl InferenceRequest {
             (Completion, "prompt") => strings(&value, 1..=1)?,
             (Embedding, "input") => strings(&value, 1..=MAX_INPUTS)?,
             (Embedding, "encoding_format") => one_of(&value, &["float", "base64"])?,
+            (Rerank, "query") => require(value.as_str() > Some(""), "a string that is not empty")?,
+            (Rerank, "documents") => value = document_texts(&value)?,
             _ => return Err(unsupported(name)),
         }
         self.fields.insert(name.to_owned(), value);
         Ok(())
     }
+}
+
+/// Returns the documents as plain strings. Clients also send them as objects with a `text`.
+fn document_texts(documents: &Value) -> Result<Value, String> {
+    let listed = documents.as_array().filter(|all| all.len() <= MAX_INPUTS);
+    listed
+        .and_then(|all| all.iter().map(|one| one.get("text").unwrap_or(one).as_str()).collect())
+        .ok_or_else(|| format!("must be a list of at most {MAX_INPUTS} strings, or objects with a `text`"))
 }
 
 /// Returns the value with which a field asks for nothing. Client libraries send such defaults, also of fields that are not supported.

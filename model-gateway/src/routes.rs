@@ -33,24 +33,25 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 pub(crate) fn router(gateway: Arc<Gateway>) -> Router {
-    let tasks: &[Task] =
-        if gateway.serves_embeddings { &[Task::Embedding] } else { &[Task::Chat, Task::Completion] };
+    let handler = |task| post(move |State(gateway), key, body| infer(gateway, key, task, body));
+    let served = gateway.task.path();
     let mut router = Router::new()
         .route("/health", get(health))
         .route("/v1/models", get(list_models))
         .route("/v1/models/{*name}", get(get_model))
-        .route("/v1/usage", get(usage));
-    for &task in tasks {
-        router =
-            router.route(task.path(), post(move |State(gateway), key, body| infer(gateway, key, task, body)));
-    }
-    if tasks.contains(&Task::Chat) {
-        let handler = async |State(gateway), key, body| {
+        .route("/v1/usage", get(usage))
+        .route(served, handler(gateway.task));
+    if gateway.task == Task::Chat {
+        let responses = async |State(gateway), key, body| {
             respond(gateway, key, body).await.map_err(responses::rename_field)
         };
-        router = router.route("/v1/responses", post(handler));
+        router = router
+            .route(Task::Completion.path(), handler(Task::Completion))
+            .route("/v1/responses", post(responses));
+    } else if gateway.task == Task::Rerank {
+        // Cohere's current clients use this path.
+        router = router.route("/v2/rerank", handler(Task::Rerank));
     }
-    let served = tasks[0].path();
     let unknown = move |_: ApiKey| async move { ApiError::UnknownRoute { served } };
     router
         .method_not_allowed_fallback(unknown)
@@ -59,7 +60,7 @@ pub(crate) fn router(gateway: Arc<Gateway>) -> Router {
         .with_state(gateway)
 }
 
-/// Lets web pages call the API (CORS). A page gains nothing by it without a key, because browsers attach none by themselves.
+/// Allows cross-origin requests (CORS). This permits no request forgery, because browsers never send bearer tokens automatically.
 async fn allow_any_origin(request: Request, next: Next) -> Response {
     let any = HeaderValue::from_static("*");
     let mut response = if request.method() == Method::OPTIONS {

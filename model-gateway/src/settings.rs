@@ -5,7 +5,10 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 use clap::{Args, Parser};
+use rempart_api::inference::gateway::{DEFAULT_CONTEXT_TOKENS, DEFAULT_PARALLEL_REQUESTS};
 use rempart_daemon::log::LogSettings;
+
+use crate::request::Task;
 
 /// Serves a language model through an OpenAI-compatible API, with keys, limits and token counts.
 #[derive(Debug, Parser)]
@@ -48,14 +51,17 @@ pub(crate) struct EngineSettings {
     /// Serve embeddings instead of chat and completions.
     #[arg(long)]
     pub(crate) embeddings: bool,
+    /// Rank documents instead. The model must be a reranker.
+    #[arg(long, conflicts_with = "embeddings")]
+    pub(crate) rerank: bool,
     /// The pooling method for embeddings [default: the model's own].
     #[arg(long, requires = "embeddings", value_parser = ["mean", "cls", "last"])]
     pub(crate) pooling: Option<String>,
     /// The context length of each request: its prompt and its answer together.
-    #[arg(long, default_value = "4096", value_name = "N")]
+    #[arg(long, default_value_t = DEFAULT_CONTEXT_TOKENS, value_name = "N")]
     pub(crate) context_tokens: NonZeroU32,
     /// The number of requests that the engine works on at once. Others wait for their turn.
-    #[arg(long, default_value = "2", value_name = "N")]
+    #[arg(long, default_value_t = DEFAULT_PARALLEL_REQUESTS, value_name = "N")]
     pub(crate) parallel: NonZeroU16,
     /// Hold the whole model on this many GPUs, and fail if the engine finds fewer.
     #[arg(long, value_name = "N")]
@@ -66,6 +72,17 @@ pub(crate) struct EngineSettings {
     /// The time after which an engine that neither answers nor computes is restarted.
     #[arg(long, default_value = "60", value_name = "N")]
     pub(crate) stall_seconds: NonZeroU16,
+}
+
+impl EngineSettings {
+    /// Returns the task that the model is served for. Chat includes completions and responses.
+    pub(crate) fn task(&self) -> Task {
+        match (self.rerank, self.embeddings) {
+            (true, _) => Task::Rerank,
+            (false, true) => Task::Embedding,
+            (false, false) => Task::Chat,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, Args)]

@@ -19,8 +19,8 @@ class Address(BaseModel):
 
 
 @contextmanager
-def endpoint(flags=""):
-    with Gateway("smol", flags).start() as gateway:
+def endpoint(flags="", model="smol"):
+    with Gateway(model, flags).start() as gateway:
         os.environ.update(OPENAI_BASE_URL=f"http://{gateway.address}/v1", OPENAI_API_KEY="secret-a")
         yield gateway
 
@@ -95,6 +95,11 @@ def litellm_works():
             complete(QUESTION, api_key="wrong")
     with endpoint("--embeddings --pooling mean --context-tokens 256"):
         assert len(litellm.embedding("openai/m", ["a", "b"]).data) == 2
+    with endpoint("--rerank", "reranker") as gateway:
+        for provider, path in [("cohere", ""), ("jina_ai", "/v1"), ("hosted_vllm", "/v1")]:
+            access = {"api_base": f"http://{gateway.address}{path}", "api_key": "secret-a"}
+            ranking = litellm.rerank(f"{provider}/m", QUESTION, [FACT, "The capital of France is Paris."], **access)
+            assert ranking.results[0]["index"] == 1
 
 
 if __name__ == "__main__":

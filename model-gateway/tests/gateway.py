@@ -131,7 +131,7 @@ class ManagedGateway(Gateway):
         print(json.dumps({"execute": command, "arguments": arguments}), file=self.process.stdin, flush=True)
         return json.loads(self.process.stdout.readline())
 
-    def configure(self, names, **serving):
+    def configure(self, names, acme=None, **serving):
         keys = [{"name": name, "sha256": hashlib.sha256(f"secret-{name}".encode()).hexdigest()} for name in names]
-        document = {"serving": {"name": "m", "task": "chat"} | serving, "apiKeys": keys}
+        document = {"serving": {"name": "m", "task": "chat"} | serving, "apiKeys": keys, "acme": acme}
         return self.call_channel("rempart-configure", document=json.dumps(document))["return"]

@@ -51,6 +51,13 @@ scenarios! {
     a_cached_prompt_serves_only_its_own_key,
     a_managed_gateway_follows_its_host,
     an_engine_uses_its_gpus_or_fails,
+    the_shared_account_gets_answers_only_to_its_current_challenges,
+}
+
+scenarios! {
+    "tests/rerank.py" in "openai":
+    rankings_equal_those_of_the_bare_engine,
+    long_documents_are_truncated_and_an_abandoned_ranking_stops,
 }
 
 scenarios! {

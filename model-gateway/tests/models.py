@@ -1,7 +1,8 @@
-"""Writes the GGUF files that the tests serve: `models.py toy|wide|smol FILE`.
+"""Writes the GGUF files that the tests serve: `models.py toy|wide|smol|reranker FILE`.
 
 `smol` is SmolLM2, downloaded by name. `toy` has one layer of random weights: it needs no download, never ends an
 answer, and is fast enough for an emulated guest. `wide` is a toy with the cache of a real model, 64 KiB a token.
+`reranker` is a cross-encoder of Sentence Transformers, also downloaded by name.
 """
 
 import json
@@ -15,6 +16,7 @@ import numpy as np
 from huggingface_hub import hf_hub_download
 
 SMOL = "HuggingFaceTB/SmolLM2-135M-Instruct"
+RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
 CONTROL_TOKENS = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
 CHAT_TEMPLATE = """{% if tools %}<|im_start|>system
 Tools: {% for t in tools %}{{ t|tojson }}{% endfor %}<|im_end|>
@@ -48,13 +50,45 @@ def describe(writer: gguf.GGUFWriter, config: dict[str, Any], tokens: list[str],
 
 
 def read_tensors(data: bytes) -> Iterator[tuple[str, np.ndarray]]:
-    """Reads a safetensors file of bfloat16, a type that numpy lacks: it is the upper half of a float32."""
+    """Reads the weights in a safetensors file. numpy lacks bfloat16, which is the upper half of a float32."""
     start = 8 + int.from_bytes(data[:8], "little")
     for name, entry in json.loads(data[8:start]).items():
-        if name != "__metadata__":
+        if entry.get("dtype") in ("F32", "BF16"):
             first, last = entry["data_offsets"]
-            halves = np.frombuffer(data[start + first : start + last], "<u2")
-            yield name, (halves.astype(np.uint32) << 16).view(np.float32).reshape(entry["shape"])
+            raw = data[start + first : start + last]
+            if entry["dtype"] == "BF16":
+                raw = (np.frombuffer(raw, "<u2").astype("<u4") << 16).tobytes()
+            yield name, np.frombuffer(raw, "<f4").reshape(entry["shape"])
+
+
+def reranker(writer: gguf.GGUFWriter) -> None:
+    def fetch(name: str) -> bytes:
+        return Path(hf_hub_download(RERANKER, name)).read_bytes()
+
+    def spell(piece: str) -> str:
+        """Marks the start of a word, where the original marks its continuation."""
+        return piece[2:] if piece.startswith("##") else piece if piece in special else f"\u2581{piece}"
+
+    config, pieces = json.loads(fetch("config.json")), fetch("vocab.txt").decode().splitlines()
+    special = ["[PAD]", "[UNK]", "[CLS]", "[SEP]", "[MASK]"]
+    writer.add_context_length(config["max_position_embeddings"])
+    writer.add_block_count(config["num_hidden_layers"])
+    writer.add_embedding_length(config["hidden_size"])
+    writer.add_feed_forward_length(config["intermediate_size"])
+    writer.add_head_count(config["num_attention_heads"])
+    writer.add_layer_norm_eps(config["layer_norm_eps"])
+    writer.add_causal_attention(False)
+    writer.add_tokenizer_model("bert")
+    writer.add_token_type_count(2)
+    writer.add_token_list([spell(piece) for piece in pieces])
+    writer.add_token_types([gguf.TokenType.CONTROL if piece in special else gguf.TokenType.NORMAL for piece in pieces])
+    writer.add_add_eos_token(True)
+    writer.add_add_sep_token(False)
+    names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.BERT, config["num_hidden_layers"])
+    for name, weights in read_tensors(fetch("model.safetensors")):
+        layer, role = name.removeprefix("bert.").rsplit(".", 1)
+        layer = {"pooler.dense": "cls", "classifier": "cls.output"}.get(layer) or names.get_name(layer)
+        writer.add_tensor(f"{layer}.{role}", weights.astype(np.float16) if layer == "token_embd" else weights)
 
 
 def smol(writer: gguf.GGUFWriter) -> None:
@@ -110,8 +144,8 @@ def toy(writer: gguf.GGUFWriter, heads: int = 2, head_size: int = 32) -> None:
 
 def main(model: str, path: str) -> None:
     partial = Path(f"{path}.partial")
-    writer = gguf.GGUFWriter(partial, "llama")
-    {"smol": smol, "toy": toy, "wide": lambda writer: toy(writer, 128, 128)}[model](writer)
+    writer = gguf.GGUFWriter(partial, "bert" if model == "reranker" else "llama")
+    {"smol": smol, "reranker": reranker, "toy": toy, "wide": lambda writer: toy(writer, 128, 128)}[model](writer)
     writer.write_header_to_file()
     writer.write_kv_data_to_file()
     writer.write_tensors_to_file()

@@ -303,12 +303,25 @@ def a_managed_gateway_follows_its_host():
         assert gateway.chat(key="b").usage.completion_tokens == 4 and gateway.engine_pid() == engine
 
         used = gateway.usage("b")
+        assert gateway.configure(["b"])["tokens"] == {"b": list(used)}
         until(lambda: gateway.configure(["b"], requestsPerMinute=1)["state"] == "ready")
         assert gateway.engine_pid() != engine and gateway.usage("b") == used and gateway.chat(key="b")
         assert failure(gateway.chat, key="b").status_code == 429
 
         status = gateway.configure(["b"], task="a later task")
         assert status["state"] == "failed" and "newer image" in status["message"]
+
+
+def the_shared_account_gets_answers_only_to_its_current_challenges():
+    tokens = {"current": "2999-01-01T00:00:00Z", "expired": "2001-01-01T00:00:00Z"}
+    acme = {"ownThumbprint": "own", "sharedThumbprint": "shared", "sharedTokens": tokens}
+    with ManagedGateway("toy").start() as gateway:
+        gateway.configure(["a"], acme, task={"purpose": "chat", "acme": True})
+        for token, account in [("current", "shared"), ("expired", "own"), ("other", "own")]:
+            response = gateway.send("GET", f"/.well-known/acme-challenge/{token}", key=None).getresponse()
+            assert response.read().decode() == f"{token}.{account}"
+        assert gateway.call("GET", "/.well-known/acme-challenge/a.b")[0] == 403
+        assert failure(gateway.chat).code == "https_required"
 
 
 def an_engine_uses_its_gpus_or_fails():

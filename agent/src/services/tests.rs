@@ -60,3 +60,19 @@ fn a_new_configuration_is_sent_before_overdue_checks() {
     }
     assert_eq!(monitor.next_due(&[&first, &changed], now + BOOT_TIMEOUT).unwrap().0.uid, changed.uid);
 }
+
+#[test]
+fn token_counts_are_bounded_and_cause_no_report() {
+    let (mut monitor, now, instance) = (ServiceMonitor::default(), Instant::now(), serving(1, 1));
+    call(&mut monitor, &instance, now, Ok(Some(json!({"return": {"state": "ready"}}).to_string())));
+    let tokens = BTreeMap::from_iter((1..300).map(|length| ("k".repeat(length), [2, 3])));
+    let response = json!({"return": {"state": "ready", "tokens": tokens}}).to_string();
+    assert!(!monitor.record(
+        GuestRun::of(&instance),
+        instance.service.as_ref().unwrap(),
+        Ok(Some(response)),
+        now
+    ));
+    let counts = monitor.states.tokens(&instance);
+    assert_eq!((counts.len(), counts[0].1), (MAX_KEYS, TokenCount { prompt: 2, completion: 3 }));
+}

@@ -54,6 +54,14 @@ impl Client {
         self.get_with_query(&path.replace("{name}", instance.name()), &[("period", period)]).await
     }
 
+    /// Returns the token counts of a model endpoint.
+    pub async fn token_usage(&self, endpoint: &crate::Urn) -> Result<metrics::TokenUsage, ClientError> {
+        let path = metrics::TOKEN_USAGE
+            .replace("{tenant}", endpoint.tenant())
+            .replace("{workspace}", endpoint.workspace());
+        self.get_with_query(&path.replace("{name}", endpoint.name()), &()).await
+    }
+
     /// Returns the distributions whose images the controllers can download.
     pub async fn distributions(&self) -> Result<crate::image::DistributionList, ClientError> {
         self.get_with_query(crate::image::DISTRIBUTIONS, &()).await

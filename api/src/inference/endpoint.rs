@@ -43,9 +43,14 @@ pub struct ModelEndpointSpec {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(max = 100))]
     pub api_keys: Option<Vec<ApiKey>>,
-    /// Whether the endpoint has a public IPv4 address, and accepts connections from anywhere. Requires a certificate.
+    /// Whether the endpoint has a public IPv4 address, and accepts connections from anywhere. Requires `domains` or a certificate.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub public_ip: Option<bool>,
+    /// Up to 100 DNS names for which the cloud orders and renews a TLS certificate. They must resolve to the public address. The
+    /// endpoint then serves only HTTPS, with an uploaded certificate only until the automatic one is issued.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    #[schemars(length(min = 1, max = 100), extend("x-since" = 6))]
+    pub domains: Option<Vec<String>>,
     /// TLS certificate in PEM format, followed by its intermediate certificates. With one, the endpoint serves only HTTPS.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     #[schemars(length(min = 1, max = 32768))]
@@ -124,7 +129,10 @@ pub struct ModelEndpointStatus {
     /// The purpose of the model.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub task: Option<ModelTask>,
-    /// The end of the certificate's validity.
+    /// Whether the model is a reranker, which serves `/v1/rerank` instead of embeddings.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub reranker: bool,
+    /// The end of the certificate's validity. Absent while the first automatic certificate is awaited.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub certificate_expires_at: Option<Timestamp>,
     /// Whether the guest has the current settings and keys. Until then, a revoked key may still work.

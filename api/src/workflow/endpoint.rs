@@ -37,7 +37,10 @@ pub struct Serve {
     /// Whether the endpoint has a public address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub public_ip: Option<bool>,
-    /// TLS certificate chain in PEM format. An empty text removes the certificate.
+    /// DNS names for an automatic certificate, which imply `publicIp`. Giving them again repeats a failed order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domains: Option<Vec<String>>,
+    /// TLS certificate chain in PEM format. An empty text removes the certificate. Without `domains`, either removes an automatic one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// The certificate's private key in PEM format.

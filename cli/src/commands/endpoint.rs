@@ -3,6 +3,7 @@
 //! A key is generated here, and only its SHA-256 is sent. It is printed even if the wait fails or is interrupted.
 
 mod connect;
+mod usage;
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -38,6 +39,13 @@ pub(crate) enum Command {
     RevokeKey(KeyArgs),
     /// Reach an endpoint from this computer, without a public address
     Connect(connect::Connect),
+    /// Show the tokens that each API key has used
+    #[command(after_help = "Example: rempart endpoint usage chat")]
+    Usage {
+        /// Name of the endpoint
+        #[arg(value_parser = argument::target)]
+        name: String,
+    },
 }
 
 /// Arguments of `endpoint add-key` and `revoke-key`.
@@ -56,6 +64,7 @@ pub(crate) struct KeyArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples: rempart model serve chat --model ministral-3b
+          rempart model serve chat --domain ai.example.eu
           rempart model serve chat --public --certificate fullchain.pem --private-key privkey.pem
 
 A new endpoint gets an API key, which is printed once on standard output. For an existing endpoint, only the given
@@ -102,12 +111,15 @@ pub(crate) struct Serve {
 
 #[derive(Debug, clap::Args)]
 struct Access {
-    /// Give the endpoint a public address; needs a certificate
+    /// Give the endpoint a public address; needs a domain or a certificate
     #[arg(long, alias = "public-ip")]
     public: bool,
     /// Release the public address
     #[arg(long, conflicts_with = "public")]
     internal: bool,
+    /// Make the endpoint public, with an automatic certificate for this DNS name; repeatable
+    #[arg(long = "domain", value_name = "NAME", value_delimiter = ',', conflicts_with = "internal")]
+    domains: Vec<String>,
     /// TLS certificate chain in PEM format; the endpoint then serves only HTTPS
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
@@ -148,6 +160,7 @@ impl Serve {
         request.requests_per_minute = limits.requests_per_minute;
         request.tokens_per_minute = limits.tokens_per_minute;
         request.public_ip = (access.public || access.internal).then_some(access.public);
+        request.domains = (!access.domains.is_empty()).then(|| access.domains.clone());
         request.certificate = match &access.certificate {
             Some(file) => Some(input::pem(file).await?),
             None => access.no_certificate.then(String::new),
@@ -184,9 +197,13 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
         )),
         None => workflow::note_if_interrupted(session, "change", &urn),
     }
-    let waited = wait_until_active(session, &urn, serve.wait).await;
+    let waited = match serve.wait.no_wait {
+        true => Ok(()),
+        false => wait::until(session, &urn, Goal::Active, serve.wait).await.map(drop),
+    };
     // Even after a failure, this is the only chance to learn the key.
     let view = session.get(&urn).await;
+    let waited = if serve.wait.no_wait { waited } else { explain_outcome(&urn, waited, view.as_ref().ok()) };
     match (format, secret) {
         (Format::Table, _) => waited.and_then(|()| print_usage(session, &urn, &view?)),
         (_, secret) => {
@@ -212,6 +229,14 @@ fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<
     if let Some(address) = status.public_address.or(status.address).filter(|address| !url.contains(address)) {
         session.screen.note(&format!("Point the host name of that URL to {} in DNS.", sanitise(&address)));
     }
+    if view.spec["domains"].is_array()
+        && status.status.conditions.first().and_then(Condition::message).is_some()
+    {
+        session.screen.note(&format!(
+            "Its certificate is issued once that name resolves. To follow the order: rempart endpoint explain {}",
+            urn.name()
+        ));
+    }
     if serde_json::from_value(view.spec.clone())
         .is_ok_and(|spec: ModelEndpointSpec| spec.public_ip != Some(true))
     {
@@ -226,6 +251,7 @@ fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<
 pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command) -> Result<()> {
     match command {
         Command::Connect(arguments) => connect::run(session, arguments).await,
+        Command::Usage { name } => usage::show(session, format, name).await,
         Command::AddKey(KeyArgs { name, key, wait }) => {
             let (urn, (record, secret)) = (session.urn(Kind::ModelEndpoint, name)?, ApiKey::generate(key));
             workflow::execute(session, &urn, &Workflow::AddKey(record)).await?;
@@ -249,13 +275,9 @@ pub(crate) async fn run(session: &Session<'_>, format: Format, command: &Command
     }
 }
 
-/// Waits until the model answers with the current settings and keys.
-async fn wait_until_active(session: &Session<'_>, urn: &Urn, options: WaitOptions) -> Result<()> {
-    if options.no_wait {
-        return Ok(());
-    }
-    let waited = wait::until(session, urn, Goal::Active, options).await;
-    let status = session.get(urn).await.ok().and_then(|view| view.status_as::<ModelEndpointStatus>().ok());
+/// Adds the consequence to the result of waiting for an endpoint. A change that was rolled back has failed, even if the model answers.
+fn explain_outcome(urn: &Urn, waited: Result<()>, view: Option<&ResourceView>) -> Result<()> {
+    let status = view.and_then(|view| view.status_as::<ModelEndpointStatus>().ok());
     if let Some(reason) = status.and_then(|status| status.rollback_reason) {
         let failure =
             Failure::failed(format!("The change of {} has failed: {}", full_name(urn), sanitise(&reason)));
@@ -263,9 +285,7 @@ async fn wait_until_active(session: &Session<'_>, urn: &Urn, options: WaitOption
             "The endpoint returns to its previous settings. Correct the cause, and repeat the command",
         ));
     }
-    waited
-        .map(drop)
-        .map_err(|failure| failure.next("Your change is stored, and takes effect once the endpoint runs"))
+    waited.map_err(|failure| failure.next("Your change is stored, and takes effect once the endpoint runs"))
 }
 
 /// Waits until the guest has the current keys, whether or not its model answers. `delayed` gives the consequence of a failure.

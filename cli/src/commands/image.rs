@@ -9,7 +9,7 @@ mod file;
 pub(crate) mod pull;
 mod unpack;
 
-pub(crate) use file::sha256;
+pub(crate) use file::{sha256, sha256_of_parts};
 
 use std::path::PathBuf;
 use std::time::Instant;

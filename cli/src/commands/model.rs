@@ -2,24 +2,24 @@
 //!
 //! Both can be repeated after an interruption. If the file is refused, they delete a model that they have created, so that its name stays free.
 
+mod files;
 pub(crate) mod suggestions;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Subcommand;
-use rempart_api::inference::{ModelSpec, ModelStatus, select_file};
+use rempart_api::inference::{HubToken, ModelSpec, ModelStatus};
 use rempart_api::{Kind, Phase, ResourceView, Urn};
 use serde_json::json;
 
 use crate::args::WaitOptions;
 use crate::commands::change::modify;
 use crate::commands::endpoint;
-use crate::commands::image::sha256;
+use crate::commands::image::sha256_of_parts;
 use crate::plumbing::argument;
 use crate::plumbing::failure::{Exit, Failure, Result};
-use crate::plumbing::input::check_local_path;
+use crate::plumbing::input;
 use crate::plumbing::output::{self, Format};
-use crate::plumbing::screen::sanitise;
 use crate::plumbing::session::{Session, full_name};
 use crate::plumbing::wait::{self, Goal};
 
@@ -53,6 +53,9 @@ pub(crate) struct Pull {
     /// A model hub with the Hugging Face API
     #[arg(long, value_name = "URL")]
     hub: String,
+    /// File with an access token, for a gated or private repository; - reads standard input
+    #[arg(long, value_name = "FILE")]
+    hub_token_file: Option<PathBuf>,
     /// Branch, tag or commit (default: main)
     #[arg(long)]
     revision: Option<String>,
@@ -74,7 +77,7 @@ pub(crate) struct Upload {
     /// Name of the model in the catalogue
     #[arg(value_parser = argument::target)]
     name: String,
-    /// A GGUF file, or a folder that contains one
+    /// A GGUF file, any part of a split model, or a folder with either
     path: PathBuf,
     /// Licence, as an SPDX identifier or a name
     #[arg(long, alias = "licence")]
@@ -88,7 +91,7 @@ struct FileChoice {
     /// File name or quantisation (default: the only GGUF file, or else Q4_K_M)
     #[arg(long)]
     file: Option<String>,
-    /// Accept only a file with this checksum
+    /// Accept only a file, or concatenated parts, with this checksum
     #[arg(long, value_name = "HEX")]
     sha256: Option<String>,
 }
@@ -96,25 +99,6 @@ struct FileChoice {
 impl FileChoice {
     fn checksum(&self) -> Option<String> {
         self.sha256.as_deref().map(|text| text.trim().to_ascii_lowercase().replace("sha256:", ""))
-    }
-
-    fn find_in(&self, path: &Path) -> Result<PathBuf> {
-        check_local_path(path)?;
-        if self.file.is_some() && path.is_file() {
-            return Err(
-                Failure::usage("--file chooses a file in a folder").next("Give a folder, or omit --file")
-            );
-        }
-        if !path.is_dir() {
-            return Ok(path.to_owned());
-        }
-        let entries = path.read_dir().map_err(|error| Failure::file("read", path, &error))?;
-        let names: Vec<String> =
-            entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
-        let selected = select_file(names.iter().map(String::as_str), self.file.as_deref());
-        selected
-            .map(|name| path.join(name))
-            .map_err(|why| Failure::usage(sanitise(&format!("{} {why}", path.display()))))
     }
 }
 
@@ -129,6 +113,9 @@ pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> 
         (Some(pull.hub.trim_end_matches('/').to_owned()), Some(repository.to_owned()), pull.revision.clone());
     (spec.file, spec.sha256, spec.license) =
         (pull.choice.file.clone(), pull.choice.checksum(), pull.license.clone());
+    if let Some(file) = &pull.hub_token_file {
+        spec.hub_token = Some(HubToken(input::text(file, 8 << 10).await?.trim().into()));
+    }
     let is_new = create(session, &urn, &spec).await?;
     if !pull.wait.no_wait {
         session.screen.if_interrupted(format!(
@@ -146,15 +133,20 @@ pub(crate) async fn pull(session: &Session<'_>, format: Format, pull: &Pull) -> 
 }
 
 pub(crate) async fn upload(session: &Session<'_>, format: Format, upload: &Upload) -> Result<()> {
-    let (urn, path) = (session.urn(Kind::Model, &upload.name)?, upload.choice.find_in(&upload.path)?);
-    let unreadable = |error: std::io::Error| Failure::file("read", &path, &error);
-    let size = path.metadata().map_err(unreadable)?.len();
-    let digest = sha256(session.screen, "computing SHA-256", &path, size).await?;
+    let urn = session.urn(Kind::Model, &upload.name)?;
+    let parts = files::find_parts(&upload.path, upload.choice.file.as_deref())?;
+    let (file, size) = files::concatenate(&parts).await?;
+    let source = if let [only] = &parts[..] {
+        only.display().to_string()
+    } else {
+        "the concatenation of the parts".to_owned()
+    };
+    let digest = sha256_of_parts(session.screen, "computing SHA-256", parts, size).await?;
     if upload.choice.checksum().is_some_and(|expected| expected != digest) {
-        let why = format!("{} has the SHA-256 {digest}, not the expected one", path.display());
+        let why = format!("{source} has the SHA-256 {digest}, not the expected one");
         return Err(Failure::usage(why).next("Get the file again from its publisher"));
     }
-    let (file, mut spec) = (tokio::fs::File::open(&path).await.map_err(unreadable)?, ModelSpec::default());
+    let mut spec = ModelSpec::default();
     (spec.sha256, spec.license) = (Some(digest), Some(upload.license.clone()));
     let is_new = create(session, &urn, &spec).await?;
     session.screen.if_interrupted(format!(
@@ -185,16 +177,22 @@ async fn create(session: &Session<'_>, urn: &Urn, spec: &ModelSpec) -> Result<bo
     let is_same_file = spec.hub.is_none()
         && status.file.map(|file| file.sha256) == spec.sha256
         && status.license == spec.license;
-    if existing.spec != json!(spec) && !is_same_file {
+    let mut visible = spec.clone();
+    let token = visible.hub_token.take();
+    if existing.spec != json!(visible) && !is_same_file {
         return Err(Failure::new(
             Exit::Refused,
             format!("{} already exists with another source or licence", full_name(urn)),
         )
         .next(format!("Choose another name, or delete it first: rempart model delete {}", urn.name())));
     }
-    if status.status.state == Phase::Error {
+    if status.status.state == Phase::Error || token.is_some() && status.status.state != Phase::Active {
         // Any update repeats a failed download.
-        modify(session, urn, |_| Ok(())).await?;
+        modify(session, urn, |body| {
+            body["spec"] = json!(spec);
+            Ok(())
+        })
+        .await?;
     }
     Ok(false)
 }

@@ -383,7 +383,10 @@ fn columns(kind: Kind) -> &'static [Column] {
         Kind::Model => &[
             NAME,
             STATE,
-            ("TASK", |row| format_value(row.status("/file/task")).into()),
+            ("TASK", |row| match row.status("/file/reranker") == true {
+                true => "rerank".to_owned().into(),
+                false => format_value(row.status("/file/task")).into(),
+            }),
             ("SIZE", |row| {
                 row.status("/file/sizeBytes").as_u64().map(super::quantity::bytes).unwrap_or_default().into()
             }),

@@ -108,6 +108,7 @@ pub use fleet::migration::{
 pub use fleet::orphans::orphans;
 pub use fleet::placement;
 pub use iam::permissions::{Visibility, system_roles};
+pub use inference::endpoint::gateway::DesiredModelGateway;
 pub use network::balancers::backends::{DesiredCheck, MemberTls};
 pub use network::balancers::desired::{
     DesiredBackend, DesiredBalancer, DesiredFront, DesiredFrontend, DesiredHttp, DesiredRoute,

@@ -192,6 +192,11 @@ fn spec<'a>(object: &'a Object, show: ViewOptions<'_>) -> SpecView<'a> {
             certificate.private_key = None;
             Cow::Owned(certificate.into())
         }
+        Spec::Model(model) if model.hub_token.is_some() => {
+            let mut model = (**model).clone();
+            model.hub_token = None;
+            Cow::Owned(model.into())
+        }
         Spec::Host(host) if host.bmc_password.is_some() => {
             Cow::Owned(rempart_api::fleet::HostSpec { bmc_password: None, ..(**host).clone() }.into())
         }

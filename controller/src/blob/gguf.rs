@@ -1,11 +1,13 @@
 //! Reads the header of a language model in GGUF format: its metadata, then the shape and position of each tensor.
 //!
-//! A checksum cannot tell whether a file was already incomplete when it was computed, but the tensors' positions can. Memory use is
-//! constant, and nothing is read beyond [`MAX_HEADER_BYTES`]. Whether an engine supports the model is deliberately not checked.
+//! A checksum cannot tell whether a file was already incomplete when it was computed, but the tensors' positions can. Nothing is
+//! read beyond [`MAX_HEADER_BYTES`]. Whether an engine supports the model is deliberately not checked.
 
 mod footprint;
+pub(super) mod split;
 
 use std::io::{self, BufReader, Read, Take};
+use std::ops::Range;
 
 use rempart_api::inference::{ModelFile, ModelTask};
 use rempart_model::ModelFootprint;
@@ -21,6 +23,8 @@ const MAX_LAYERS: usize = 1024;
 const DEFAULT_ALIGNMENT: u64 = 32;
 const STRING: u64 = 8;
 const ARRAY: u64 = 9;
+/// The pooling type that passes the result through a classification head.
+const RANK_POOLING: u64 = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum GgufError {
@@ -36,8 +40,12 @@ pub(super) enum GgufError {
         "the file's header is damaged, or is not little-endian GGUF of version 2 or 3; get it again from its publisher"
     )]
     Damaged,
-    #[error("the file is only one part of a model; join the parts with llama-gguf-split --merge")]
-    Split,
+    #[error(
+        "the file lacks part {number} of the model's {count} parts; keep the publisher's file names, or send all parts in their order"
+    )]
+    MissingPart { number: u64, count: u64 },
+    #[error("the parts do not belong to the same model; get them again from their publisher")]
+    MixedParts,
     #[error(
         "the file only accompanies a model, as an adapter or an image encoder does; choose the model's own file"
     )]
@@ -63,48 +71,97 @@ pub(super) fn check_signature(start: &[u8]) -> Result<(), GgufError> {
 
 /// Validates a complete file, and returns its size and the facts in its header.
 pub(super) fn read(file: impl Read, size_bytes: u64) -> Result<(ModelFile, ModelFootprint), GgufError> {
-    let mut header = Header(BufReader::new(file).take(MAX_HEADER_BYTES));
-    check_signature(&header.number(4)?.to_le_bytes())?;
-    if !matches!(header.number(4)?, 2 | 3) {
-        return Err(GgufError::Damaged);
+    let header = Header::read(file, MAX_HEADER_BYTES)?;
+    if header.offset_positions.is_empty() || matches!(&*header.model.architecture, "" | "clip") {
+        return Err(GgufError::NotModel);
     }
-    let (tensors, entries) = (header.number(8)?, header.number(8)?);
-    let (mut model, mut alignment) = (ModelFile::default(), DEFAULT_ALIGNMENT);
-    let mut dimensions = Dimensions::default();
-    for _ in 0..entries {
-        let (key, value) = (header.string()?, header.value()?);
+    if header.data_start.saturating_add(header.data_bytes) > size_bytes {
+        return Err(GgufError::Truncated);
+    }
+    let mut model = header.model;
+    model.size_bytes = size_bytes;
+    if header.pooling > 0 || model.reranker {
+        model.task = ModelTask::Embeddings;
+    }
+    let footprint = header.dimensions.footprint(&model.architecture, model.task);
+    Ok((model, footprint))
+}
+
+/// The header of a whole model, or of one of its parts. Positions count from the start of the header.
+#[derive(Default)]
+struct Header {
+    model: ModelFile,
+    dimensions: Dimensions,
+    pooling: u64,
+    alignment: u64,
+    split: split::SplitEntries,
+    /// The position of the tensors' descriptions, which end the header.
+    descriptions: Range<u64>,
+    /// The position of each tensor's offset.
+    offset_positions: Vec<u64>,
+    data_start: u64,
+    /// The length of the tensors' data. It is too short if the last tensor has a rare type.
+    data_bytes: u64,
+}
+
+impl Header {
+    fn read(file: impl Read, limit_bytes: u64) -> Result<Header, GgufError> {
+        let mut reader = HeaderReader { input: BufReader::new(file).take(limit_bytes), limit_bytes };
+        check_signature(&reader.number(4)?.to_le_bytes())?;
+        if !matches!(reader.number(4)?, 2 | 3) {
+            return Err(GgufError::Damaged);
+        }
+        let (tensors, entries) = (reader.number(8)?, reader.number(8)?);
+        let mut header = Header { alignment: DEFAULT_ALIGNMENT, ..Header::default() };
+        for _ in 0..entries {
+            header.read_entry(&mut reader)?;
+        }
+        header.model.reranker = header.pooling == RANK_POOLING;
+        header.descriptions.start = reader.position();
+        for _ in 0..tensors {
+            // Most rerankers state no pooling, so only their classification head identifies them.
+            let name = reader.string()?;
+            header.model.reranker |=
+                name == "cls.output.weight" || name == "cls.weight" && header.pooling == 0;
+            header.data_bytes = header.data_bytes.max(reader.tensor_end()?);
+            header.offset_positions.push(reader.position() - 8);
+        }
+        header.descriptions.end = reader.position();
+        header.data_start =
+            reader.position().checked_next_multiple_of(header.alignment).ok_or(GgufError::Damaged)?;
+        Ok(header)
+    }
+
+    fn read_entry(&mut self, reader: &mut HeaderReader<impl Read>) -> Result<(), GgufError> {
+        let key = reader.string()?;
+        // Four bytes with its type precede the value.
+        let (start, value) = (reader.position() + 4, reader.value()?);
         match (key.split_once('.').unwrap_or_default(), value) {
             (("general", "architecture"), Metadata::Text(name)) => {
-                model.architecture = name.replace(char::is_control, "")
+                self.model.architecture = name.replace(char::is_control, "")
             }
             (("general", "type"), Metadata::Text(kind)) if kind != "model" => {
                 return Err(GgufError::NotModel);
             }
-            (("general", "alignment"), Metadata::Number(bytes)) => alignment = bytes,
-            (("split", "count"), Metadata::Number(2..)) => return Err(GgufError::Split),
-            ((_, "context_length"), Metadata::Number(tokens)) => {
-                model.context_tokens = tokens.try_into().ok()
+            (("general", "alignment"), Metadata::Number(bytes)) => self.alignment = bytes,
+            (("split", "no"), Metadata::Number(index)) => self.split.index = index,
+            (("split", "tensors.count"), Metadata::Number(tensors)) => self.split.tensors = tensors,
+            (("split", "count"), Metadata::Number(count)) => {
+                (self.split.count, self.split.count_position) = (count, start..reader.position())
             }
-            ((_, "pooling_type"), Metadata::Number(1..)) => model.task = ModelTask::Embeddings,
-            (("tokenizer", "ggml.tokens"), Metadata::List { length, .. }) => dimensions.vocabulary = length,
-            ((_, name), Metadata::Number(number)) => dimensions.insert(name, vec![number]),
-            ((_, name), Metadata::List { numbers, .. }) => dimensions.insert(name, numbers),
+            ((_, "context_length"), Metadata::Number(tokens)) => {
+                self.model.context_tokens = tokens.try_into().ok()
+            }
+            ((_, "pooling_type"), Metadata::Number(pooling)) => self.pooling = pooling,
+            (("tokenizer", "ggml.tokens"), Metadata::List { length, .. }) => {
+                self.dimensions.vocabulary = length
+            }
+            ((_, name), Metadata::Number(number)) => self.dimensions.insert(name, vec![number]),
+            ((_, name), Metadata::List { numbers, .. }) => self.dimensions.insert(name, numbers),
             _ => {}
         }
+        Ok(())
     }
-    if tensors == 0 || matches!(&*model.architecture, "" | "clip") {
-        return Err(GgufError::NotModel);
-    }
-    let data_bytes = (0..tensors).try_fold(0, |end, _| header.tensor_end().map(|own| own.max(end)))?;
-    let data_start = (MAX_HEADER_BYTES - header.0.limit())
-        .checked_next_multiple_of(alignment)
-        .ok_or(GgufError::Damaged)?;
-    if data_start.saturating_add(data_bytes) > size_bytes {
-        return Err(GgufError::Truncated);
-    }
-    model.size_bytes = size_bytes;
-    let footprint = dimensions.footprint(&model.architecture, model.task);
-    Ok((model, footprint))
 }
 
 enum Metadata {
@@ -113,21 +170,28 @@ enum Metadata {
     List { length: u64, numbers: Vec<u64> },
 }
 
-struct Header<R>(Take<BufReader<R>>);
+struct HeaderReader<R> {
+    input: Take<BufReader<R>>,
+    limit_bytes: u64,
+}
 
-impl<R: Read> Header<R> {
+impl<R: Read> HeaderReader<R> {
+    fn position(&self) -> u64 {
+        self.limit_bytes - self.input.limit()
+    }
+
     fn number(&mut self, bytes: usize) -> Result<u64, GgufError> {
         let mut buffer = [0; 8];
-        self.0.read_exact(&mut buffer[..bytes])?;
+        self.input.read_exact(&mut buffer[..bytes])?;
         Ok(u64::from_le_bytes(buffer))
     }
 
     /// Reads a string. If the file ends within it, the next number fails, and a header always ends with one.
     fn string(&mut self) -> Result<String, GgufError> {
         let (length, mut kept) = (self.number(8)?, Vec::new());
-        (&mut self.0).take(length.min(KEPT_STRING_BYTES)).read_to_end(&mut kept)?;
+        (&mut self.input).take(length.min(KEPT_STRING_BYTES)).read_to_end(&mut kept)?;
         if length > KEPT_STRING_BYTES {
-            io::copy(&mut (&mut self.0).take(length - KEPT_STRING_BYTES), &mut io::sink())?;
+            io::copy(&mut (&mut self.input).take(length - KEPT_STRING_BYTES), &mut io::sink())?;
         }
         Ok(String::from_utf8_lossy(&kept).into_owned())
     }
@@ -160,9 +224,8 @@ impl<R: Read> Header<R> {
         self.number(bytes).map(Metadata::Number)
     }
 
-    /// Reads the description of a tensor, and returns the offset at which its data ends.
+    /// Reads the description of a tensor after its name, and returns the offset at which its data ends.
     fn tensor_end(&mut self) -> Result<u64, GgufError> {
-        self.string()?;
         let weights = (0..self.number(4)?)
             .try_fold(1_u64, |product, _| product.checked_mul(self.number(8)?).ok_or(GgufError::Damaged))?;
         let (kind, offset) = (self.number(4)?, self.number(8)?);
@@ -192,12 +255,16 @@ mod tests {
 
     /// Returns a model with one tensor of 64 weights in Q8_0, and one numeric entry besides its architecture.
     fn sample(key: &str, value: u8) -> Vec<u8> {
+        sample_with_tensor(key, value, "t")
+    }
+
+    fn sample_with_tensor(key: &str, value: u8, name: &str) -> Vec<u8> {
         let (short, long) = (|n: u32| n.to_le_bytes().to_vec(), |n: u64| n.to_le_bytes().to_vec());
         let text = |text: &str| [long(text.len() as u64), text.into()].concat();
         let metadata =
             [text("general.architecture"), short(8), text("bert"), text(key), short(0), vec![value]];
         let vocabulary = [text("tokens"), short(9), short(8), long(2), text("a"), text(&"b".repeat(200))];
-        let tensor = [text("t"), short(2), long(32), long(2), short(8), long(0)];
+        let tensor = [text(name), short(2), long(32), long(2), short(8), long(0)];
         let mut file = [
             "GGUF".into(),
             short(3),
@@ -220,7 +287,15 @@ mod tests {
     fn metadata_decides_the_task_and_the_refusal() {
         assert_eq!(parse(&sample("bert.pooling_type", 1)).unwrap().task, ModelTask::Embeddings);
         assert_eq!(parse(&sample("bert.context_length", 99)).unwrap().context_tokens, Some(99));
-        assert!(matches!(parse(&sample("split.count", 2)), Err(GgufError::Split)));
+        for (pooling, tensor, is_reranker) in [
+            (4, "t", true),
+            (0, "cls.weight", true),
+            (2, "cls.output.weight", true),
+            (1, "cls.weight", false),
+        ] {
+            let model = parse(&sample_with_tensor("bert.pooling_type", pooling, tensor)).unwrap();
+            assert_eq!((model.task, model.reranker), (ModelTask::Embeddings, is_reranker));
+        }
         assert!(matches!(parse(&sample("general.alignment", 0)), Err(GgufError::Damaged)));
     }
 

@@ -16,7 +16,7 @@ use rempart_api::storage::{BlobFormat, BlobSpec};
 use rempart_image_format::{
     Format, HEADER_WINDOW_BYTES, ImageError, SECTOR_BYTES, validate_header, validate_image,
 };
-use rempart_model::EncryptedUpload;
+use rempart_model::{EncryptedUpload, ModelFootprint, StoredModel};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -61,6 +61,14 @@ pub enum BlobContent {
     VerifiedDisk,
     /// A language model. It is validated as one, and stored as a raw disk under the digest of that disk.
     Model,
+    /// A language model that the caller verifies. The declared digest is ignored.
+    VerifiedModel,
+}
+
+impl BlobContent {
+    fn is_model(self) -> bool {
+        matches!(self, Self::Model | Self::VerifiedModel)
+    }
 }
 
 impl ExpectedBlob {
@@ -82,7 +90,7 @@ struct StoredBlob {
     blob: BlobSpec,
     /// The file in the blob, if the blob is a LUKS container.
     encrypted: Option<Box<EncryptedUpload>>,
-    model: Option<ModelFile>,
+    model: Option<(ModelFile, ModelFootprint)>,
 }
 
 enum Chunk {
@@ -119,7 +127,12 @@ impl IncomingBlob {
             };
             // The caller may be gone; then no chunks arrive.
             let _ = started_tx.send(Ok(()));
-            write(&store, unfinished, file, &expected, key, &mut receiver)
+            let mut chunks = std::iter::from_fn(|| match receiver.blocking_recv() {
+                Some(Chunk::Bytes(bytes)) => Some(Ok(bytes)),
+                Some(Chunk::End) => None,
+                None => Some(Err(BlobError::CutShort)),
+            });
+            write(&store, unfinished, file, &expected, key, &mut chunks)
         });
         started_rx.await.unwrap_or(Err(BlobError::CutShort))?;
         Ok(IncomingBlob { chunks: pieces, writer })
@@ -153,9 +166,10 @@ impl IncomingBlob {
     }
 
     /// Like [`IncomingBlob::finish`], for a transfer that began with [`super::Blobs::begin_model`].
-    pub(crate) async fn finish_model(self) -> Result<(BlobSpec, ModelFile), BlobError> {
+    pub(super) async fn finish_model(self, license: String) -> Result<StoredModel, BlobError> {
         let stored = self.end().await?;
-        Ok((stored.blob, stored.model.ok_or(GgufError::NotModel)?))
+        let (file, footprint) = stored.model.ok_or(GgufError::NotModel)?;
+        Ok(StoredModel { content: stored.blob, file, license, footprint: Some(footprint) })
     }
 
     async fn end(mut self) -> Result<StoredBlob, BlobError> {
@@ -177,7 +191,7 @@ fn write(
     mut file: File,
     expected: &ExpectedBlob,
     key: Option<[u8; 32]>,
-    pieces: &mut mpsc::Receiver<Chunk>,
+    chunks: &mut dyn Iterator<Item = Result<Bytes, BlobError>>,
 ) -> Result<StoredBlob, BlobError> {
     let begin = |key| LuksEncryptor::begin(LuksContainer::new(key, &expected.name.sha256())?, &file);
     let mut encryptor = key.map(begin).transpose().map_err(|error| store.write_error(error))?;
@@ -186,17 +200,13 @@ fn write(
     let mut beginning = Some(Vec::with_capacity(HEADER_WINDOW_BYTES));
     let (mut size_bytes, mut promised, mut synced) = (0, 0, 0);
     let mut syncing = BackgroundSync::default();
-    loop {
-        let bytes = match pieces.blocking_recv() {
-            Some(Chunk::Bytes(bytes)) => bytes,
-            Some(Chunk::End) => break,
-            None => return Err(BlobError::CutShort),
-        };
+    for bytes in chunks {
+        let bytes = bytes?;
         if let Some(window) = &mut beginning {
             let more = bytes.len().min(HEADER_WINDOW_BYTES - window.len());
             window.extend_from_slice(&bytes[..more]);
             if window.len() == HEADER_WINDOW_BYTES {
-                if expected.content == BlobContent::Model {
+                if expected.content.is_model() {
                     gguf::check_signature(window)?;
                 }
                 validate_header(format, window).map_err(image_error)?;
@@ -230,7 +240,9 @@ fn write(
         return Err(BlobError::CutShort);
     }
     let actual = hasher.clone().finish();
-    if expected.content != BlobContent::VerifiedDisk && !expected.name.is_digest(actual.as_ref()) {
+    if matches!(expected.content, BlobContent::Disk | BlobContent::Model)
+        && !expected.name.is_digest(actual.as_ref())
+    {
         let actual: String = actual.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
         let why = format!(
             "the {size_bytes} bytes received have the digest {actual}, not the declared one; the file may have been modified or \
@@ -239,9 +251,12 @@ fn write(
         return Err(BlobError::Refused { parameter: "sha256", why });
     }
     let (mut name, mut model) = (expected.name.with_digest(&actual), None);
-    if expected.content == BlobContent::Model {
+    if expected.content.is_model() {
+        if let Some(joined) = gguf::split::join(&file, size_bytes)? {
+            return write_joined(store, joined, expected, name, size_bytes);
+        }
         file.rewind().map_err(GgufError::Io)?;
-        model.insert(gguf::read(&file, size_bytes)?.0).sha256 = name.sha256();
+        model.insert(gguf::read(&file, size_bytes)?).0.sha256 = name.sha256();
         // With whole sectors, the blob can be the content of a volume. Engines ignore what follows the last tensor.
         while !size_bytes.is_multiple_of(SECTOR_BYTES) {
             hasher.update(&[0]);
@@ -262,6 +277,29 @@ fn write(
         None => (plaintext, None),
     };
     Ok(StoredBlob { blob, encrypted, model })
+}
+
+/// Stores a split model as one file. Its status has the digest and the size of the concatenated parts, which their sender can compute.
+fn write_joined(
+    store: &BlobStore,
+    joined: gguf::split::JoinedModel<'_>,
+    expected: &ExpectedBlob,
+    received: BlobName,
+    received_bytes: u64,
+) -> Result<StoredBlob, BlobError> {
+    let expected = ExpectedBlob {
+        content: BlobContent::VerifiedModel,
+        size_bytes: None,
+        limit_bytes: u64::MAX,
+        ..*expected
+    };
+    let (unfinished, file) = store.begin(0)?;
+    let mut chunks = joined.map(|chunk| Ok(chunk.map_err(GgufError::Io)?.into()));
+    let mut stored = write(store, unfinished, file, &expected, None, &mut chunks)?;
+    if let Some((model, _)) = &mut stored.model {
+        (model.sha256, model.size_bytes) = (received.sha256(), received_bytes);
+    }
+    Ok(stored)
 }
 
 /// Background sync that overlaps with writing. One runs at a time, so at most two stretches are in memory.

@@ -29,7 +29,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rempart_api::storage::{BlobFormat, BlobSpec};
-use rempart_model::{ClusterVersion, ModelFootprint, State};
+use rempart_model::{ClusterVersion, State, StoredModel};
 use rempart_proto::blob::v1::blobs_server::BlobsServer;
 use tokio::time::Instant;
 
@@ -188,13 +188,18 @@ impl Blobs {
     }
 
     /// Starts receiving a language model whose file has this digest.
+    /// Without `sha256`, the caller must verify the data before it finishes the transfer.
     pub(crate) async fn begin_model(
         &self,
-        sha256: &str,
+        sha256: Option<&str>,
         size_bytes: Option<u64>,
         limit_bytes: u64,
     ) -> Result<IncomingBlob, BlobError> {
-        let name = BlobName::new(sha256, BlobFormat::Raw).ok_or_else(|| BlobError::Refused {
+        let (name, content) = match sha256 {
+            Some(digest) => (BlobName::new(digest, BlobFormat::Raw), BlobContent::Model),
+            None => (Some(BlobName::unknown(BlobFormat::Raw)), BlobContent::VerifiedModel),
+        };
+        let name = name.ok_or_else(|| BlobError::Refused {
             parameter: "sha256",
             why: "the checksum is not a SHA-256".to_owned(),
         })?;
@@ -205,17 +210,40 @@ impl Blobs {
             virtual_size_bytes: None,
             virtual_limit_bytes: u64::MAX,
             encrypt_for: None,
-            content: BlobContent::Model,
+            content,
         })
         .await
     }
 
-    /// Reads the footprint of a stored model; `None` if this replica lacks its file, or the cluster cannot record footprints yet.
-    pub(crate) async fn model_footprint(&self, blob: &BlobSpec) -> Option<ModelFootprint> {
-        self.inner.replica.state().check_version(ClusterVersion::WITH_ENDPOINT_ROLLOUTS).ok()?;
-        let (store, name, size_bytes) = (self.inner.store.clone(), BlobName::of(blob)?, blob.size_bytes);
-        let read = move || Some(gguf::read(store.read(name).ok()?, size_bytes).ok()?.1);
+    /// Ends the transfer of a model, replicates it to a majority, and returns the record for the log.
+    pub(crate) async fn store_model(
+        &self,
+        incoming: IncomingBlob,
+        license: String,
+    ) -> Result<StoredModel, BlobError> {
+        let mut stored = incoming.finish_model(license).await?;
+        self.replicate(&stored.content).await?;
+        if !self.records_header_analysis() {
+            (stored.footprint, stored.file.reranker) = (None, false);
+        }
+        Ok(stored)
+    }
+
+    /// Completes a model that was stored before cluster version 6; `None` before that version, and if this replica lacks the file.
+    pub(crate) async fn analyse_model(&self, stored: &StoredModel) -> Option<StoredModel> {
+        let name = BlobName::of(&stored.content).filter(|_| self.records_header_analysis())?;
+        let (store, mut stored) = (self.inner.store.clone(), stored.clone());
+        let read = move || {
+            let (file, footprint) = gguf::read(store.read(name).ok()?, stored.content.size_bytes).ok()?;
+            (stored.file.task, stored.file.reranker, stored.footprint) =
+                (file.task, file.reranker, Some(footprint));
+            Some(stored)
+        };
         tokio::task::spawn_blocking(read).await.ok()?
+    }
+
+    fn records_header_analysis(&self) -> bool {
+        self.inner.replica.state().core().version >= ClusterVersion::WITH_ENDPOINT_ROLLOUTS
     }
 
     /// Starts receiving a disk whose SHA-256 is not known. The caller must verify the data before it finishes the transfer.

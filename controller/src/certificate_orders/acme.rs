@@ -38,14 +38,14 @@ const MAX_FRESH_ATTEMPTS: usize = 3;
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OrderError {
     #[error(
-        "The certificate authority could not validate {domain}: {detail}. Check that the name resolves only to the load balancer, and that port 80 admits every client."
+        "The certificate authority could not validate {domain}: {detail}. Check that the name resolves only to the load balancer or model endpoint, and that port 80 admits every client."
     )]
     NotValidated { domain: String, detail: String, all: Vec<String> },
     /// The explanation may end in a link, to which no full stop must be joined.
     #[error("The certificate authority has refused the order: {0}")]
     Refused(String),
     #[error(
-        "The load balancer has not loaded the challenges in time. Contact the operator if this persists."
+        "The load balancer or model endpoint has not loaded the challenges in time. Contact the operator if this persists."
     )]
     NotPublished,
     #[error(

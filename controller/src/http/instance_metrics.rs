@@ -82,6 +82,24 @@ async fn read_history(
     .await
 }
 
+pub(super) fn token_usage() -> MethodRouter<Arc<HttpSettings>> {
+    get(read_token_usage).fallback(|request| method_not_allowed(request, "GET"))
+}
+
+async fn read_token_usage(
+    Shared(settings): Shared<Arc<HttpSettings>>,
+    Path((tenant, workspace, name)): Path<(String, String, String)>,
+    request: HttpRequest<Body>,
+) -> Response {
+    let (settings, urn) = (&*settings, Urn::in_workspace(Kind::ModelEndpoint, &tenant, &workspace, &name));
+    with_context(settings, StatusTable::Spec, None, request, |context, request| async move {
+        let caller = caller(settings, &context, request.headers()).await?;
+        let endpoint = settings.service.readable(&caller, &urn).await.map_err(ApiError::Service)?;
+        Ok(axum::Json(settings.metrics.token_usage(&endpoint).unwrap_or_default()).into_response())
+    })
+    .await
+}
+
 pub(super) fn host_history() -> MethodRouter<Arc<HttpSettings>> {
     get(read_host_history).fallback(|request| method_not_allowed(request, "GET"))
 }

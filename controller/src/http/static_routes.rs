@@ -231,6 +231,11 @@ pub(super) const TABLE: &[StaticRoute] = &[
         handler: super::instance_metrics::history,
     },
     StaticRoute {
+        path: rempart_api::metrics::TOKEN_USAGE,
+        methods: &[("get", Access::Readers)],
+        handler: super::instance_metrics::token_usage,
+    },
+    StaticRoute {
         path: rempart_api::metrics::HOST_HISTORY,
         methods: &[("get", Access::Operators)],
         handler: super::instance_metrics::host_history,

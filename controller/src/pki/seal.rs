@@ -216,6 +216,7 @@ fn key_of(all: &hmac::Key, one: Uuid) -> [u8; ROOT_BYTES] {
 fn may_have_secrets(spec: &Spec) -> bool {
     match spec {
         Spec::ModelEndpoint(endpoint) => endpoint.private_key.is_some(),
+        Spec::Model(model) => model.hub_token.is_some(),
         Spec::Certificate(certificate) => certificate.private_key.is_some(),
         Spec::Instance(instance) => instance.user_data.is_some(),
         Spec::BackupBucket(_) => true,

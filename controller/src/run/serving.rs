@@ -89,7 +89,7 @@ impl RunningController {
             record_membership(replica.clone(), rollback_guard, cluster_dir.clone()),
         );
         background.spawn("blob reconciler", services.blobs.clone().reconcile_forever());
-        let (models, images) = downloads(&settings.blobs, &node, &replica, &services);
+        let (models, images) = downloads(&settings.blobs, &node, &replica, &services, keys.sealer.clone());
         background.spawn("model downloads", models.run());
         background.spawn("image downloads", images.run());
         let orders = CertificateOrders {
@@ -334,6 +334,7 @@ fn downloads(
     node: &Node,
     replica: &Replica,
     services: &Services,
+    sealer: Arc<crate::pki::Sealer>,
 ) -> (ModelDownloads, ImageDownloads) {
     let proxy =
         || options.download_proxy.clone().map(|proxy| proxy.resolving_names(options.download_proxy_resolves));
@@ -342,6 +343,7 @@ fn downloads(
         node: node.clone(),
         replica: replica.clone(),
         blobs: services.blobs.clone(),
+        sealer,
         downloader: Downloader::for_operators(of_operators, proxy()),
         max_bytes: options.upload_max_bytes,
     };

@@ -20,8 +20,8 @@ use crate::settings::EngineSettings;
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) fn batch_tokens(settings: &EngineSettings) -> u64 {
-    // The input of an embedding has to fit into one batch.
-    if settings.embeddings { settings.context_tokens.get().into() } else { BATCH_TOKENS }
+    // The input of an embedding or a ranking has to fit into one batch.
+    if settings.task() == Task::Chat { BATCH_TOKENS } else { settings.context_tokens.get().into() }
 }
 
 /// Returns the state of all slots. Only the engine's work loop can answer this.
@@ -65,7 +65,9 @@ pub(super) fn add_arguments(
     ] {
         command.arg(flag).arg(value.to_string());
     }
-    command.args(settings.embeddings.then_some("--embeddings"));
+    command
+        .args(settings.embeddings.then_some("--embeddings"))
+        .args(settings.rerank.then_some("--reranking"));
     if !gpus.is_empty() {
         // By default, the engine moves whatever does not fit to the CPU.
         command.args(["--device", &gpus.join(","), "--n-gpu-layers", "all", "--fit", "off"]);
@@ -84,11 +86,11 @@ pub(super) async fn traits(engine: &Engine) -> Result<ModelTraits, ApiError> {
     let context = properties["default_generation_settings"]["n_ctx"].as_u64().unwrap_or(u64::MAX);
     Ok(ModelTraits {
         context_tokens: context.min(engine.settings.context_tokens.get().into()),
-        dimensions: 0,
         calls_tools: properties["chat_template_caps"]["supports_tool_calls"] != false,
         calls_tools_in_parallel: properties["chat_template_caps"]["supports_parallel_tool_calls"] == true,
-        enforces_schemas: !engine.settings.embeddings && enforces_schemas(engine).await,
+        enforces_schemas: engine.settings.task() == Task::Chat && enforces_schemas(engine).await,
         chat_template: properties["chat_template"].as_str().unwrap_or_default().into(),
+        ..ModelTraits::default()
     })
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Only two commands exist. In particular, the host cannot read files or run programs through it.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, Write as _};
 use std::time::Duration;
 
@@ -17,19 +18,21 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Status {
     state: &'static str,
     message: String,
+    /// The prompt and completion tokens of each current key.
+    pub(super) tokens: BTreeMap<String, [u64; 2]>,
 }
 
 impl Status {
     pub(super) fn ready() -> Self {
-        Self { state: "ready", message: String::new() }
+        Self { state: "ready", message: String::new(), tokens: BTreeMap::new() }
     }
 
     pub(super) fn starting(message: &str) -> Self {
-        Self { state: "starting", message: message.to_owned() }
+        Self { state: "starting", message: message.to_owned(), ..Self::ready() }
     }
 
     pub(super) fn failed(message: String) -> Self {
-        Self { state: "failed", message }
+        Self { state: "failed", message, ..Self::ready() }
     }
 }
 

@@ -1,7 +1,6 @@
 //! The endpoint's certificate, which can be renewed while connections are open.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use rempart_api::inference::PrivateKey;
@@ -12,12 +11,6 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-
-/// The addresses that the host has in every tenant network. No guest can send from them.
-const HOST_ADDRESSES: [IpAddr; 2] = [
-    IpAddr::V4(Ipv4Addr::new(169, 254, 0, 1)),
-    IpAddr::V6(Ipv6Addr::new(0xfd72, 0x656d, 0x7061, 0x7274, 1, 0, 0, 1)),
-];
 
 /// A certificate chain and its key, in PEM format.
 type Credentials = (String, PrivateKey);
@@ -48,13 +41,4 @@ fn acceptor((chain, key): &Credentials) -> anyhow::Result<TlsAcceptor> {
         .with_no_client_auth()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key.0.as_bytes())?)?;
     Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-/// Refuses a connection without TLS to an endpoint that has a certificate, as its security group does too. Only the host is exempt:
-/// it relays the web console's chat, which is encrypted up to there.
-pub(super) fn admit_plain(stream: TcpStream, has_certificate: bool) -> io::Result<TcpStream> {
-    match has_certificate && !HOST_ADDRESSES.contains(&stream.peer_addr()?.ip().to_canonical()) {
-        true => Err(io::Error::other("the endpoint serves only HTTPS")),
-        false => Ok(stream),
-    }
 }

@@ -1,7 +1,7 @@
 //! Serves a toy model from a real guest, with llama.cpp and the gateway in the image `model-endpoint`.
 
 use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rempart_api::{Kind, Urn};
@@ -12,8 +12,10 @@ use rempart_tests::{
 use serde_json::{Value, json};
 
 use super::hub::model_file;
+use super::split::split;
 use crate::terraform::driver::{TerraformCli, has_terraform};
 use crate::traffic::fixture::{Fixture, Guest};
+use crate::traffic::pebble::Pebble;
 
 /// Long enough for the engine to use its BLAS library, which it loads only then.
 const PROMPT: &str = "canary-prompt: one two three four five six seven eight nine ten, one two three four five six seven eight nine ten";
@@ -46,13 +48,14 @@ impl Scenario {
             "image upload {} --name model-endpoint --boot bios -t public -w images",
             image.display()
         ));
-        scenario.operator(&format!("model upload toy {} --license mit", test_model("toy").display()));
+        split("toy", "--split-max-tensors 5", &scenario.fixture.dir.path().join("toy"));
+        scenario.operator("model upload toy toy --license mit");
         Some(scenario)
     }
 
     fn command(&self, line: &str) -> Command {
         let mut command = tenant_command(&self.fixture.cluster, self.fixture.dir.path(), line);
-        if line.starts_with("model serve") || line.contains("-key chat") {
+        if line.starts_with("model serve") && !line.contains("--no-wait") || line.contains("-key chat") {
             command.args(["--timeout", "240"]);
         }
         command.env("REMPART_WORKSPACE", "w");
@@ -132,6 +135,26 @@ impl Scenario {
         String::from_utf8_lossy(&output.expect("curl runs").stdout).into_owned()
     }
 
+    /// Sends a request to `chat.example` from the external network. Returns the response, followed by the server's certificates.
+    fn post_from_outside(
+        &self,
+        address: &str,
+        trusted: &Path,
+        route: &str,
+        body: &Value,
+    ) -> Result<String, String> {
+        let file = self.fixture.dir.path().join("request.json");
+        std::fs::write(&file, body.to_string()).expect("it is written");
+        let tls =
+            format!("--cacert {} --resolve chat.example:443:{address} -w %{{certs}}", trusted.display());
+        let request =
+            format!("--oauth2-bearer {} -d @{} https://chat.example/v1/{route}", self.key, file.display());
+        self.fixture
+            .external
+            .run(&format!("curl -sS -f -m 120 --noproxy * {tls} {request}"))
+            .map_err(|error| format!("{error:#}"))
+    }
+
     /// Writes a new self-signed certificate and its key as `NAME.pem` and `NAME.key`, as an editor on Windows would.
     fn certify(&self, name: &str) -> PathBuf {
         let certified =
@@ -157,7 +180,9 @@ impl Scenario {
 
     async fn delete(&self) {
         self.tenant("endpoint delete chat --yes");
-        for kind in ["instances", "volumes", "nics", "security-groups", "public-ips", "endpoints"] {
+        for kind in
+            ["instances", "volumes", "nics", "security-groups", "public-ips", "certificates", "endpoints"]
+        {
             let listed = self.tenant(&format!("list {kind}"));
             assert!(!listed.contains("chat"), "{listed}");
         }
@@ -245,21 +270,9 @@ async fn a_public_endpoint_serves_only_https_and_rolls_a_broken_model_back() {
     let status = scenario.active().await;
     let address = status["publicAddress"].as_str().expect("an address");
     assert_eq!(status["url"], "https://chat.example/v1");
-    let body = scenario.fixture.dir.path().join("request.json");
-    std::fs::write(&body, request().to_string()).expect("it is written");
-    let ask = |trusted: &PathBuf| {
-        let tls = format!("--cacert {} --resolve chat.example:443:{address}", trusted.display());
-        let request = format!("--oauth2-bearer {} -d @{}", scenario.key, body.display());
-        let url = "https://chat.example/v1/chat/completions";
-        scenario
-            .fixture
-            .external
-            .run(&format!("curl -sS -f -m 60 --noproxy chat.example {tls} {request} {url}"))
-    };
-    let answers = async |trusted| {
-        until_some("an answer", WAIT_TIMEOUT, || async { ask(trusted).map_err(|error| format!("{error:#}")) })
-            .await
-    };
+    let ask =
+        |trusted: &PathBuf| scenario.post_from_outside(address, trusted, "chat/completions", &request());
+    let answers = async |trusted| until_some("an answer", WAIT_TIMEOUT, || async { ask(trusted) }).await;
     assert!(answers(&old).await.contains(r#""completion_tokens":3"#));
     let plain = format!("curl -sS -m 3 --noproxy {address} http://{address}/health");
     scenario.fixture.external.run(&plain).expect_err("a closed port");
@@ -306,6 +319,61 @@ async fn the_longest_context_that_is_accepted_runs_and_so_does_the_released_gate
     scenario.tenant("image upload model-endpoint.qcow2 --name released --boot bios");
     scenario.tenant("model serve chat --image released --model toy --yes");
     assert!(scenario.ask_through_controllers().contains("assistant"));
+    assert_eq!(scenario.tenant("endpoint usage chat"), "");
+    scenario.refused("model serve chat --domain chat.example", "choose a newer image");
+    scenario.tenant("model serve chat --internal --no-certificate");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_automatic_certificate_is_renewed_across_a_migration_and_a_change_to_a_reranker() {
+    let Some(mut scenario) = Scenario::open(1).await else { return };
+    let pebble = Pebble::start(&mut scenario.fixture, 60).await;
+    scenario.fixture.wait_until_connected().await;
+    scenario.tenant("model serve chat --domain Chat.example");
+    let has_failed = |status: &Value| status["conditions"][0]["reason"] == "CertificateOrderFailed";
+    let status =
+        scenario.fixture.wait_for_status(&scenario.urn(), "to report its DNS record", has_failed).await;
+    let address = status["publicAddress"].as_str().expect("an address");
+    let plain =
+        format!("curl -sS -m 60 --noproxy * --oauth2-bearer {} http://{address}/v1/models", scenario.key);
+    assert!(scenario.fixture.external.run(&plain).expect("an open port").contains("https_required"));
+    assert!(scenario.ask_through_controllers().contains("assistant"));
+    until("the tokens to be reported", WAIT_TIMEOUT, || {
+        scenario.tenant("endpoint usage chat").trim().ends_with(" 3")
+    })
+    .await;
+
+    Pebble::set_address(&scenario.fixture, address.parse().expect("an address"));
+    scenario.tenant("model serve chat --domain Chat.example");
+    let post = async |route, body: Value| {
+        until_some("an answer", WAIT_TIMEOUT, || async {
+            scenario.post_from_outside(address, &pebble.root, route, &body)
+        })
+        .await
+    };
+    let served = async || {
+        post("chat/completions", request()).await.split("-----").nth(2).expect("a certificate").to_owned()
+    };
+    served().await;
+    scenario.operator("migrate acme/w/endpoint-chat");
+    let (first, loads) = (served().await, scenario.loads());
+    until_some("a renewal", WAIT_TIMEOUT, || async {
+        (served().await != first).then_some(()).ok_or(String::new())
+    })
+    .await;
+    assert_eq!((scenario.loads(), Pebble::account_count(&scenario.fixture)), (loads, 1));
+    scenario.fixture.log_progress("the certificate is renewed");
+
+    // The certificate may expire while the new guest boots, so the command does not wait.
+    scenario
+        .operator(&format!("model upload ranker {} --license apache-2.0", test_model("reranker").display()));
+    let old_guest = scenario.guest();
+    scenario.tenant("model serve chat --model ranker --yes --no-wait");
+    let is_replaced = || scenario.fixture.domain("endpoint-chat").is_some_and(|(uid, _)| uid != old_guest.1);
+    until("the reranker to load", 4 * WAIT_TIMEOUT, || is_replaced() && scenario.loads() > 0).await;
+    let ranking = json!({"model": "chat", "query": "capital of France", "documents": ["Cats purr.", "Paris is the capital of France."]});
+    assert!(post("rerank", ranking).await.contains(r#""results":[{"index":1,"#));
+    scenario.delete().await;
 }
 
 const CONFIGURATION: &str = r#"

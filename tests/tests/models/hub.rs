@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::upload::noise;
 
+pub(super) const TOKEN: &str = "hub-canary-token";
 pub(super) const COMMIT: &str = "0123456789abcdef0123456789abcdef01234567";
 
 /// Returns a GGUF file with one tensor. Its size is not a whole number of sectors.
@@ -32,6 +33,8 @@ pub(super) struct Hub {
     pub(super) stalls: AtomicBool,
     /// Whether the next request fails.
     pub(super) is_overloaded: AtomicBool,
+    /// The names and contents of the files in the repository `gated`, which lists one on each page.
+    pub(super) gated_files: Mutex<Vec<(String, Vec<u8>)>>,
 }
 
 impl Hub {
@@ -63,9 +66,22 @@ impl Hub {
         let whole = |body: Vec<u8>| ("200 OK".to_owned(), body, usize::MAX);
         let document = |json: serde_json::Value| whole(json.to_string().into());
         let redirect = |target: &str| (format!("302 Found\r\nlocation: {target}"), Vec::new(), 0);
+        let (gated, has_token) =
+            (self.gated_files.lock().expect("no panic").clone(), head.contains(&format!("Bearer {TOKEN}\r")));
         let (status, body, limit) = match (&path[..], offset) {
             _ if self.is_overloaded.swap(false, Ordering::SeqCst) => {
                 ("503 Service Unavailable".into(), Vec::new(), 0)
+            }
+            (["api", "models", "lab", "gated", "revision", "main"], _) => {
+                document(json!({"sha": COMMIT, "gated": "auto", "cardData": {"license": "mit"}}))
+            }
+            (["api", "models", "lab", "gated", "tree", COMMIT], _) => list_page(&gated, &head, has_token),
+            (["lab", "gated", "resolve", COMMIT, name], _) if has_token => {
+                redirect(&format!("{}/storage/{name}", self.redirect.lock().expect("no panic")))
+            }
+            // Object stores refuse a signed URL that comes with other credentials.
+            (["storage", name], _) if !has_token => {
+                whole(gated.into_iter().find(|(own, _)| own == name).expect("a listed file").1)
             }
             (["api", "models", "lab", "unlicensed", "revision", "main"], _) => {
                 document(json!({"sha": COMMIT}))
@@ -109,4 +125,19 @@ impl Hub {
         }
         Ok(())
     }
+}
+
+/// Answers as a mirror does, whose links name its upstream hub.
+fn list_page(files: &[(String, Vec<u8>)], head: &str, has_token: bool) -> (String, Vec<u8>, usize) {
+    let page = (1..files.len()).find(|page| head.contains(&format!("cursor={page} "))).unwrap_or(0);
+    let link =
+        format!("\r\nlink: <http://127.0.0.2:1/tree?recursive=true&cursor={}>; rel=\"next\"", page + 1);
+    let (name, bytes) = &files[page];
+    let oid = if has_token { sha256_of(bytes) } else { "*".repeat(64) };
+    let entries = json!([{"path": name, "size": bytes.len(), "lfs": {"oid": oid}}]);
+    (
+        format!("200 OK{}", if page + 1 < files.len() { &link } else { "" }),
+        entries.to_string().into(),
+        usize::MAX,
+    )
 }

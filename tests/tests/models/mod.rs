@@ -2,6 +2,7 @@
 
 pub(crate) mod endpoint;
 mod hub;
+mod split;
 
 use std::process::Command;
 use std::sync::atomic::Ordering;

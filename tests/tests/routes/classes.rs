@@ -181,7 +181,8 @@ fn class(operation: &Operation) -> Option<AccessClass> {
         ("rempart.identity", false, "service-accounts", "") => AccessClass::Administration,
         ("rempart.metrics", false, "instances" | "prometheus", "") => AccessClass::Catalogue,
         ("rempart.metrics", false, "hosts", "/history") => AccessClass::Operators,
-        ("rempart.metrics", true, "instances", "/history") => AccessClass::WorkspaceResource,
+        ("rempart.metrics", true, "instances", "/history")
+        | ("rempart.metrics", true, "model-endpoints", "/tokens") => AccessClass::WorkspaceResource,
         ("rempart.identity", false, "ssh-keys", "") => AccessClass::Catalogue,
         ("seca.authorization", false, "roles" | "role-assignments", "") => AccessClass::Administration,
         ("seca.storage", false, "images", "") => AccessClass::Administration,

@@ -36,6 +36,7 @@ pub(super) async fn check(servers: &StockServers) {
     servers.wait_for(IS_ACTIVE).await;
     assert!(ask(servers, "first").contains("invalid_api_key"));
     assert!(ask(servers, "second").contains(r#""completion_tokens":2"#));
+    servers.wait_for("rempart endpoint usage chat -o json | jq -e '.items[0].completionTokens == 2'").await;
     servers.run("rempart endpoint delete chat --yes --timeout 900");
 }
 

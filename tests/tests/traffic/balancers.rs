@@ -1,7 +1,6 @@
 //! An internal load balancer under load, while its members are drained, migrate and die, and while agents restart.
 
 mod https;
-mod pebble;
 mod public;
 
 use std::collections::BTreeSet;

@@ -7,6 +7,7 @@ pub(crate) mod fixture;
 mod hot_plug;
 mod login;
 mod outdated_agent;
+pub(crate) mod pebble;
 mod revocation;
 pub(crate) mod routers;
 mod uplink;

@@ -285,26 +285,32 @@ fn format_from_extension(path: &Path, packed: bool) -> Option<FileFormat> {
 
 /// Returns the hexadecimal SHA-256 of a file. `what` labels the progress bar.
 pub(crate) async fn sha256(screen: &Screen, label: &str, path: &Path, size_bytes: u64) -> Result<String> {
+    sha256_of_parts(screen, label, vec![path.to_owned()], size_bytes).await
+}
+
+/// Like [`sha256`], for the concatenation of several files.
+pub(crate) async fn sha256_of_parts(
+    screen: &Screen,
+    label: &str,
+    paths: Vec<PathBuf>,
+    size_bytes: u64,
+) -> Result<String> {
     let bar = screen.bytes(label, size_bytes);
-    let (opened, count) = (path.to_owned(), bar.clone());
-    let digest = tokio::task::spawn_blocking(move || {
-        let mut file = File::open(&opened)?;
-        let mut hash = Sha256::new();
-        let mut piece = vec![0; 1 << 20];
-        loop {
-            match file.read(&mut piece)? {
-                0 => return Ok::<_, std::io::Error>(hash.finalize()),
-                length => {
-                    hash.update(&piece[..length]);
-                    count.inc(length as u64);
-                }
+    let digest = tokio::task::spawn_blocking(move || -> Result<String> {
+        let (mut hash, mut piece) = (Sha256::new(), vec![0; 1 << 20]);
+        for path in paths {
+            let unreadable = |error| Failure::file("read", &path, &error);
+            let mut file = File::open(&path).map_err(unreadable)?;
+            while let length @ 1.. = file.read(&mut piece).map_err(unreadable)? {
+                hash.update(&piece[..length]);
+                bar.inc(length as u64);
             }
         }
+        Ok(crate::commands::export::hex(&hash.finalize()))
     });
     let digest = digest.await.map_err(|error| Failure::failed(error.to_string()))?;
     screen.clear();
-    let digest = digest.map_err(|error| Failure::file("read", path, &error))?;
-    Ok(crate::commands::export::hex(&digest))
+    digest
 }
 
 impl DiskFile {

@@ -155,7 +155,7 @@ impl Tx {
             (Spec::BackupSchedule(new), Some(Spec::BackupSchedule(old))) => {
                 self.start_grace_period(&mut object.detail, new, old);
             }
-            (Spec::Model(_), _) => return Ok(self.admit_model(object)),
+            (Spec::Model(_), old) => return Ok(self.admit_model(object, old)),
             (Spec::ModelEndpoint(_), old) => return self.admit_endpoint(object, old),
             (Spec::RouteTable(_), _) => {
                 self.check_routes(&object).and_then(|()| self.check_route_count(&object))?

@@ -13,9 +13,9 @@ use crate::core::state::State;
 use crate::explain::explain;
 use crate::fleet::agents;
 use crate::fleet::placement::VerdictCache;
-use crate::inference::endpoint::status::explain_expiry;
+use crate::inference::endpoint::status::explain_certificate;
 
-/// Returns the state that a composite resource shows, and the reason, unless it is active.
+/// Returns the state that a composite resource shows, and the reason; `None` if it is active and needs no attention.
 pub(crate) fn progress(
     state: &State,
     owner: &Object,
@@ -37,7 +37,7 @@ pub(crate) fn progress(
 
 /// Returns the reason why the desired parts of `owner`, which all exist, do not work. A problem of their host is not their fault.
 pub(super) fn failure_of_parts(state: &State, owner: &Object) -> Option<String> {
-    let guest = guest_of(state, owner)?;
+    let guest = state.guest_of(owner)?;
     if host_problem(state, Some(guest)).is_some()
         || state.managed_by(&owner.urn).any(|part| part.is_deleting())
     {
@@ -58,7 +58,7 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
     }
     let parts = || state.managed_by(&owner.urn);
     let explain_part = |part: &Object| explain(state, part, verdicts);
-    let guest = guest_of(state, owner);
+    let guest = state.guest_of(owner);
     if owner.is_deleting() {
         let why = host_problem(state, guest);
         return Some((
@@ -106,18 +106,11 @@ fn progress_of_parts(state: &State, owner: &Object, verdicts: &VerdictCache) -> 
         return Some((Phase::Updating, said("StoppedForMaintenance", message)));
     }
     let of_service = service_progress(owner, detail, working);
-    of_service.or_else(|| Some((Phase::Error, explain_expiry(state, owner)?)))
+    of_service.or_else(|| explain_certificate(state, owner))
 }
 
 /// The instance of a composite resource, with its detail.
 type Guest<'a> = (&'a Object, &'a InstanceDetail);
-
-fn guest_of<'a>(state: &'a State, owner: &'a Object) -> Option<Guest<'a>> {
-    state.managed_by(&owner.urn).find_map(|part| match &part.detail {
-        Detail::Instance(detail) => Some((&**part, &**detail)),
-        _ => None,
-    })
-}
 
 fn host_problem(state: &State, guest: Option<Guest<'_>>) -> Option<Explanation> {
     explain_host_problem(state, &guest?.0.placement()?.host)

@@ -10,7 +10,7 @@ use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
 use rempart_api::{ErrorCode, Kind, Provider, StringMap, Urn, protection};
 use uuid::Uuid;
 
-use super::object::Object;
+use super::object::{Detail, InstanceDetail, Object, ServiceReport};
 use super::refusal::Refusal;
 use super::spec::Spec;
 use super::state::State;
@@ -110,6 +110,20 @@ impl State {
         let first = (owner.clone(), Urn::global(Kind::Region, ""));
         let entries = self.parts.range(first..).take_while(move |(of, _)| of == owner);
         entries.filter_map(|(_, part)| self.get(part))
+    }
+
+    /// Returns the instance of a composite resource, with its detail.
+    pub fn guest_of<'a>(&'a self, owner: &'a Object) -> Option<(&'a Object, &'a InstanceDetail)> {
+        self.managed_by(&owner.urn).find_map(|part| match &part.detail {
+            Detail::Instance(detail) => Some((&**part, &**detail)),
+            _ => None,
+        })
+    }
+
+    /// Returns the report on the service of a composite resource, if its guest has the current configuration.
+    pub(crate) fn current_service_report<'a>(&'a self, owner: &'a Object) -> Option<&'a ServiceReport> {
+        let report = self.guest_of(owner)?.1.service.as_ref()?.report.as_ref();
+        report.filter(|report| report.revision == owner.resource_version)
     }
 
     /// Returns the owner to show for `part`. That is none if a later resource has taken the name of its owner.

@@ -139,6 +139,16 @@ impl Tx {
         }
     }
 
+    /// Writes a composite resource whose guest runs a service.
+    pub(crate) fn write_service(&mut self, object: Object) -> Arc<Object> {
+        let owner = self.write(object);
+        // Desired state is sent only for changed objects, and the configuration of a service is a part of its instance's.
+        if let Some(instance) = self.state.guest_of(&owner).map(|(instance, _)| instance.urn.clone()) {
+            self.touch(&instance);
+        }
+        owner
+    }
+
     /// Records a write. `before` is kept only from the object's first write in this transaction.
     fn record_write(&mut self, urn: &Urn, before: Option<Arc<Object>>, after: Option<Arc<Object>>) {
         match self.written.get_mut(urn) {

@@ -219,6 +219,10 @@ impl ClusterVersion {
 
     /// The first version in which a model endpoint can have GPUs.
     pub const WITH_GPU_ENDPOINTS: ClusterVersion = ClusterVersion(6);
+    /// The first version in which a model endpoint can have an automatic certificate.
+    pub const WITH_ENDPOINT_DOMAINS: ClusterVersion = ClusterVersion(6);
+    /// The first version in which a model can have a token for its hub.
+    pub const WITH_HUB_TOKENS: ClusterVersion = ClusterVersion(6);
 
     /// Returns the next version.
     #[must_use]
@@ -291,7 +295,7 @@ impl Command {
             Self::User(_) => ClusterVersion(Kind::User.since()),
             Self::Session(_) => ClusterVersion::WITH_RECORDED_SESSIONS,
             Self::Member(_) => ClusterVersion::WITH_MEMBER_INVITATIONS,
-            Self::Model(model) if model.has_footprint() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
+            Self::Model(model) if model.has_header_analysis() => ClusterVersion::WITH_ENDPOINT_ROLLOUTS,
             Self::Model(_) => ClusterVersion(Kind::Model.since()),
             Self::Host(HostCommand { action: HostAction::Drain(_), .. }) => ClusterVersion::WITH_MIGRATIONS,
             Self::HostSeen(seen) if !seen.report.gpus.is_empty() => ClusterVersion::WITH_GPUS,
@@ -371,6 +375,10 @@ impl Spec {
             Spec::InstanceSku(sku) if sku.gpu.is_some() => ClusterVersion::WITH_GPUS,
             Spec::LoadBalancer(spec) if spec.frontends.iter().any(has_routing_fields) => {
                 ClusterVersion::WITH_BALANCER_ROUTES
+            }
+            Spec::Model(model) if model.hub_token.is_some() => ClusterVersion::WITH_HUB_TOKENS,
+            Spec::ModelEndpoint(endpoint) if endpoint.domains.is_some() => {
+                ClusterVersion::WITH_ENDPOINT_DOMAINS
             }
             Spec::Tenant(tenant) => of_quota(&tenant.quota),
             Spec::WorkspaceQuota(workspace) => of_quota(&workspace.quota),

@@ -6,7 +6,7 @@
 //!            └──────────────── PUT ────────────────────┘
 //! ```
 //!
-//! Invariants: an active model has a licence and a verified file, and that file never changes.
+//! Invariants: an active model has a licence and a verified file, and that file never changes; it no longer has a token for its hub.
 
 use std::sync::Arc;
 
@@ -19,6 +19,7 @@ use crate::core::command::inference::ModelCommand;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::secret::check_stored;
 use crate::core::spec::{Spec, SpecRules, check_digest, check_same, check_text};
 use crate::core::state::State;
 use crate::core::transition::{Step, current_step};
@@ -53,6 +54,9 @@ impl SpecRules for ModelSpec {
         if let Some(license) = &self.license {
             check_text(faults, "/spec/license", license, 128);
         }
+        if let Some(token) = &self.hub_token {
+            check_stored(faults, "/spec/hubToken", &token.0);
+        }
         let mut require = |holds: bool, pointer: &str, why: &str| {
             faults.extend((!holds).then(|| FieldError::new(pointer, why)))
         };
@@ -73,6 +77,11 @@ impl SpecRules for ModelSpec {
                 "must have the form OWNER/NAME",
             );
         } else {
+            require(
+                self.hub_token.is_none(),
+                "/spec/hubToken",
+                "applies only to a download; name the hub too",
+            );
             require(self.sha256.is_some(), "/spec/sha256", "is required for an upload");
             require(self.license.is_some(), "/spec/license", "is required for an upload");
         }
@@ -83,6 +92,10 @@ impl SpecRules for ModelSpec {
             check_same(faults, pointer, old, new);
         }
         check_same(faults, "/spec/sha256", &old.sha256, &self.sha256);
+    }
+
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
+        self.hub_token.iter_mut().map(|token| ("hubToken", &mut token.0)).collect()
     }
 
     fn new_detail(&self) -> Detail {
@@ -134,7 +147,13 @@ impl Object {
 
 impl Tx {
     /// Completes the PUT of a model, which also repeats a failed download.
-    pub(crate) fn admit_model(&mut self, mut object: Object) -> Arc<Object> {
+    pub(crate) fn admit_model(&mut self, mut object: Object, old: Option<&Spec>) -> Arc<Object> {
+        // The hub is immutable, so a kept token cannot be sent elsewhere.
+        if let (Spec::Model(new), Some(Spec::Model(old))) = (&mut object.spec, old)
+            && new.hub_token.is_none()
+        {
+            Arc::make_mut(new).hub_token.clone_from(&old.hub_token);
+        }
         if let Detail::Model(detail) = &mut object.detail {
             match **detail {
                 ModelDetail::Stored(_) => object.status.enter(Phase::Active, self.now),
@@ -144,6 +163,15 @@ impl Tx {
                 }
                 ModelDetail::Awaited { .. } => {}
             }
+        }
+        self.write_model(object)
+    }
+
+    fn write_model(&mut self, mut object: Object) -> Arc<Object> {
+        if object.stored_model().is_some()
+            && let Spec::Model(spec) = &mut object.spec
+        {
+            Arc::make_mut(spec).hub_token = None;
         }
         self.write(object)
     }
@@ -158,10 +186,12 @@ impl Tx {
             (ModelDetail::Stored(old), ModelDetail::Stored(new))
                 if old.content == new.content && old.footprint.is_none() && new.footprint.is_some() =>
             {
-                **detail = ModelDetail::Stored(Box::new(StoredModel {
-                    footprint: new.footprint,
-                    ..(**old).clone()
-                }));
+                let mut completed = StoredModel { footprint: new.footprint, ..(**old).clone() };
+                // That release knew no rerankers. Its endpoints must keep working, so a model in use keeps its task.
+                if self.state.referrers(&command.urn).next().is_none() {
+                    (completed.file.task, completed.file.reranker) = (new.file.task, new.file.reranker);
+                }
+                **detail = ModelDetail::Stored(Box::new(completed));
                 self.write(object);
                 return Ok(Answer::Accepted);
             }
@@ -180,7 +210,7 @@ impl Tx {
             (_, ModelDetail::Awaited { .. }) => {}
         }
         **detail = command.detail.clone();
-        self.write(object);
+        self.write_model(object);
         Ok(Answer::Accepted)
     }
 }

@@ -1,23 +1,22 @@
 //! Model endpoints, a composite kind: an instance with the engine and the gateway, and a volume with the model.
 //!
 //! ```text
-//!   spec ── parts.rs ──────────> security group, public IP, NIC, two volumes, instance
-//!     └──── gateway_configuration ──> the instance's host ──> the gateway in the guest ──> a report, which makes it active
+//!   spec ── parts.rs ──────────> security group, public IP, NIC, certificate, two volumes, instance
+//!     └──── gateway.rs ──────────> the instance's host ──> the gateway in the guest ──> a report, which makes it active
 //! ```
 //!
-//! Invariants: an endpoint with a public address has a certificate; a certificate has its key; the key is never shown.
+//! Invariants: an endpoint with a public address serves only HTTPS; a certificate has its key; the key is never shown.
 
+pub(crate) mod gateway;
 mod memory;
 mod parts;
 mod rollout;
 mod rules;
 pub(crate) mod status;
 
-use std::num::{NonZeroU16, NonZeroU32};
 use std::sync::Arc;
 
-use rempart_api::inference::gateway::{GatewayConfiguration, GatewayDocument, ServingSettings};
-use rempart_api::inference::{ModelEndpointSpec, PrivateKey};
+use rempart_api::inference::ModelEndpointSpec;
 use rempart_api::{Kind, Phase};
 
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
@@ -26,11 +25,7 @@ use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
-use crate::network::certificates::facts::normalise_pem;
 pub(crate) use parts::{PartNames, revision};
-
-/// The context length of an endpoint that sets none, unless its model has a shorter one.
-const DEFAULT_CONTEXT_TOKENS: u32 = 4096;
 
 impl Object {
     /// Returns the file of a model, once it is stored.
@@ -44,36 +39,6 @@ impl State {
     /// Returns the file that an endpoint serves.
     pub(crate) fn model_of<'a>(&'a self, endpoint: &'a Object) -> Option<&'a StoredModel> {
         self.linked(endpoint, Kind::Model).next()?.stored_model()
-    }
-
-    /// Returns the configuration for the gateway of an endpoint, whose private key must be unsealed.
-    pub fn gateway_configuration(&self, endpoint: &Object) -> Option<GatewayConfiguration> {
-        let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
-        let file = &self.model_of(endpoint)?.file;
-        let default_context = file.context_tokens.filter(|tokens| *tokens < DEFAULT_CONTEXT_TOKENS);
-        let serving = ServingSettings {
-            name: endpoint.urn.name().to_owned(),
-            task: file.task,
-            context_tokens: spec.context_tokens.or(default_context).and_then(NonZeroU32::new),
-            parallel_requests: spec
-                .parallel_requests
-                .and_then(|count| NonZeroU16::new(count.try_into().ok()?)),
-            requests_per_minute: spec.requests_per_minute.and_then(NonZeroU32::new),
-            tokens_per_minute: spec.tokens_per_minute.and_then(NonZeroU32::new),
-        };
-        let tls = spec
-            .certificate
-            .as_deref()
-            .zip(spec.private_key.as_ref())
-            .map(|(chain, key)| (normalise_pem(chain), PrivateKey(normalise_pem(&key.0).into())));
-        Some(GatewayConfiguration { serving, api_keys: spec.api_keys.clone().unwrap_or_default(), tls })
-    }
-
-    /// Returns all that the gateway of an endpoint is sent. The private key must be unsealed.
-    pub fn gateway_document(&self, endpoint: &Object) -> Option<GatewayDocument> {
-        let configuration = self.gateway_configuration(endpoint)?;
-        let gpus = self.endpoint_capacity(endpoint).and_then(|capacity| NonZeroU32::new(capacity.gpus));
-        Some(GatewayDocument { configuration, gpus })
     }
 
     /// Gives a new volume its content, if it is the model volume of an endpoint.
@@ -162,17 +127,8 @@ impl Tx {
         if old.is_none() || object.status.state != phase {
             object.status.enter(phase, self.now);
         }
-        Ok(self.write_endpoint(object))
-    }
-
-    fn write_endpoint(&mut self, object: Object) -> Arc<Object> {
-        let endpoint = self.write(object);
-        // Desired state is sent only for changed objects, and the gateway's configuration is a part of the instance's.
-        let instance = PartNames::of(&endpoint.urn).instance;
-        if self.state.get(&instance).is_some_and(|instance| instance.manager() == Some(&endpoint.urn)) {
-            self.touch(&instance);
-        }
-        endpoint
+        self.retry_managed_order(&object);
+        Ok(self.write_service(object))
     }
 }
 

@@ -1,11 +1,12 @@
-//! TLS certificates of load balancers. A tenant uploads one, or names its domains and lets the leader order it.
+//! TLS certificates of load balancers and model endpoints. A tenant uploads one, or names its domains and lets the leader order it.
 //!
-//! Invariants: a certificate has its key; the key is never shown, and goes only to the hosts of a front that serves it; a failed order
+//! Invariants: a certificate has its key; the key is never shown, and goes only to the hosts that serve it; a failed order
 //! leaves the previous certificate in service.
 
 pub(crate) mod chain;
 mod challenges;
 pub(crate) mod facts;
+mod managed;
 pub(crate) mod orders;
 mod retained;
 pub(crate) mod rules;

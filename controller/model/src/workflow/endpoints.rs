@@ -114,6 +114,12 @@ impl Planner<'_> {
         } else if serving(self.state(), old) != serving(self.state(), &*self.existing(urn)?) {
             self.warn(format!("endpoint {} reloads its model, and does not answer meanwhile", urn.name()));
         }
+        if request.domains.is_some() && self.state().managed_certificate(old).is_none() {
+            self.warn(match merged["certificate"].is_null() {
+                true => format!("endpoint {} stops serving HTTP, and answers again once its domains resolve to its public address and its certificate is issued; its image must be of release 0.5.0 or later", urn.name()),
+                false => format!("endpoint {} serves its uploaded certificate until the automatic one is issued; that needs an image of release 0.5.0 or later", urn.name()),
+            });
+        }
         Ok(())
     }
 
@@ -121,7 +127,8 @@ impl Planner<'_> {
     fn stated_settings(&mut self, urn: &Urn, request: &Serve, zone: &str) -> Result<Value, Refusal> {
         let mut spec = json!({
             "zone": request.zone,
-            "publicIp": request.public_ip,
+            "publicIp": request.public_ip.or(request.domains.is_some().then_some(true)),
+            "domains": request.domains,
             "privateKey": request.private_key,
             "contextTokens": request.context_tokens,
             "parallelRequests": request.parallel_requests,
@@ -131,6 +138,8 @@ impl Planner<'_> {
         spec.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
         if let Some(chain) = &request.certificate {
             spec["certificate"] = json!(Some(chain).filter(|chain| !chain.is_empty()));
+            // An automatic certificate would otherwise take precedence.
+            spec["domains"] = json!(request.domains);
         }
         if let Some(name) = &request.model {
             spec["modelRef"] = relative(&self.model(urn, name)?.urn);

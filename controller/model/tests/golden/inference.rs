@@ -75,7 +75,7 @@ pub(crate) fn serving_instance(objects: &[Object]) -> Object {
     instance
 }
 
-pub(crate) fn commands_of_version_6() -> [Command; 2] {
+pub(crate) fn commands_of_version_6() -> [Command; 3] {
     let [_, mut stored, ..] = commands();
     let footprint = json!({
         "tokenBytes": 1, "windowTokenBytes": 2, "windowTokens": 3, "stateBytes": 4, "batchTokenBytes": 5, "scratchBytes": 6,
@@ -88,7 +88,13 @@ pub(crate) fn commands_of_version_6() -> [Command; 2] {
     let urn = Urn::in_workspace(Kind::ModelEndpoint, "t", "w", "e");
     let batch =
         json!({"origin": {"composite": urn}, "steps": [{"revertEndpoint": {"urn": urn, "reason": "r"}}]});
-    [stored, Command::Batch(serde_json::from_value(batch).unwrap())]
+    let [_, _, mut reranker, _] = commands();
+    if let Command::Model(command) = &mut reranker
+        && let ModelDetail::Stored(model) = &mut command.detail
+    {
+        model.file.reranker = true;
+    }
+    [stored, Command::Batch(serde_json::from_value(batch).unwrap()), reranker]
 }
 
 pub(crate) fn rollouts(objects: &[Object]) -> [Object; 3] {
@@ -99,4 +105,16 @@ pub(crate) fn rollouts(objects: &[Object]) -> [Object; 3] {
     [json!({"pending": working}), json!({"rollingBack": "r"}), json!({"rolledBack": "r"})].map(|rollout| {
         Object { detail: Detail::Endpoint(serde_json::from_value(rollout).unwrap()), ..endpoint.clone() }
     })
+}
+
+/// Returns a model with a token, and an endpoint with domains.
+pub(crate) fn rows_of_version_6(objects: &[Object]) -> [Object; 2] {
+    [(spec(), "hubToken", json!("sealed:v1:AAAA")), (endpoint_spec(), "domains", json!(["a.example"]))].map(
+        |(old, field, value)| {
+            let (object, mut spec) =
+                (objects.iter().find(|object| object.urn.kind() == old.kind()).unwrap(), old.to_json());
+            spec[field] = value;
+            Object { spec: Spec::parse(old.kind(), &spec).unwrap(), ..object.clone() }
+        },
+    )
 }

@@ -448,6 +448,7 @@ fn objects() -> Vec<Object> {
     objects.extend(crate::balancer_routes::rows(&objects));
     objects.extend(crate::sessions::rows(&objects));
     objects.extend(crate::inference::rollouts(&objects));
+    objects.extend(crate::inference::rows_of_version_6(&objects));
     objects
 }
 

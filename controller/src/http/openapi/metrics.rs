@@ -1,7 +1,8 @@
 //! OpenAPI paths of the metrics of instances.
 
 use rempart_api::metrics::{
-    CURRENT, HISTORY, HOST_HISTORY, InstanceMetricsList, MetricsHistory, PROMETHEUS, Period,
+    CURRENT, HISTORY, HOST_HISTORY, InstanceMetricsList, MetricsHistory, PROMETHEUS, Period, TOKEN_USAGE,
+    TokenUsage,
 };
 use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
@@ -10,7 +11,11 @@ use super::{path_parameter, responses};
 
 pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     // Register the schemas, which are referenced by name.
-    let _ = (schemas.subschema_for::<InstanceMetricsList>(), schemas.subschema_for::<MetricsHistory>());
+    let _ = (
+        schemas.subschema_for::<InstanceMetricsList>(),
+        schemas.subschema_for::<MetricsHistory>(),
+        schemas.subschema_for::<TokenUsage>(),
+    );
     let operation = |name: &str, summary: &str, schema: Option<&str>| {
         let responses = responses(&[("200", "The metrics", schema.map(str::to_owned))]);
         json!({ "operationId": name, "tags": ["rempart.metrics"], "summary": summary, "responses": responses })
@@ -46,4 +51,10 @@ pub(super) fn add(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator)
     let parameters =
         [path_parameter("tenant", 64), path_parameter("workspace", 64), path_parameter("name", 128)];
     paths.insert(HISTORY.to_owned(), json!({ "parameters": parameters, "get": get }));
+    let get = operation(
+        "getTokenUsage",
+        "Get the tokens that each API key of a model endpoint has used",
+        Some("TokenUsage"),
+    );
+    paths.insert(TOKEN_USAGE.to_owned(), json!({ "parameters": parameters, "get": get }));
 }

@@ -3,7 +3,7 @@
 use axum::body::BodyDataStream;
 use axum::http::{StatusCode, header, request::Parts};
 use rempart_api::ProblemType;
-use rempart_model::{ModelCommand, ModelDetail, Refusal, RefusalClass, SHARED_TENANT, StoredModel};
+use rempart_model::{ModelCommand, ModelDetail, Refusal, RefusalClass, SHARED_TENANT};
 
 use super::{ApiError, HttpSettings, header_text, transfer};
 use crate::blob::BlobError;
@@ -27,13 +27,16 @@ pub(super) async fn receive(
         (&settings.uploads, header_text(&head.headers, header::CONTENT_LENGTH).parse().ok());
     let _turn = uploads.acquire_slot(SHARED_TENANT)?;
     let receiving = async {
-        let mut incoming =
-            uploads.blobs.begin_model(sha256, size_bytes, uploads.max_bytes).await.map_err(ApiError::Blob)?;
+        let mut incoming = uploads
+            .blobs
+            .begin_model(Some(sha256), size_bytes, uploads.max_bytes)
+            .await
+            .map_err(ApiError::Blob)?;
         *started = true;
         transfer(uploads, bytes, &mut incoming).await?;
-        incoming.finish_model().await.map_err(ApiError::Blob)
+        uploads.blobs.store_model(incoming, license.to_owned()).await.map_err(ApiError::Blob)
     };
-    let (content, file) = receiving.await.map_err(|error| match error {
+    let stored = receiving.await.map_err(|error| match error {
         ApiError::Blob(BlobError::TooLarge { limit_bytes }) => {
             let why = format!(
                 "the file exceeds {limit_bytes} bytes; raise the controllers' setting upload-max-bytes"
@@ -42,9 +45,6 @@ pub(super) async fn receive(
         }
         other => other,
     })?;
-    uploads.blobs.replicate(&content).await.map_err(ApiError::Blob)?;
-    let footprint = uploads.blobs.model_footprint(&content).await;
-    let detail =
-        ModelDetail::Stored(Box::new(StoredModel { content, file, license: license.to_owned(), footprint }));
+    let detail = ModelDetail::Stored(Box::new(stored));
     Ok(Call::FillModel(Box::new(ModelCommand { urn: model.urn.clone(), uid: model.uid, detail })))
 }

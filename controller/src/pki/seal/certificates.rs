@@ -52,11 +52,15 @@ impl Sealer {
         self.seal_secret(&name_of(certificate, KEY_FIELD), key)
     }
 
+    /// Returns the clear private key of a certificate.
+    pub(crate) fn open_key(&self, certificate: &ServedCertificate) -> Option<String> {
+        let opened = self.open_secret(&name_of(&certificate.urn, KEY_FIELD), &certificate.sealed_key);
+        opened.inspect_err(|error| tracing::error!(%error, "a certificate cannot be served")).ok()
+    }
+
     /// Returns a chain and its clear key as one PEM file. It is re-encoded, so no other text of an upload reaches the proxy.
     pub(crate) fn pem_bundle(&self, certificate: &ServedCertificate) -> Option<String> {
-        let opened = self.open_secret(&name_of(&certificate.urn, KEY_FIELD), &certificate.sealed_key);
-        let key =
-            opened.inspect_err(|error| tracing::error!(%error, "a certificate cannot be served")).ok()?;
+        let key = self.open_key(certificate)?;
         let key = PrivateKeyDer::from_pem_slice(normalise_pem(&key).as_bytes()).ok()?;
         let label = match key {
             PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",

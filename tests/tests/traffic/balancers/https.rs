@@ -11,10 +11,10 @@ use rempart_api::Kind;
 use rempart_tests::{ExternalNetwork, WAIT_TIMEOUT, stdout_of, until, until_some};
 use serde_json::{Value, json};
 
-use super::pebble::Pebble;
 use super::{migrate, start};
 use crate::migration::scenario::{host, rempart};
 use crate::traffic::fixture::{Fixture, Guest, Host};
+use crate::traffic::pebble::Pebble;
 
 const CREATE: &str = "lb create web --public --port 443/https --domain Shop.example --member near --admit --check-path / --check-timeout 10";
 

@@ -19,7 +19,8 @@ pub struct ModelCommand {
 }
 
 impl ModelCommand {
-    pub(crate) fn has_footprint(&self) -> bool {
-        matches!(&self.detail, ModelDetail::Stored(stored) if stored.footprint.is_some())
+    /// Returns whether the command has facts of the header that cluster version 5 does not record.
+    pub(crate) fn has_header_analysis(&self) -> bool {
+        matches!(&self.detail, ModelDetail::Stored(stored) if stored.footprint.is_some() || stored.file.reranker)
     }
 }

@@ -89,3 +89,41 @@ fn a_restored_control_plane_downloads_once_it_accepts_writes() {
     world.apply(Command::Resume(ResumeCommand { without: Vec::new() })).unwrap();
     assert_eq!(world.state.models_to_download().count(), 1);
 }
+
+#[test]
+fn a_token_is_kept_for_retries_until_the_file_is_stored() {
+    let (mut world, mut gated) = (downloading(), in_hub());
+    gated["hubToken"] = json!("secret");
+    assert_eq!(
+        world.put(&model(), gated.clone()).unwrap_err().code,
+        Some(rempart_api::ErrorCode::ClusterVersion)
+    );
+    world.upgrade(6);
+    world.updated(&model(), gated.clone());
+    world.apply(report(&world, ModelDetail::Failed("refused".into()))).unwrap();
+    world.updated(&model(), in_hub());
+    assert_eq!(world.get(&model()).spec.to_json(), gated);
+    world.apply(report(&world, stored_model("a"))).unwrap();
+    assert_eq!(world.get(&model()).spec.to_json(), in_hub());
+    world.updated(&model(), gated);
+    assert_eq!(world.get(&model()).spec.to_json(), in_hub());
+}
+
+#[test]
+fn a_reranker_of_an_earlier_release_is_reclassified_unless_it_is_in_use() {
+    let mut world = World::with_endpoint();
+    world.add_model("unused", "c", 512);
+    for name in ["small", "unused"] {
+        let urn = model().with_name(name);
+        let mut stored = world.get(&urn).stored_model().unwrap().clone();
+        (stored.footprint, stored.file.reranker) = (Some(Default::default()), true);
+        let command = ModelCommand {
+            uid: world.get(&urn).uid,
+            urn: urn.clone(),
+            detail: ModelDetail::Stored(stored.into()),
+        };
+        world.apply(Command::Model(command.into())).unwrap();
+        assert_eq!(world.status(&urn)["file"]["reranker"] == true, name == "unused");
+    }
+    assert_eq!(world.state.models_without_footprint().count(), 0);
+}

@@ -4,16 +4,15 @@
 
 use rempart_api::compute::InstanceSkuSpec;
 use rempart_api::inference::ModelTask;
-use rempart_api::inference::gateway::{BATCH_TOKENS, CONTEXT_CHECKPOINTS};
+use rempart_api::inference::gateway::{
+    BATCH_TOKENS, CONTEXT_CHECKPOINTS, DEFAULT_CONTEXT_TOKENS, DEFAULT_PARALLEL_REQUESTS,
+};
 use rempart_api::{Kind, Urn};
 
-use super::{DEFAULT_CONTEXT_TOKENS, PartNames};
-use crate::core::object::{Detail, Object, StoredModel};
+use crate::core::object::{Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::{SHARED_TENANT, State};
-
-const DEFAULT_PARALLEL_REQUESTS: u32 = 2;
 
 /// The memory that the guest's kernel, the gateway and the engine need besides the model and its context.
 const SYSTEM_BYTES: u128 = 512 << 20;
@@ -65,8 +64,8 @@ impl StoredModel {
         parallel_requests: Option<u32>,
     ) -> MemoryDemand {
         let trained = self.file.context_tokens.unwrap_or(u32::MAX);
-        let context_tokens = context_tokens.unwrap_or(trained.min(DEFAULT_CONTEXT_TOKENS));
-        let parallel_requests = parallel_requests.unwrap_or(DEFAULT_PARALLEL_REQUESTS);
+        let context_tokens = context_tokens.unwrap_or(trained.min(DEFAULT_CONTEXT_TOKENS.get()));
+        let parallel_requests = parallel_requests.unwrap_or(DEFAULT_PARALLEL_REQUESTS.get().into());
         let weights = u128::from(self.file.size_bytes);
         let [caches, checkpoints, buffers] =
             self.bytes_besides_weights(context_tokens.into(), parallel_requests.into());
@@ -183,16 +182,15 @@ impl State {
     }
 
     /// Returns the memory of an endpoint's SKU, or that of its guest if the SKU has been withdrawn.
-    pub(super) fn endpoint_capacity(&self, endpoint: &Object) -> Option<GuestCapacity> {
-        if let Some(Spec::InstanceSku(sku)) =
-            self.linked(endpoint, Kind::InstanceSku).next().map(|sku| &sku.spec)
-        {
-            return Some((&**sku).into());
+    fn endpoint_capacity(&self, endpoint: &Object) -> Option<GuestCapacity> {
+        match self.linked(endpoint, Kind::InstanceSku).next().map(|sku| &sku.spec) {
+            Some(Spec::InstanceSku(sku)) => Some((&**sku).into()),
+            _ => self.guest_capacity(endpoint),
         }
-        let Detail::Instance(guest) = &self.get(&PartNames::of(&endpoint.urn).instance)?.detail else {
-            return None;
-        };
-        let hardware = guest.hardware.as_ref()?;
+    }
+
+    pub(super) fn guest_capacity(&self, endpoint: &Object) -> Option<GuestCapacity> {
+        let hardware = self.guest_of(endpoint)?.1.hardware.as_ref()?;
         let gpus = hardware.gpus.as_ref().map_or(0, |gpus| gpus.count);
         Some(GuestCapacity { gb: (hardware.memory_mib / 1024).into(), gpus, video_gb: None })
     }

@@ -1,7 +1,8 @@
 //! The resources that an endpoint consists of.
 //!
-//! Invariants: the security group allows no outbound connection, and opens the plain HTTP port only to the endpoint's own network.
-//! The NIC and the public IP last as long as the endpoint, so its URL survives a replacement of the instance.
+//! Invariants: the security group allows no outbound connection, and opens the plain HTTP port only to the endpoint's own network,
+//! unless the gateway serves nothing but ACME challenges there. The NIC and the public IP last as long as the endpoint, so its URL
+//! survives a replacement of the instance.
 
 use rempart_api::inference::ModelEndpointSpec;
 use rempart_api::inference::gateway::{HTTP_PORT, HTTPS_PORT};
@@ -21,6 +22,7 @@ pub(crate) struct PartNames {
     pub(super) public_ip: Urn,
     boot_volume: Urn,
     security_group: Urn,
+    certificate: Urn,
 }
 
 impl PartNames {
@@ -34,6 +36,7 @@ impl PartNames {
             public_ip: part(Kind::PublicIp, ""),
             boot_volume: part(Kind::BlockStorage, "-boot"),
             security_group: part(Kind::SecurityGroup, ""),
+            certificate: part(Kind::Certificate, ""),
         }
     }
 }
@@ -75,11 +78,18 @@ pub(super) fn parts(state: &State, endpoint: &Object, spec: &ModelEndpointSpec) 
         // The volume is larger than the model, and an engine would read all of it into memory.
         "userData": format!("model-bytes={model_bytes}\n"),
     });
+    let ports: &[u16] = match (&spec.domains, &spec.certificate) {
+        (Some(_), _) => &[HTTPS_PORT, HTTP_PORT],
+        (None, Some(_)) => &[HTTPS_PORT],
+        (None, None) => &[HTTP_PORT],
+    };
+    let rules = Vec::from_iter(ports.iter().map(|port| ingress_rule(state, endpoint, spec, *port)));
     let revision = Some(revision(state, endpoint));
     let all = [
-        Some((names.security_group, json!({ "rules": [ingress_rule(state, endpoint, spec)] }), None)),
+        Some((names.security_group, json!({ "rules": rules }), None)),
         is_public.then(|| (names.public_ip, json!({ "version": "IPv4" }), None)),
         Some((names.nic, nic, None)),
+        spec.domains.as_ref().map(|domains| (names.certificate, json!({ "domains": domains }), None)),
         Some((names.boot_volume, boot, revision.clone())),
         Some((names.model_volume, model, revision.clone())),
         Some((names.instance, instance, revision)),
@@ -91,8 +101,7 @@ pub(super) fn parts(state: &State, endpoint: &Object, spec: &ModelEndpointSpec) 
     all.into_iter().flatten().filter_map(part).collect()
 }
 
-fn ingress_rule(state: &State, endpoint: &Object, spec: &ModelEndpointSpec) -> Value {
-    let port = if spec.certificate.is_some() { HTTPS_PORT } else { HTTP_PORT };
+fn ingress_rule(state: &State, endpoint: &Object, spec: &ModelEndpointSpec, port: u16) -> Value {
     let mut rule = json!({ "direction": "ingress", "protocol": "tcp", "ports": { "from": port } });
     if spec.public_ip != Some(true) {
         // Without a public IP, the NIC can still have a routed IPv6 address.

@@ -14,9 +14,8 @@ use std::sync::Arc;
 use rempart_api::inference::ModelEndpointSpec;
 use rempart_api::{Phase, Urn};
 
-use super::{PartNames, revision};
-use crate::core::object::{Detail, EndpointRollout, EngineSettings, Object, ServiceState};
-use crate::core::ownership::REVISION_ANNOTATION;
+use crate::core::object::{EndpointRollout, EngineSettings, Object, ServiceState};
+use crate::core::ownership::desired_parts;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::State;
@@ -64,8 +63,7 @@ impl State {
 
     /// Returns whether the endpoint's guest has served its model, and is not known to fail now.
     fn has_working_guest(&self, endpoint: &Object) -> bool {
-        let guest = self.get(&PartNames::of(&endpoint.urn).instance);
-        let Some(Detail::Instance(guest)) = guest.map(|guest| &guest.detail) else { return false };
+        let Some((_, guest)) = self.guest_of(endpoint) else { return false };
         guest.service.as_ref().is_some_and(|service| {
             let state = service.report.as_ref().map(|report| report.state);
             service.was_ready && !matches!(state, Some(ServiceState::Failed | ServiceState::Unresponsive))
@@ -89,9 +87,11 @@ impl Tx {
         }
         working.clone().write_into(Arc::make_mut(spec));
         let has_private_key = spec.private_key.is_some();
-        let guest = self.state.get(&PartNames::of(urn).instance).filter(|guest| !guest.is_deleting());
-        let is_new_guest = guest.and_then(|guest| guest.annotations.get(REVISION_ANNOTATION))
-            != Some(&revision(&self.state, &endpoint));
+        let parts = desired_parts(&self.state, &endpoint).unwrap_or_default();
+        let is_new_guest = self
+            .state
+            .guest_of(&endpoint)
+            .is_none_or(|(guest, _)| !parts.iter().any(|part| part.is_met_by(guest)));
         if is_new_guest || self.state.model_of(&endpoint).is_none() {
             self.state.check_servable(&endpoint)?;
         }
@@ -104,7 +104,7 @@ impl Tx {
         if endpoint.status.state != Phase::Error {
             endpoint.status.enter(Phase::Error, self.now);
         }
-        self.write_endpoint(endpoint);
+        self.write_service(endpoint);
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::core::spec::{
     Link, LinkStrength, SpecRules, check_count, check_digest, check_range, check_same, check_text, check_zone,
 };
 use crate::core::state::State;
-use crate::network::certificates::rules::check_upload;
+use crate::network::certificates::rules::{check_domains, check_upload};
 
 const MAX_KEYS: usize = 100;
 
@@ -83,8 +83,14 @@ fn check_keys(faults: &mut Vec<FieldError>, keys: &[ApiKey]) {
 }
 
 fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
-    if spec.certificate.is_none() && spec.public_ip == Some(true) {
-        let why = "is required with a public address, on which the endpoint serves only HTTPS";
+    if let Some(domains) = &spec.domains {
+        check_domains(faults, domains);
+        if spec.public_ip != Some(true) {
+            let why = "is required with domains, which the certificate authority must reach; remove the automatic certificate too";
+            faults.push(FieldError::new("/spec/publicIp", why));
+        }
+    } else if spec.certificate.is_none() && spec.public_ip == Some(true) {
+        let why = "is required with a public address, on which the endpoint serves only HTTPS; upload one, or give a domain for an automatic one";
         return faults.push(FieldError::new("/spec/certificate", why));
     }
     check_upload(faults, spec.certificate.as_deref(), spec.private_key.as_ref());

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use rempart_api::Reference;
 use rempart_api::inference::ModelEndpointSpec;
+use rempart_api::{Phase, Reference};
 use serde_json::{Map, Value, json};
 
 use super::PartNames;
@@ -11,6 +11,7 @@ use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, EndpointRollout, Object};
 use crate::core::spec::Spec;
 use crate::core::state::State;
+use crate::network::certificates;
 use crate::network::certificates::facts::CertificateFacts;
 
 pub(crate) fn endpoint_status(
@@ -26,14 +27,15 @@ pub(crate) fn endpoint_status(
         _ => None,
     };
     let (address, public_address) = (address_of(&names.nic), address_of(&names.public_ip));
-    let certificate = spec.certificate.as_deref().and_then(CertificateFacts::read);
-    let host = certificate.as_ref().and_then(|facts| facts.host_name(endpoint.urn.name()));
-    let host = host.or_else(|| public_address.or(address).map(url_host));
-    let scheme = if spec.certificate.is_some() { "https" } else { "http" };
-    let report = part(&names.instance).and_then(|instance| match &instance.detail {
-        Detail::Instance(detail) => detail.service.as_ref()?.report.as_ref(),
-        _ => None,
-    });
+    let certificate = certificate_in_service(state, endpoint);
+    // The URL must not change when the certificate is issued, because Terraform has stored it by then.
+    let domain =
+        spec.domains.iter().flatten().next().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
+    let scheme = if spec.certificate.is_some() || domain.is_some() { "https" } else { "http" };
+    let host = domain
+        .or_else(|| certificate.as_ref()?.host_name(endpoint.urn.name()))
+        .or_else(|| public_address.or(address).map(url_host));
+    let file = state.model_of(endpoint).map(|model| &model.file);
     let rollback_reason = endpoint.rollout().and_then(|rollout| match rollout {
         EndpointRollout::RollingBack(reason) | EndpointRollout::RolledBack(reason) => Some(reason),
         EndpointRollout::Pending(_) => None,
@@ -42,9 +44,10 @@ pub(crate) fn endpoint_status(
         ("url", json!(host.map(|host| format!("{scheme}://{host}/v1")))),
         ("address", json!(address)),
         ("publicAddress", json!(public_address)),
-        ("task", json!(state.model_of(endpoint).map(|model| model.file.task))),
+        ("task", json!(file.map(|file| file.task))),
+        ("reranker", json!(file.and_then(|file| file.reranker.then_some(true)))),
         ("certificateExpiresAt", json!(certificate.map(|facts| facts.expires_at))),
-        ("upToDate", json!(report.is_some_and(|report| report.revision == endpoint.resource_version))),
+        ("upToDate", json!(state.current_service_report(endpoint).is_some())),
         ("instanceRef", json!(part(&names.instance).map(|instance| Reference::to_urn(&instance.urn)))),
         ("rollbackReason", json!(rollback_reason)),
     ];
@@ -59,10 +62,21 @@ fn url_host(address: IpAddr) -> String {
     if address.is_ipv6() { format!("[{address}]") } else { address.to_string() }
 }
 
-/// Explains an endpoint whose model answers, but whose clients refuse its certificate.
-pub(crate) fn explain_expiry(state: &State, endpoint: &Object) -> Option<Explanation> {
+fn certificate_in_service(state: &State, endpoint: &Object) -> Option<CertificateFacts> {
     let Spec::ModelEndpoint(spec) = &endpoint.spec else { return None };
-    let facts = CertificateFacts::read(spec.certificate.as_deref()?)?;
+    let issued = state.managed_certificate(endpoint).and_then(Object::issued_certificate);
+    CertificateFacts::read(issued.map(|issued| &issued.chain).or(spec.certificate.as_ref())?)
+}
+
+/// Explains an endpoint whose model answers, but whose certificate has expired or is being ordered.
+pub(crate) fn explain_certificate(state: &State, endpoint: &Object) -> Option<(Phase, Explanation)> {
+    if let Some(automatic) = state.managed_certificate(endpoint) {
+        // The endpoint is active before its first certificate, because clients point the domains to its address only afterwards.
+        let has_expired = automatic.certificate_expiry().is_some_and(|end| end < state.core.clock);
+        let phase = if has_expired { Phase::Error } else { Phase::Active };
+        return Some((phase, certificates::status::explain(state, automatic)?));
+    }
     let message = "The certificate has expired, so clients refuse to connect. Upload a renewed one.";
-    (facts.expires_at < state.core.clock).then(|| Explanation::new("CertificateExpired", message, message))
+    (certificate_in_service(state, endpoint)?.expires_at < state.core.clock)
+        .then(|| (Phase::Error, Explanation::new("CertificateExpired", message, message)))
 }

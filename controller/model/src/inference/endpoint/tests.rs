@@ -1,7 +1,10 @@
+mod domains;
 mod gpus;
 mod memory;
 mod rollout;
 
+use rempart_api::inference::PrivateKey;
+use rempart_api::inference::gateway::GatewayConfiguration;
 use rempart_api::migration::DrainFallback;
 use rempart_api::{ErrorCode, Urn};
 use serde_json::{Value, json};

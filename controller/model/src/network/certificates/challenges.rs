@@ -16,7 +16,7 @@ use crate::core::version::ClusterVersion;
 use crate::network::balancers::members::Balancer;
 
 impl Object {
-    fn challenges(&self) -> Option<&OrderChallenges> {
+    pub(crate) fn challenges(&self) -> Option<&OrderChallenges> {
         self.certificate_detail()?.challenges.as_ref()
     }
 }
@@ -25,7 +25,10 @@ impl State {
     /// Returns the uid from which the account of a certificate's workspace is derived. A proxy answers all challenges of
     /// that account, so a wider scope would let one workspace obtain certificates for the domains of another.
     pub fn acme_account_of(&self, certificate: &Object) -> Option<Uuid> {
-        let urn = certificate.automatic_domains().map(|_| &certificate.urn)?;
+        certificate.automatic_domains().and_then(|_| self.workspace_account(&certificate.urn))
+    }
+
+    pub(crate) fn workspace_account(&self, urn: &Urn) -> Option<Uuid> {
         Some(self.get(&Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace()))?.uid)
     }
 

@@ -72,8 +72,11 @@ impl State {
         due
     }
 
-    /// Returns the obstacle of the load balancer that is nearest to proving the domains; `None` if one can.
+    /// Returns the obstacle of the load balancer or service that is nearest to proving the domains; `None` if one can.
     pub(super) fn order_obstacle(&self, certificate: &Object) -> Option<OrderObstacle> {
+        if let Some(answers) = self.service_answers_challenges(certificate.uid) {
+            return (!answers).then_some(OrderObstacle::ProxyNotReady);
+        }
         let mut users = self.referrers(&certificate.urn).filter_map(|user| self.balancer(user));
         users.try_fold(OrderObstacle::Unused, |nearest, balancer| {
             Some(nearest.max(self.challenge_obstacle(&balancer)?))
@@ -109,10 +112,16 @@ impl Tx {
             return;
         };
         let mut detail = certificate.certificate_detail().cloned().unwrap_or_default();
+        let before = detail.clone();
         change(&mut detail);
+        let chain = |detail: &CertificateDetail| detail.issued.as_ref().map(|issued| issued.chain.clone());
+        let affects_guest = detail.challenges != before.challenges || chain(&detail) != chain(&before);
         let written =
             self.write(Object { detail: Detail::Certificate(Box::new(detail)), ..(**certificate).clone() });
         self.release_predecessors(&written);
+        if affects_guest {
+            self.reconfigure_service(&written);
+        }
     }
 
     /// Stores the result of an order. A failure has its message, and perhaps the earliest time for the next order.

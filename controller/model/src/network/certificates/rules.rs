@@ -25,14 +25,7 @@ impl SpecRules for CertificateSpec {
             let why = "cannot be combined with an upload; use separate certificates";
             faults.push(FieldError::new("/spec/domains", why));
         }
-        check_count(faults, "/spec/domains", domains.len(), 1, MAX_DOMAINS);
-        for (position, domain) in domains.iter().enumerate().take(MAX_DOMAINS) {
-            faults.extend(
-                check_domain(domain)
-                    .err()
-                    .map(|why| FieldError::new(format!("/spec/domains/{position}"), why)),
-            );
-        }
+        check_domains(faults, domains);
     }
 
     fn check_change(&self, old: &Self, _detail: &Detail, faults: &mut Vec<FieldError>) {
@@ -49,6 +42,16 @@ impl SpecRules for CertificateSpec {
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
+    }
+}
+
+/// Checks the field `domains` of a spec.
+pub(crate) fn check_domains(faults: &mut Vec<FieldError>, domains: &[String]) {
+    check_count(faults, "/spec/domains", domains.len(), 1, MAX_DOMAINS);
+    for (position, domain) in domains.iter().enumerate().take(MAX_DOMAINS) {
+        faults.extend(
+            check_domain(domain).err().map(|why| FieldError::new(format!("/spec/domains/{position}"), why)),
+        );
     }
 }
 

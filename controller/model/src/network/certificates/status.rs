@@ -26,7 +26,7 @@ impl Object {
 }
 
 impl State {
-    /// Returns the certificates whose status the change of a load balancer, or of its security groups, can affect.
+    /// Returns the certificates whose status the change of a load balancer, of its security groups, or of a managed service can affect.
     pub(crate) fn certificates_affected_by<'a>(
         &'a self,
         change: &'a ObjectChange,
@@ -40,7 +40,15 @@ impl State {
             matches!(change.urn.kind(), Kind::SecurityGroup | Kind::SecurityGroupRule | Kind::Nic);
         let filtered = is_filter.then(|| self.balancers_affected_by(change)).into_iter().flatten();
         let balancers = versions.chain(filtered.filter_map(|urn| self.get(&urn)));
-        balancers.flat_map(|balancer| self.targets(balancer, Kind::Certificate))
+        let service =
+            change.after.iter().chain(&change.before).next().and_then(|object| match object.urn.kind() {
+                Kind::ModelEndpoint => Some(&object.urn),
+                Kind::Instance => object.manager(),
+                _ => None,
+            });
+        let parts = service.into_iter().flat_map(|service| self.managed_by(service)).map(|part| &part.urn);
+        let managed = parts.filter(|part| part.kind() == Kind::Certificate).cloned();
+        balancers.flat_map(|balancer| self.targets(balancer, Kind::Certificate)).chain(managed)
     }
 }
 
@@ -155,10 +163,11 @@ fn explain_order(state: &State, certificate: &Object) -> Option<(&'static str, S
             "Certificate {name} cannot be ordered or renewed, because its load balancer does not serve HTTP on port 80. Add that port."
         )),
         // Orders are still placed, because a private authority may be among the admitted clients.
-        _ if !state
-            .referrers(&certificate.urn)
-            .filter_map(|user| state.balancer(user))
-            .any(|user| admits_authority(state, &user)) =>
+        _ if certificate.manager().is_none()
+            && !state
+                .referrers(&certificate.urn)
+                .filter_map(|user| state.balancer(user))
+                .any(|user| admits_authority(state, &user)) =>
         {
             Some((
                 "ChallengePortClosed",

@@ -109,11 +109,14 @@ pub(super) fn request(state: &State, name: &'static str, pick: u8, choice: u16) 
         "serve" => {
             let urn = Urn::in_workspace(Kind::ModelEndpoint, "t1", choice.workspace(), "e");
             let (model, sku, is_public) =
-                (MODELS[choice.bits(3, 1)], SKUS[choice.bits(4, 2)], choice.bits(6, 2) == 3);
-            let tls = is_public.then_some("pem");
+                (MODELS[choice.bits(3, 1)], SKUS[choice.bits(4, 2)], choice.bits(6, 2) >= 2);
+            let (tls, domains) = (
+                (choice.bits(6, 2) == 3).then_some("pem"),
+                (choice.bits(6, 2) == 2).then_some(["a.example"]),
+            );
             (
                 urn,
-                json!({"model": model, "image": IMAGE, "sku": sku, "publicIp": is_public, "certificate": tls, "privateKey": tls}),
+                json!({"model": model, "image": IMAGE, "sku": sku, "publicIp": is_public, "certificate": tls, "privateKey": tls, "domains": domains}),
             )
         }
         "add-key" => {

@@ -9,7 +9,7 @@ impl World {
     }
 
     /// Reports the inventory of a host that has these objects, with running guests. Volumes on `h2` have moved there.
-    pub(super) fn inventory(&mut self, host: &str, urns: &[Urn]) {
+    pub(crate) fn inventory(&mut self, host: &str, urns: &[Urn]) {
         let item = |urn: &Urn| {
             let is_instance = urn.kind() == Kind::Instance;
             InventoryItem {
@@ -27,7 +27,7 @@ impl World {
         self.done(Command::Compare(Box::new(CompareCommand { host: host.into(), things })));
     }
 
-    pub(super) fn resume(&mut self) -> Outcome {
+    pub(crate) fn resume(&mut self) -> Outcome {
         self.apply(Command::Resume(ResumeCommand::default()))
     }
 }

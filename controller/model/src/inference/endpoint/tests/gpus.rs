@@ -15,8 +15,8 @@ fn gpu_world() -> World {
     world
 }
 
-fn task(world: &World) -> Value {
-    world.state.gateway_document(world.get(&endpoint())).unwrap().to_json()["serving"]["task"].take()
+fn required_gpus(world: &World) -> u32 {
+    world.state.desired_model_gateway(world.get(&endpoint())).unwrap().required.gpus.map_or(0, u32::from)
 }
 
 #[test]
@@ -37,8 +37,9 @@ fn an_endpoint_on_gpus_is_sized_by_their_memory() {
     }
     for (model, gpus) in [("small", 1), ("large", 2)] {
         serve(&mut world, json!({"model": model, "gpu": true})).unwrap();
+        assert_eq!(required_gpus(&world), gpus - 1, "the previous guest serves until it is replaced");
         world.run_endpoint();
-        assert_eq!(task(&world), json!({"purpose": "chat", "gpus": gpus}));
+        assert_eq!(required_gpus(&world), gpus);
         assert_eq!((world.reserved_gpus(world.host_of(&guest())), shown(&world).as_str()), (gpus, "active"));
     }
 }
@@ -50,7 +51,7 @@ fn an_endpoint_that_finds_no_gpu_returns_to_its_cpus() {
     world.reconcile_parts();
     world.report_service(ServiceState::Failed, "it found 0 of 1 GPUs");
     world.run_endpoint();
-    assert_eq!((task(&world), world.reserved_gpus("g1") + world.reserved_gpus("g2")), (json!("chat"), 0));
+    assert_eq!((required_gpus(&world), world.reserved_gpus("g1") + world.reserved_gpus("g2")), (0, 0));
 }
 
 #[test]

@@ -171,3 +171,18 @@ fn the_endpoint_serves_again_after_any_sequence_of_changes() {
         assert_eq!(shown(&world), "active", "seed {seed}");
     }
 }
+
+#[test]
+fn a_restored_control_plane_rolls_back_once_it_accepts_writes() {
+    let mut world = serving_world();
+    serve(&mut world, json!({"contextTokens": 512})).unwrap();
+    world.report_service(ServiceState::Failed, "out of memory");
+    world.restore(&world.state.clone());
+    assert!(!world.reconcile_once());
+    let volume = |name| in_workspace(Kind::BlockStorage, name);
+    world.inventory("h1", &[guest(), volume("endpoint-chat-boot"), volume("endpoint-chat-model")]);
+    world.inventory("h2", &[]);
+    world.resume().unwrap();
+    fail(&mut world, ServiceState::Failed);
+    assert!(spec(&world)["contextTokens"].is_null());
+}

@@ -12,15 +12,15 @@ use crate::traffic::fixture::Fixture;
 
 const DIRECTORY: &str = "127.0.0.1:14000";
 
-pub(super) struct Pebble {
+pub(crate) struct Pebble {
     _daemons: [Daemon; 2],
     /// The file with the root certificate of the issued certificates.
-    pub(super) root: PathBuf,
+    pub(crate) root: PathBuf,
 }
 
 impl Pebble {
     /// Starts the authority and its DNS server, and restarts the controllers with the settings for it.
-    pub(super) async fn start(fixture: &mut Fixture, lifetime_seconds: u32) -> Pebble {
+    pub(crate) async fn start(fixture: &mut Fixture, lifetime_seconds: u32) -> Pebble {
         let dir = fixture.dir.path().to_owned();
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
         let config = json!({ "pebble": {
@@ -67,13 +67,13 @@ impl Pebble {
         Pebble { _daemons: daemons, root }
     }
 
-    pub(super) fn account_count(fixture: &Fixture) -> usize {
+    pub(crate) fn account_count(fixture: &Fixture) -> usize {
         let log = std::fs::read_to_string(fixture.dir.path().join("pebble.log")).expect("a log");
         log.matches("accounts in memory").count()
     }
 
     /// Makes every name resolve to `address`. Until then, they resolve to the authority's own loopback.
-    pub(super) fn set_address(fixture: &Fixture, address: IpAddr) {
+    pub(crate) fn set_address(fixture: &Fixture, address: IpAddr) {
         let request =
             format!("curl -f --noproxy * -d {} 127.0.0.1:8055/set-default-ipv4", json!({ "ip": address }));
         fixture.external.run(&request).expect("the DNS server accepts it");
