@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rempart_api::Kind;
+use rempart_tests::try_until_some;
 use serde_json::{Value, json};
 
 use super::accessibility::check_open_page;
@@ -74,6 +75,7 @@ async fn web_console_serves_a_model_and_chats_with_it() {
     fixture.browser.click("chat").await;
 
     pasted_key_opens_the_chat(&fixture).await;
+    tokens_of_the_chat_are_counted(&fixture).await;
     answer_is_plain_text_however_it_is_split(&fixture).await;
     refused_message_is_explained_and_kept(&fixture).await;
     revoked_key_is_replaced_with_one_click(&fixture).await;
@@ -81,6 +83,7 @@ async fn web_console_serves_a_model_and_chats_with_it() {
     parts_lead_to_their_endpoint(&fixture).await;
     settings_change_only_what_was_edited(&fixture).await;
     certificate_makes_the_endpoint_public(&fixture).await;
+    domains_are_added_and_leave_with_the_public_address(&fixture).await;
     endpoint_is_deleted(&fixture).await;
     fixture.scenario.fixture.log_progress("the first endpoint is deleted");
     new_endpoint_answers_with_its_first_key(&fixture).await;
@@ -108,6 +111,17 @@ async fn pasted_key_opens_the_chat(fixture: &Fixture) {
     browser.click("Send").await;
     browser.sees_within("in the answer", GUEST_TIMEOUT).await;
     fixture.audit("a conversation").await;
+}
+
+async fn tokens_of_the_chat_are_counted(fixture: &Fixture) {
+    let script = "const counts = document.querySelectorAll('.api-keys td[data-title$=tokens]');
+        return [...counts].filter((cell) => parseInt(cell.textContent) > 0).length";
+    let counted = try_until_some("the prompt and completion tokens of the key", GUEST_TIMEOUT, || async {
+        let columns = fixture.browser.run(script, json!([])).await?;
+        if columns == 2 { Ok(()) } else { Err(format!("{columns} columns have a count")) }
+    });
+    counted.await.unwrap_or_else(|error| panic!("{error}"));
+    fixture.browser.sees("start again from zero when the instance is replaced").await;
 }
 
 async fn answer_is_plain_text_however_it_is_split(fixture: &Fixture) {
@@ -190,7 +204,9 @@ async fn certificate_makes_the_endpoint_public(fixture: &Fixture) {
     let certified = rcgen::generate_simple_self_signed(["chat.example".to_owned()]).expect("a certificate");
     browser.click("Edit").await;
     browser.fill("Public address", "").await;
-    browser.sees("Certificate: is required with a public address").await;
+    browser.sees("One per line, without wildcards").await;
+    browser.fill("Type of certificate", "Uploaded").await;
+    browser.sees("PEM file without a passphrase").await;
     browser.select_pem(0, "CERTIFICATE", certified.cert.der()).await;
     browser.select_pem(1, "PRIVATE KEY", &certified.signing_key.serialize_der()).await;
     browser.sees("Will be changed").await;
@@ -200,6 +216,44 @@ async fn certificate_makes_the_endpoint_public(fixture: &Fixture) {
     browser.click("Save").await;
     browser.sees("https://chat.example/v1").await;
     browser.sees("Point chat.example to").await;
+}
+
+/// The cluster has no certificate authority, so the order fails.
+async fn domains_are_added_and_leave_with_the_public_address(fixture: &Fixture) {
+    let browser = &fixture.browser;
+    let is_closed = "return !document.querySelector('dialog[open]')";
+    browser.click("Edit").await;
+    browser.fill("Type of certificate", "Automatic").await;
+    browser.fill("Domains", "*.example.eu").await;
+    browser.sees("Domains: must not be a wildcard").await;
+    browser.fill("Domains", "ai.example.eu").await;
+    browser.sees("serves its uploaded certificate until the automatic one is issued").await;
+    browser.click("Save").await;
+    browser.sees("https://ai.example.eu/v1").await;
+    browser.sees_within("The order of certificate endpoint-chat has failed", GUEST_TIMEOUT).await;
+    browser.sees("ai.example.eu. IN A ").await;
+    fixture.audit("an endpoint whose order has failed").await;
+    browser.click("Retry order").await;
+    browser.sees("Correct the cause first").await;
+    browser.click("Retry order").await;
+    browser.wait_until("the dialog to close", is_closed).await;
+    assert_eq!(fixture.spec("chat").await["domains"], json!(["ai.example.eu"]));
+
+    browser.click("Certificates").await;
+    browser.sees("Endpoint chat").await;
+    browser.click("endpoint-chat").await;
+    browser.sees("The model endpoint chat manages this resource").await;
+    let actions = "return document.querySelectorAll('main [aria-haspopup=dialog]').length";
+    assert_eq!(browser.run(actions, json!([])).await, Ok(json!(0)));
+    browser.click("Endpoint chat").await;
+
+    browser.click("Edit").await;
+    browser.fill("Public address", "").await;
+    browser.sees("the endpoint will serve plain HTTP").await;
+    browser.click("Save").await;
+    browser.wait_until("the dialog to close", is_closed).await;
+    let spec = fixture.spec("chat").await;
+    assert!(spec["domains"].is_null() && spec["certificate"].is_null(), "{spec}");
 }
 
 async fn endpoint_is_deleted(fixture: &Fixture) {

@@ -2,21 +2,23 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { listFirstOrEmpty } from "../api/call";
+import type { Resource } from "../api/resource";
 import { Checkbox, Select } from "./field";
 
-/** Returns the names on the first page of a collection, without those that are being deleted. */
-export function useNames(collection: string): string[] {
-  const [{ of, names }, setNames] = useState<{ of?: string; names: string[] }>({ names: [] });
+type ResourceFilter = (view: Resource) => boolean;
+
+/** Returns the names on the first page of a collection, without those that are being deleted or are not offered. */
+export function useNames(collection: string, isOffered: ResourceFilter = () => true): string[] {
+  const [{ of, items }, setItems] = useState<{ of?: string; items: Resource[] }>({ items: [] });
   useEffect(() => {
     let stale = false;
     void listFirstOrEmpty(collection).then(
-      (all) =>
-        stale || setNames({ of: collection, names: all.flatMap(({ metadata }) => (metadata.deletedAt ? [] : metadata.name)) }),
+      (items) => stale || setItems({ of: collection, items }),
       () => {},
     );
     return () => void (stale = true);
   }, [collection]);
-  return of === collection ? names : [];
+  return of === collection ? items.flatMap((view) => (view.metadata.deletedAt || !isOffered(view) ? [] : view.metadata.name)) : [];
 }
 
 interface Props<Value> {
@@ -32,9 +34,9 @@ export function NameSelect({ collection, empty, ...field }: Props<string> & { em
 }
 
 /** Selects any number of names. It is hidden if there are none. */
-export function NameChoices({ label, collection, value, onValue }: Props<string[]>) {
+export function NameChoices({ label, collection, value, onValue, isOffered }: Props<string[]> & { isOffered?: ResourceFilter }) {
   // The YAML view can set names that are not in the collection.
-  const names = [...new Set([...useNames(collection), ...value])];
+  const names = [...new Set([...useNames(collection, isOffered), ...value])];
   if (!names.length) return null;
   return (
     <fieldset class="choices">

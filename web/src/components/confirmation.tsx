@@ -10,7 +10,7 @@ const SHOWN_MS = 6000;
 type Verb = keyof typeof t.confirmations;
 
 /** The actions and workflows that share the wording of another verb. */
-const SYNONYMS: Record<string, Verb> = { launch: "create", serve: "create", "create-network": "create", "create-nat-gateway": "create" };
+const SYNONYMS: Record<string, Verb> = { launch: "create", "create-network": "create", "create-nat-gateway": "create" };
 
 function describe({ method, path, headers, body }: Request): string {
   const [address = ""] = path.replace("/providers/", "").split("?");
@@ -22,8 +22,9 @@ function describe({ method, path, headers, body }: Request): string {
   const segments = address.split("/");
   const action = segments.pop()!;
   if (segments.length < 4) return t.requestAccepted;
-  // `configure` creates or changes, as its body says.
-  const verb = (body as { create?: boolean } | undefined)?.create ? "create" : (SYNONYMS[action] ?? (action as Verb));
+  // `configure` creates or changes, as its body says. So does `serve`, which has an API key only for a new endpoint.
+  const { create, apiKey } = (body ?? {}) as { create?: boolean; apiKey?: unknown };
+  const verb = create || apiKey ? "create" : (SYNONYMS[action] ?? (action as Verb));
   const wording = t.confirmations[verb] ?? t.confirmations.change;
   return wording(describeRef(segments.join("/")));
 }

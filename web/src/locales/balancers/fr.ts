@@ -196,7 +196,7 @@ export const balancers: typeof en = {
   retainedCertificatesHint: "Présentés jusqu’à l’émission ou l’import de leurs remplaçants.",
   certificates: "Certificats",
   certificate: "Certificat",
-  certificatesIntro: "Ces certificats TLS permettent aux répartiteurs de charge de répondre en HTTPS.",
+  certificatesIntro: "Ces certificats TLS permettent aux répartiteurs de charge et aux endpoints d’inférence de répondre en HTTPS.",
   noCertificates: "Aucun certificat pour le moment. Demandez un certificat renouvelé automatiquement, ou importez le vôtre.",
   certificateNotFound: (name) => `Le certificat ${name} n’existe pas ou a été supprimé.`,
   certificateStates: { missing: "non émis", valid: "valide", expired: "expiré", invalid: "non valide", incomplete: "chaîne incomplète" },
@@ -207,6 +207,7 @@ export const balancers: typeof en = {
   issuer: "Émetteur",
   expiry: "Expiration",
   nextOrder: "Prochaine commande",
+  namedEndpoint: (name) => `Endpoint ${name}`,
   usedBy: "Utilisé par",
   requestCertificate: "Demander un certificat",
   requestCertificateHint:

@@ -14,7 +14,7 @@ export const endpoints: typeof en = {
   createEndpoint: "Créer un endpoint",
   endpointNameHint: "Les clients l’utilisent aussi comme nom de modèle.",
   model: "Modèle",
-  tasks: { chat: "conversation", embeddings: "embeddings" },
+  tasks: { chat: "conversation", embeddings: "embeddings", rerank: "reranking" },
   licence: (name) => `licence ${name}`,
   unknownLicence: "licence inconnue",
   instanceSize: "Taille de l’instance",
@@ -59,10 +59,34 @@ export const endpoints: typeof en = {
   removeCertificateHint: "L’endpoint répondra alors en HTTP non chiffré dans son réseau.",
   notPem: (file) => `${file} est illisible ou trop volumineux pour un fichier PEM.`,
 
+  // Automatic certificates
+  certificateType: "Type de certificat",
+  certificateTypes: { automatic: "Automatique", uploaded: "Importé" },
+  automaticCertificate: "Certificat automatique",
+  domains: "Domaines",
+  domainsHint:
+    "Un par ligne, sans wildcard. L’URL de base utilise le premier. Les enregistrements DNS à créer vous seront indiqués ensuite.",
+  enterDomain: "Saisissez un domaine.",
+  selectCertificate: "Sélectionnez un fichier de certificat.",
+  dropsDomains: "Le certificat automatique sera supprimé.",
+  dropsToHttp: "Le certificat automatique sera supprimé. Si vous n’en importez pas un autre, l’endpoint répondra en HTTP non chiffré.",
+  unreachableUntilIssued: "Les clients ne pourront se connecter qu’une fois le certificat émis.",
+  certificateExpired: "Le certificat actuel a expiré : les clients refusent de se connecter.",
+  createDnsRecords: (count) => `Si ce n’est pas déjà fait, créez ${count === 1 ? "cet enregistrement" : "ces enregistrements"} DNS :`,
+  retryOrder: "Relancer la commande",
+  retryOrderHint: "Corrigez d’abord la cause de l’échec, car les autorités de certification limitent le nombre de tentatives.",
+
   // API keys
   apiKeys: "Clés d’API",
   noApiKeys: "Cet endpoint n’a aucune clé d’API : il refuse toutes les requêtes.",
   digest: "SHA-256",
+  promptTokens: "Tokens en entrée",
+  completionTokens: "Tokens en sortie",
+  countsHint: "Le décompte des tokens est actualisé toutes les 20 secondes environ. Il repart de zéro si l’instance est remplacée.",
+  noCounts:
+    "L’endpoint ne transmet aucun décompte : il est arrêté, vient de démarrer ou utilise une image antérieure à la version 0.5.0.",
+  countsUnreadable: "Le décompte des tokens est momentanément indisponible.",
+  staleCounts: (age) => `Le décompte des tokens a été relevé ${age} et n’est peut-être plus à jour.`,
   addApiKey: "Ajouter une clé d’API",
   keyNameHint: "Prévoyez une clé par application : les limites et le décompte des tokens s’appliquent à chaque clé.",
   addApiKeyHint: "La clé est générée dans ce navigateur et affichée une seule fois. Seule son empreinte SHA-256 est conservée.",

@@ -1,13 +1,15 @@
 // The options of a load balancer's ports: certificates, the HTTP settings and the PROXY protocol.
 
 import { useState } from "preact/hooks";
+import { managerOf } from "../../api/managed";
 import { collection, nameOf, type Scope } from "../../api/path";
 import type { Certificate, ConfigureBalancer, Frontend, NetworkLoadBalancer, PortMode } from "../../api/resource";
 import { useWatch } from "../../api/watch";
 import { NameChoices } from "../../components/choices";
+import { DomainsField, parseDomains } from "../../components/domains-field";
 import { Checkbox, TextField } from "../../components/field";
 import { t } from "../../locales/balancers";
-import { DomainsField, certificateUrl, parseDomains } from "../certificates/parts";
+import { certificateUrl } from "../certificates/parts";
 import { ConfigureButton } from "./configure";
 import { describeMemberSettings } from "./member-settings";
 import { isHttp, modeOf, proxiedModes, sendsProxyHeader, sourceNote } from "./modes";
@@ -65,11 +67,13 @@ export function HttpsFields({ scope, before, value, onValue }: FieldsProps) {
       <NameChoices
         label={t.existingCertificates}
         collection={collection("certificates", scope)}
+        isOffered={(certificate) => !managerOf(certificate)}
         value={value.certificates}
         onValue={(certificates) => onValue({ ...value, certificates })}
       />
       <DomainsField
         label={t.automaticDomains}
+        hint={t.domainsHint}
         required={Boolean(before?.domains)}
         value={value.domains}
         onValue={(domains) => onValue({ ...value, domains })}

@@ -1,5 +1,6 @@
 // The page of a certificate: its domains, its validity and the load balancers that use it.
 
+import { managedReason } from "../../api/managed";
 import { collection } from "../../api/path";
 import type { Certificate } from "../../api/resource";
 import { useResource } from "../../api/watch";
@@ -32,25 +33,29 @@ export function CertificateDetail({ params: { tenant = "", workspace = "", name 
     );
   }
   const { metadata, spec, status } = view;
+  const managed = managedReason(view);
   return (
     <>
       <div class="row title">
         <h1>{name}</h1>
         <CertificateState view={view} />
-        <span class="end row">
-          <RetryOrder view={view} />
-          {spec.domains ? <EditDomains view={view} /> : <UploadCertificate scope={scope} view={view} />}
-          <DeleteButton
-            view={view}
-            kind="certificate"
-            isProminent
-            blocked={status.usedBy?.length ? t.certificateInUse(formatList(status.usedBy)) : undefined}
-            onDone={() => navigate(list)}
-          >
-            {t.deleteCertificateHint}
-          </DeleteButton>
-        </span>
+        {!managed && (
+          <span class="end row">
+            <RetryOrder view={view} />
+            {spec.domains ? <EditDomains view={view} /> : <UploadCertificate scope={scope} view={view} />}
+            <DeleteButton
+              view={view}
+              kind="certificate"
+              isProminent
+              blocked={status.usedBy?.length ? t.certificateInUse(formatList(status.usedBy)) : undefined}
+              onDone={() => navigate(list)}
+            >
+              {t.deleteCertificateHint}
+            </DeleteButton>
+          </span>
+        )}
       </div>
+      {managed && <p class="notice">{managed}</p>}
       <Explanation view={view} />
       <dl class="facts">
         <Fact term={t.kind}>{describeType(view)}</Fact>
@@ -64,9 +69,11 @@ export function CertificateDetail({ params: { tenant = "", workspace = "", name 
         </Fact>
         <Fact term={t.created}>{ago(metadata.createdAt)}</Fact>
       </dl>
-      <p>
-        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-      </p>
+      {!managed && (
+        <p>
+          <ResourceLink view={view}>{t.editYaml}</ResourceLink>
+        </p>
+      )}
     </>
   );
 }

@@ -1,20 +1,14 @@
-// The values and form fields that the pages for certificates and for load balancers share.
+// The values that the pages for certificates and for load balancers share.
 
-import type { Scope } from "../../api/path";
+import { endpointUrl, managerOf } from "../../api/managed";
+import { nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
-import { TextArea } from "../../components/field";
 import { Badge, State, isSettled } from "../../components/state";
 import { t } from "../../locales/balancers";
 
 export const certificateUrl = ({ tenant, workspace }: Scope, name: string) => `/t/${tenant}/w/${workspace}/certificates/${name}`;
 
 export const describeType = ({ spec }: Certificate) => (spec.domains ? t.automatic : t.uploaded);
-
-export const parseDomains = (text: string) => text.split(/[\s,]+/).filter(Boolean);
-
-export const DomainsField = (field: { label: string; required: boolean; value: string; onValue: (value: string) => void }) => (
-  <TextArea {...field} rows={2} placeholder="www.example.eu" hint={t.domainsHint} />
-);
 
 /** Shows whether a certificate can be served. The resource itself is active even before it is issued, and after it has expired. */
 export function CertificateState({ view }: { view: Certificate }) {
@@ -28,8 +22,10 @@ export function CertificateState({ view }: { view: Certificate }) {
   return <Badge tone={isSettled(view) ? "good" : "busy"}>{t.certificateStates.valid}</Badge>;
 }
 
-/** Links to the load balancers that use a certificate. */
+/** Links to the load balancers that use a certificate, or to the model endpoint that manages it. */
 export function UsedBy({ view: { metadata, status } }: { view: Certificate }) {
+  const manager = managerOf({ status });
+  if (manager) return <a href={endpointUrl(manager)}>{t.namedEndpoint(nameOf(manager))}</a>;
   const links = status.usedBy?.map((name) => (
     <div key={name}>
       <a href={`/t/${metadata.tenant}/w/${metadata.workspace}/load-balancers/${name}`}>{name}</a>

@@ -7,11 +7,12 @@ import type { Certificate } from "../../api/resource";
 import { command, scopeFlags, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { DialogButton } from "../../components/dialog";
+import { DomainsField, parseDomains } from "../../components/domains-field";
 import { asList, asText } from "../../components/draft";
 import { NameField } from "../../components/field";
 import { navigate } from "../../components/router";
 import { t } from "../../locales/balancers";
-import { DomainsField, certificateUrl, parseDomains } from "./parts";
+import { certificateUrl } from "./parts";
 
 function requestCommand(ref: string, domains: readonly string[]): string {
   const flags = domains.map((domain) => `--domain=${domain}`);
@@ -42,7 +43,7 @@ export function RequestCertificate({ scope }: { scope: Scope }) {
       onCreated={(created) => navigate(certificateUrl(scope, nameOf(created)))}
     >
       <NameField label={t.name} value={name} onValue={setName} placeholder="shop" />
-      <DomainsField label={t.domains} required value={text} onValue={setText} />
+      <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
       <p class="note">{t.requestCertificateHint}</p>
     </CreateButton>
   );
@@ -63,7 +64,7 @@ export function EditDomains({ view }: { view: Certificate }) {
       task={() => change<Certificate>(view.metadata.ref, (latest) => withDomains(latest, domains))}
       onOpen={() => setText(stored)}
     >
-      <DomainsField label={t.domains} required value={text} onValue={setText} />
+      <DomainsField label={t.domains} hint={t.domainsHint} required value={text} onValue={setText} />
       {view.status.expiresAt && <p class="note">{t.editDomainsHint}</p>}
     </DialogButton>
   );

@@ -6,7 +6,8 @@ import type { ModelEndpoint, Serve } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
 import { ErrorNotice } from "../../components/button";
 import { command, scopeFlags } from "../../components/commands";
-import { Checkbox } from "../../components/field";
+import { DomainsField, parseDomains } from "../../components/domains-field";
+import { Checkbox, Select } from "../../components/field";
 import { PemField, type PemFile } from "../../components/pem-field";
 import { WorkflowButton } from "../../components/workflow";
 import { t } from "../../locales/endpoints";
@@ -14,25 +15,39 @@ import { flag } from "../instances/launch";
 
 export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
   const [chosenPublic, setPublic] = useState<boolean>();
-  const [isRemoving, setRemoving] = useState(false);
+  const [chosenAutomatic, setAutomatic] = useState<boolean>();
+  const [domainText, setDomainText] = useState("");
+  const [chosenRemoving, setRemoving] = useState(false);
   const [certificate, setCertificate] = useState<PemFile>();
   const [privateKey, setPrivateKey] = useState<PemFile>();
   const clearFiles = () => (setCertificate(undefined), setPrivateKey(undefined));
   const wasPublic = spec.publicIp ?? false;
   const isPublic = chosenPublic ?? wasPublic;
+  const prefersAutomatic = chosenAutomatic ?? Boolean(spec.domains || !spec.certificate);
+  const isAutomatic = isPublic && prefersAutomatic;
+  const storedDomains = spec.domains?.join("\n") ?? "";
+  const domains = parseDomains(domainText);
+  // The server removes the domains only if the request states another certificate, or an empty one.
+  const dropsDomains = Boolean(spec.domains) && !isAutomatic;
+  const isRemoving = chosenRemoving || (dropsDomains && !isPublic && !certificate);
+  const hasUpload = Boolean(spec.certificate) && !spec.domains;
   const body: Serve = {
     ...(isPublic !== wasPublic && { publicIp: isPublic }),
+    ...(isAutomatic && domains.join("\n") !== storedDomains && { domains }),
     ...(isRemoving && { certificate: "" }),
     ...(certificate && { certificate: certificate.text }),
     ...(privateKey && { privateKey: privateKey.text }),
   };
   const unusable = [certificate, privateKey].find((file) => file && !file.text);
   const fileError = unusable && t.notPem(unusable.name);
-  const disabledReason = fileError ?? (Object.keys(body).length ? undefined : t.nothingChanged);
+  const missingDomain = isAutomatic && !domains.length ? t.enterDomain : undefined;
+  const missingFile = isPublic && !isAutomatic && !hasUpload && !certificate ? t.selectCertificate : undefined;
+  const disabledReason = fileError ?? missingDomain ?? missingFile ?? (Object.keys(body).length ? undefined : t.nothingChanged);
   // A combined PEM file has the private key in it, so snippets show neither file.
   const shown = { ...body, ...(certificate && { certificate: "CERTIFICATE" }), ...(privateKey && { privateKey: "PRIVATE-KEY" }) };
   const flags = [
     isPublic !== wasPublic && (isPublic ? "--public" : "--internal"),
+    ...(body.domains ?? []).map((domain) => flag("--domain", domain)),
     isRemoving && "--no-certificate",
     flag("--certificate", certificate?.name),
     flag("--private-key", privateKey?.name),
@@ -49,30 +64,36 @@ export function Access({ view: { metadata, spec } }: { view: ModelEndpoint }) {
       request={disabledReason ? undefined : workflowRequest(metadata.ref, "serve", body)}
       shownRequest={workflowRequest(metadata.ref, "serve", shown)}
       equivalents={() => ({ rempart: command("rempart", "model", "serve", metadata.name, ...flags, ...scopeFlags(metadata)) })}
-      onOpen={() => (setPublic(undefined), setRemoving(false), clearFiles())}
+      onOpen={() => (setPublic(undefined), setAutomatic(undefined), setDomainText(storedDomains), setRemoving(false), clearFiles())}
       onDone={clearFiles}
     >
       <Checkbox
         label={t.publicAddress}
         hint={t.publicAddressHint}
         checked={isPublic}
-        onValue={(checked) => (setPublic(checked), setRemoving(false))}
+        onValue={(checked) => (setPublic(checked), setRemoving(false), checked && prefersAutomatic && clearFiles())}
       />
-      {spec.certificate && !isPublic && (
+      {isPublic && (
+        <Select
+          label={t.certificateType}
+          options={Object.entries(t.certificateTypes)}
+          value={isAutomatic ? "automatic" : "uploaded"}
+          onValue={(type) => (setAutomatic(type === "automatic"), clearFiles())}
+        />
+      )}
+      {isAutomatic && <DomainsField label={t.domains} hint={t.domainsHint} required value={domainText} onValue={setDomainText} />}
+      {dropsDomains && <p class="notice busy">{isRemoving ? t.dropsToHttp : t.dropsDomains}</p>}
+      {hasUpload && !isPublic && (
         <Checkbox
           label={t.removeCertificate}
           hint={t.removeCertificateHint}
-          checked={isRemoving}
+          checked={chosenRemoving}
           onValue={(checked) => (setRemoving(checked), checked && clearFiles())}
         />
       )}
-      {!isRemoving && (
+      {!isAutomatic && !chosenRemoving && (
         <>
-          <PemField
-            label={t.certificate}
-            hint={spec.certificate ? t.renewCertificateHint : t.certificateHint}
-            onValue={setCertificate}
-          />
+          <PemField label={t.certificate} hint={hasUpload ? t.renewCertificateHint : t.certificateHint} onValue={setCertificate} />
           <PemField label={t.privateKey} hint={t.privateKeyHint} onValue={setPrivateKey} />
         </>
       )}

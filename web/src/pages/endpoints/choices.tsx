@@ -27,7 +27,7 @@ export function useModels(): Model[] | undefined {
 /** Describes a model's task, size and licence. */
 export const describeModel = ({ status: { file, license } }: Model) =>
   [
-    ...(file ? [t.tasks[file.task], mebibytes(Math.ceil(file.sizeBytes / 2 ** 20))] : []),
+    ...(file ? [t.tasks[file.reranker ? "rerank" : file.task], mebibytes(Math.ceil(file.sizeBytes / 2 ** 20))] : []),
     license ? t.licence(license) : t.unknownLicence,
   ].join(" · ");
 

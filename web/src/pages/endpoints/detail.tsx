@@ -14,6 +14,7 @@ import { Explanation, State } from "../../components/state";
 import { t } from "../../locales/endpoints";
 import { ApiMessage } from "../../messages";
 import { Access } from "./access";
+import { CertificateOrder, awaitsCertificate } from "./certificate-order";
 import { Chat } from "./chat";
 import { describeModel, useModels } from "./choices";
 import { ClientSettings } from "./clients";
@@ -49,7 +50,7 @@ export function EndpointDetail({ params: { tenant = "", workspace = "", name = "
           </DeleteButton>
         </span>
       </div>
-      <Explanation view={view} />
+      {awaitsCertificate(view) ? <CertificateOrder view={view} /> : <Explanation view={view} />}
       {view.status.state === "active" && view.status.rollbackReason && (
         <div class="notice bad" role="status">
           <p>{t.rolledBack}</p>
@@ -96,6 +97,7 @@ function Facts({ view, models }: { view: ModelEndpoint; models: readonly Model[]
         {spec.publicIp ? t.publicAccess : t.internalAccess} <Access view={view} />
       </Fact>
       <Fact term={t.publicIp}>{status.publicAddress && <code>{status.publicAddress}</code>}</Fact>
+      <Fact term={t.automaticCertificate}>{spec.domains?.map((domain) => <code key={domain}>{domain}</code>)}</Fact>
       <Fact term={t.certificateExpiry}>{status.certificateExpiresAt && dateTime(status.certificateExpiresAt)}</Fact>
       <Fact term={t.network}>{metadataOf(resolve(spec.subnetRef, scope) ?? "").network}</Fact>
       <Fact term={t.privateIp}>{status.address && <code>{status.address}</code>}</Fact>

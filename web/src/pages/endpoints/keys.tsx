@@ -11,6 +11,7 @@ import { TextField } from "../../components/field";
 import { Table } from "../../components/listing";
 import { t } from "../../locales/endpoints";
 import { exampleRecord, generateSecret, knownKeys, recordOf, rememberKey, type KnownKey } from "./secrets";
+import { useTokenCounts } from "./tokens";
 
 export interface Keyring {
   /** The endpoint's current keys whose secrets this tab knows, oldest first. */
@@ -71,30 +72,37 @@ function NewKey({ apiKey: { name, secret }, onSaved }: { apiKey: KnownKey; onSav
 }
 
 export function ApiKeys({ view, keyring }: { view: ModelEndpoint; keyring: Keyring }) {
-  const keys = view.spec.apiKeys ?? [];
   return (
-    <section>
+    <section class="api-keys">
       <div class="row">
         <h2>{t.apiKeys}</h2>
         <span class="end">
           <AddKey view={view} keyring={keyring} />
         </span>
       </div>
-      {keys.length ? (
-        <Table
-          caption={t.apiKeys}
-          rows={keys}
-          keyOf={(key) => key.name}
-          columns={[
-            { title: t.name, cell: (key) => key.name },
-            { title: t.digest, cell: (key) => <code title={key.sha256}>{key.sha256.slice(0, 16)}…</code>, wide: true },
-            { title: "", cell: (key) => <RevokeKey view={view} name={key.name} /> },
-          ]}
-        />
-      ) : (
-        <div class="empty">{t.noApiKeys}</div>
-      )}
+      {view.spec.apiKeys?.length ? <KeyTable view={view} /> : <div class="empty">{t.noApiKeys}</div>}
     </section>
+  );
+}
+
+function KeyTable({ view }: { view: ModelEndpoint }) {
+  const counts = useTokenCounts(view);
+  return (
+    <>
+      <Table
+        caption={t.apiKeys}
+        rows={view.spec.apiKeys ?? []}
+        keyOf={(key) => key.name}
+        columns={[
+          { title: t.name, cell: (key) => key.name },
+          { title: t.digest, cell: (key) => <code title={key.sha256}>{key.sha256.slice(0, 16)}…</code>, wide: true },
+          ...counts.columns,
+          { title: "", cell: (key) => <RevokeKey view={view} name={key.name} /> },
+        ]}
+      />
+      {counts.remark && <p class="notice">{counts.remark}</p>}
+      <small>{t.countsHint}</small>
+    </>
   );
 }
 

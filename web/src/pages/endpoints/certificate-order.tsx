@@ -1,0 +1,61 @@
+// The notice about an automatic certificate that is awaited, with the DNS records that its order needs.
+
+import { writePermission } from "../../api/dry-run";
+import type { ModelEndpoint } from "../../api/resource";
+import { runWorkflow, workflowRequest } from "../../api/workflow";
+import { command, scopeFlags } from "../../components/commands";
+import { DialogButton } from "../../components/dialog";
+import { t } from "../../locales/endpoints";
+import { ApiMessage } from "../../messages";
+import { flag } from "../instances/launch";
+
+/** Once an automatic certificate has expired, that reason replaces the one of its order. */
+const ORDER_REASONS = ["OrderingCertificate", "CertificateOrderFailed", "CertificateExpired"];
+
+export const awaitsCertificate = ({ metadata, spec, status }: ModelEndpoint) =>
+  Boolean(spec.domains) && !metadata.deletedAt && ORDER_REASONS.includes(status.conditions?.[0]?.reason ?? "");
+
+export function CertificateOrder({ view }: { view: ModelEndpoint }) {
+  const { domains = [] } = view.spec;
+  const { conditions, publicAddress, certificateExpiresAt } = view.status;
+  const hasFailed = conditions?.[0]?.reason !== "OrderingCertificate";
+  return (
+    <div class={`notice certificate-order ${hasFailed ? "bad" : "busy"}`}>
+      <p role="status">
+        <ApiMessage>{conditions?.[0]?.message}</ApiMessage> {!certificateExpiresAt && t.unreachableUntilIssued}
+        {conditions?.[0]?.reason === "CertificateExpired" && t.certificateExpired}
+      </p>
+      {publicAddress && (
+        <>
+          <p>{t.createDnsRecords(domains.length)}</p>
+          <pre tabIndex={0}>
+            <code>{domains.map((domain) => `${domain.replace(/\.$/, "")}. IN A ${publicAddress}`).join("\n")}</code>
+          </pre>
+        </>
+      )}
+      {hasFailed && <RetryOrder view={view} />}
+    </div>
+  );
+}
+
+/** Sends the same domains again, which ends the pause after a failed order. */
+function RetryOrder({ view: { metadata, spec } }: { view: ModelEndpoint }) {
+  const { domains = [] } = spec;
+  const request = workflowRequest(metadata.ref, "serve", { domains });
+  const flags = domains.map((domain) => flag("--domain", domain));
+  return (
+    <DialogButton
+      label={t.retryOrder}
+      title={t.retryOrder}
+      confirm={t.retryOrder}
+      requires={writePermission(metadata.ref)}
+      snippets={{
+        rempart: command("rempart", "model", "serve", metadata.name, ...flags, ...scopeFlags(metadata)),
+        requests: [request],
+      }}
+      task={() => runWorkflow(request)}
+    >
+      <p>{t.retryOrderHint}</p>
+    </DialogButton>
+  );
+}
