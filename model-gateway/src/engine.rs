@@ -107,12 +107,14 @@ impl Engine {
         request: InferenceRequest,
         slot: Slot<'a>,
     ) -> Result<Generation<'a>, ApiError> {
-        let path = request.task.path();
+        let (path, advice) = (request.task.path(), request.advice_on_messages());
         let (body, reader) = llama_cpp::prepare(request, &slot, &self.traits())?;
         // The stream begins before any computation, so an earlier failure is about the request, such as messages that the chat
         // template rejects. The engine reports those as its own, and clients would retry them.
         let response = self.post(path, &body).await.map_err(|error| match error {
-            ApiError::EngineFailed(reason) => ApiError::EngineRefused(reason),
+            ApiError::EngineFailed(reason) | ApiError::EngineRefused(reason) => {
+                ApiError::EngineRefused(reason + advice)
+            }
             other => other,
         })?;
         Ok(Generation { engine: self, slot, reader, response, unread: Vec::new() })

@@ -96,6 +96,7 @@ impl Gateway {
             return Ok(());
         }
         let wants_usage = request.includes_usage || !request.is_streamed;
+        let wants_running_usage = request.includes_running_usage;
         let mut generation = self.engine.generate(request, slot).await?;
         // The first event has the length of the prompt, so it is read even if the client has left already.
         let first = generation.next().await?.ok_or(ApiError::EngineLost)?;
@@ -103,7 +104,7 @@ impl Gateway {
         first.chunk.into_iter().for_each(|chunk| self.deliver(chunk, client));
         let outcome = tokio::select! {
             outcome = self.cancelled(key, client) => outcome,
-            outcome = self.pass_on(&mut generation, &mut charge, wants_usage, client) => match outcome {
+            outcome = self.pass_on(&mut generation, &mut charge, wants_usage, wants_running_usage, client) => match outcome {
                 Ok(()) if generation.has_ended_early() => Ok(()),
                 // A lost engine cannot be asked for its count.
                 Ok(()) | Err(ApiError::EngineLost) => return outcome,
@@ -120,12 +121,16 @@ impl Gateway {
         generation: &mut Generation<'_>,
         mut charge: impl FnMut(TokenCount) -> TokenCount,
         wants_usage: bool,
+        wants_running_usage: bool,
         client: &ChunkSender,
     ) -> Result<(), ApiError> {
         let (mut tokens, mut first_chunk) = (TokenCount::default(), None);
         while let Some(event) = generation.next().await? {
             tokens = charge(event.tokens);
-            if let Some(chunk) = event.chunk {
+            if let Some(mut chunk) = event.chunk {
+                if wants_running_usage {
+                    chunk["usage"] = usage_json(tokens);
+                }
                 first_chunk.get_or_insert_with(|| chunk.clone());
                 self.deliver(chunk, client);
             }

@@ -57,6 +57,8 @@ pub(crate) struct InferenceRequest {
     pub(crate) is_streamed: bool,
     /// Whether the client wants its stream to end with the token counts.
     pub(crate) includes_usage: bool,
+    /// Whether it wants the counts so far in every chunk, as load generators do.
+    pub(crate) includes_running_usage: bool,
     pub(crate) max_tokens: u64,
     pub(crate) top_logprobs: usize,
     pub(crate) format: AnswerFormat,
@@ -92,6 +94,7 @@ impl InferenceRequest {
             task,
             is_streamed: false,
             includes_usage: false,
+            includes_running_usage: false,
             max_tokens,
             top_logprobs: 0,
             format: AnswerFormat::default(),
@@ -116,6 +119,23 @@ impl InferenceRequest {
         Ok(request)
     }
 
+    fn set_stream_options(&mut self, options: &Value) -> Result<(), String> {
+        for (name, value) in options.as_object().ok_or("must be an object")? {
+            match (name.as_str(), value) {
+                (_, Value::Null | Value::Bool(false)) => {}
+                ("include_usage", Value::Bool(true)) => self.includes_usage = true,
+                ("continuous_usage_stats", Value::Bool(true)) => self.includes_running_usage = true,
+                _ => return Err("can set only `include_usage` and `continuous_usage_stats` to true".into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns advice on an order of messages that many chat templates refuse with an obscure error.
+    pub(crate) fn advice_on_messages(&self) -> &'static str {
+        self.fields.get("messages").map_or("", messages::advice)
+    }
+
     /// Validates and stores one field. An error continues the sentence "The field ...".
     fn accept(&mut self, name: &str, given: &OrderedJson) -> Result<(), String> {
         use Task::{Chat, Completion, Embedding, Rerank};
@@ -129,10 +149,7 @@ impl InferenceRequest {
                 "user" | "metadata" | "store" | "service_tier" | "safety_identifier" | "prompt_cache_key",
             ) => return Ok(()),
             (Chat | Completion, "stream") => return boolean(&value).map(|on| self.is_streamed = on),
-            (Chat | Completion, "stream_options") => {
-                self.includes_usage = value["include_usage"] == true;
-                return require(value.is_object(), "an object");
-            }
+            (Chat | Completion, "stream_options") => return self.set_stream_options(&value),
             (Chat | Completion, "max_tokens" | "max_completion_tokens") => {
                 self.max_tokens = self.max_tokens.min(value.as_u64().unwrap_or(0));
                 return require(self.max_tokens > 0, "a positive integer");

@@ -186,6 +186,18 @@ def responses_equal_chat_completions():
         assert failure(list, stream).code == "invalid_api_key"
 
 
+def stream_options_are_honoured_and_refused_messages_get_advice():
+    refusal = "{% if m.role == 'system' and not loop.first %}{{ raise_exception('No.') }}{% endif %}"
+    with Gateway(
+        "toy", template="{% for m in messages %}" + refusal + "{{ m.content }}{% endfor %}"
+    ).start() as gateway:
+        chunks = gateway.chat(stream=True, stream_options={"continuous_usage_stats": True})
+        assert [chunk.usage.completion_tokens for chunk in chunks if chunk.choices[0].delta.content] == [1, 2, 3, 4]
+        assert failure(gateway.chat, stream=True, stream_options={"other": True}).param == "stream_options"
+        messages = [{"role": role, "content": "a"} for role in ["user", "developer", "user"]]
+        assert "only at the start" in failure(gateway.chat, messages=messages).message
+
+
 def web_pages_may_call_the_api():
     with Gateway("toy").start() as gateway:
         for path in ["/v1/chat/completions", "/v1/responses", "/v1/models"]:

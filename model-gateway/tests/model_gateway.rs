@@ -66,6 +66,7 @@ scenarios! {
     a_schema_is_enforced_or_refused_before_any_token,
     reasoning_follows_its_settings,
     responses_equal_chat_completions,
+    stream_options_are_honoured_and_refused_messages_get_advice,
     web_pages_may_call_the_api,
 }
 

@@ -5,7 +5,7 @@ import sys
 
 from gateway import Gateway, until
 
-DOCUMENTS = ["Cats sleep all day.", "Lyon is a city in France.", "Paris is the capital of France.", ""]
+DOCUMENTS = ["Cats purr all day.", "Lyon is a city in France.", "Paris is the capital of France.", ""]
 REQUEST = {"model": "m", "query": "What is the capital of France?", "documents": DOCUMENTS}
 
 

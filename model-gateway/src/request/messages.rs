@@ -43,12 +43,27 @@ pub(super) fn normalise_messages(messages: &mut Value) -> Result<(), String> {
 
 /// Joins the leading system messages. Agent frameworks send several, and many templates allow only one.
 fn join_instructions(messages: &mut Vec<Value>) {
-    let is_instruction = |message: &&Value| matches!(message["role"].as_str(), Some("system" | "developer"));
-    let count = messages.iter().take_while(is_instruction).count();
+    let count = messages.iter().take_while(|message| is_instruction(message)).count();
     if count > 1 {
         let parts = messages[..count].iter().flat_map(|message| items(&message["content"]));
         let texts: Vec<&str> = parts.filter_map(|part| part.as_str().or(part["text"].as_str())).collect();
         let joined = json!({"role": "system", "content": texts.join("\n\n")});
         messages.splice(..count, [joined]);
+    }
+}
+
+fn is_instruction(message: &Value) -> bool {
+    matches!(message["role"].as_str(), Some("system" | "developer"))
+}
+
+pub(super) fn advice(messages: &Value) -> &'static str {
+    match items(messages) {
+        [_, later @ ..] if later.iter().any(is_instruction) => {
+            "\nSome models accept system and developer messages only at the start; try moving them there."
+        }
+        [.., last] if last["role"] == "assistant" => {
+            "\nThe model continues a final assistant message, which tools, schemas and reasoning can prevent; try ending with a user message."
+        }
+        _ => "",
     }
 }
