@@ -148,6 +148,13 @@ struct Limits {
 }
 
 impl Serve {
+    /// Returns whether the command waits for a change that can be rolled back. Any other rollback is that of an earlier command.
+    fn awaits_rollout(&self) -> bool {
+        let sources = [&self.model, &self.sku, &self.image, &self.volume_sku];
+        let resizes = self.gpu || self.limits.context_tokens.or(self.limits.parallel_requests).is_some();
+        !self.wait.no_wait && (resizes || sources.into_iter().any(Option::is_some))
+    }
+
     async fn request(&self, session: &Session<'_>, urn: &Urn) -> Result<api::Serve> {
         let (mut request, access, limits) = (api::Serve::default(), &self.access, &self.limits);
         request.sku =
@@ -203,7 +210,7 @@ pub(crate) async fn serve(session: &Session<'_>, format: Format, serve: &Serve) 
     };
     // Even after a failure, this is the only chance to learn the key.
     let view = session.get(&urn).await;
-    let waited = if serve.wait.no_wait { waited } else { explain_outcome(&urn, waited, view.as_ref().ok()) };
+    let waited = explain_outcome(&urn, waited, view.as_ref().ok().filter(|_| serve.awaits_rollout()));
     match (format, secret) {
         (Format::Table, _) => waited.and_then(|()| print_usage(session, &urn, &view?)),
         (_, secret) => {

@@ -54,12 +54,16 @@ impl Service {
         Ok(Cow::Borrowed(workflow))
     }
 
-    /// Returns a warning if one of the written specs is that of an automatic certificate which this cloud cannot order.
+    /// Returns a warning if one of the written specs asks for an automatic certificate which this cloud cannot order.
     pub(super) fn warn_of_missing_authority<'a>(
         &self,
         mut specs: impl Iterator<Item = &'a Spec>,
     ) -> Option<String> {
-        let is_automatic = |spec: &Spec| matches!(spec, Spec::Certificate(spec) if spec.domains.is_some());
+        let is_automatic = |spec: &Spec| match spec {
+            Spec::Certificate(spec) => spec.domains.is_some(),
+            Spec::ModelEndpoint(spec) => spec.domains.is_some(),
+            _ => false,
+        };
         (!self.inner.settings.has_certificate_authority && specs.any(is_automatic))
             .then(|| NO_AUTHORITY.to_owned())
     }

@@ -327,6 +327,11 @@ async fn the_longest_context_that_is_accepted_runs_and_so_does_the_released_gate
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_automatic_certificate_is_renewed_across_a_migration_and_a_change_to_a_reranker() {
     let Some(mut scenario) = Scenario::open(1).await else { return };
+    assert!(
+        scenario
+            .tenant("model serve chat --domain chat.example --dry-run -o json")
+            .contains("no certificate authority")
+    );
     let pebble = Pebble::start(&mut scenario.fixture, 60).await;
     scenario.fixture.wait_until_connected().await;
     scenario.tenant("model serve chat --domain Chat.example");

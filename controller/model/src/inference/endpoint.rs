@@ -119,7 +119,9 @@ impl Tx {
         if is_new_guest {
             self.state.check_servable(&object)?;
         }
-        self.state.check_endpoint_memory(&object, is_new_guest)?;
+        if !object.returns_to_working_settings() {
+            self.state.check_endpoint_memory(&object, is_new_guest)?;
+        }
         if let Some(old) = old_spec {
             object.detail = self.state.rollout_after_update(&object, old).map_or(Detail::None, Detail::from);
         }

@@ -41,6 +41,16 @@ impl EngineSettings {
     }
 }
 
+impl Object {
+    /// Returns whether an update has undone the pending change of this endpoint.
+    pub(super) fn returns_to_working_settings(&self) -> bool {
+        matches!(
+            (self.rollout(), &self.spec),
+            (Some(EndpointRollout::Pending(working)), Spec::ModelEndpoint(spec)) if **working == EngineSettings::of(spec)
+        )
+    }
+}
+
 impl State {
     /// Returns the rollout of an endpoint whose spec has just replaced `old`.
     pub(super) fn rollout_after_update(
@@ -82,7 +92,7 @@ impl Tx {
         else {
             return Err(Refusal::plan_changed());
         };
-        if **working == EngineSettings::of(spec) {
+        if stored.returns_to_working_settings() {
             return Err(Refusal::plan_changed());
         }
         working.clone().write_into(Arc::make_mut(spec));

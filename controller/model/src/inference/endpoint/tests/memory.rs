@@ -32,6 +32,9 @@ fn an_update_that_needs_more_memory_than_the_sku_has_is_refused() {
     add_footprint(&mut world, typical());
     // The endpoint is already too small, which must not prevent these.
     world.workflow(&endpoint(), "revoke-key", json!({"name": "first"})).unwrap();
+    let working = world.get(&endpoint()).spec.to_json();
+    serve(&mut world, json!({"parallelRequests": 1})).unwrap();
+    world.updated(&endpoint(), working);
     serve(&mut world, json!({"contextTokens": 1024})).unwrap();
     for (field, value) in [("contextTokens", 4096), ("parallelRequests", 8)] {
         let mut spec = world.get(&endpoint()).spec.to_json();
