@@ -156,7 +156,7 @@ const MODULES: &[(&str, &[&str])] = &[
     ("replica", &["raft", "store"]),
     ("telemetry", &["raft", "replica", "store", "fleet"]),
     ("volume_backups", &["pki", "raft", "replica"]),
-    ("model_downloads", &["blob", "download", "raft", "replica"]),
+    ("model_downloads", &["blob", "download", "pki", "raft", "replica"]),
     ("decompressor", &[]),
     ("image_downloads", &["blob", "decompressor", "distributions", "download", "raft", "replica"]),
     ("certificate_orders", &["fleet", "pki", "raft", "replica"]),
