@@ -38,11 +38,12 @@ pub static RESOURCES: LazyLock<Vec<Resource>> = LazyLock::new(|| {
 /// Operations with a configurable timeout, written as `30s`, `10m` or `1h`.
 pub const TIMEOUTS: [&str; 3] = ["create", "update", "delete"];
 
-/// Mutable attributes from which the server derives a value, each with the read-only attribute that has the result.
-pub const ASSIGNED: [(&str, &str); 6] = [
-    ("certificate", "url"),
-    ("public_ip", "url"),
-    ("public_ip", "public_address"),
+/// Mutable attributes, each with a read-only attribute that can change with it.
+pub const DERIVED: [(&str, &str); 4] =
+    [("certificate", "url"), ("domains", "url"), ("public_ip", "url"), ("public_ip", "public_address")];
+
+/// Mutable attributes that can hold a placeholder, each with the read-only attribute that has the assigned value.
+pub const ASSIGNED: [(&str, &str); 3] = [
     ("additional_cidrs", "assigned_additional_cidrs"),
     ("addresses", "assigned_addresses"),
     ("address", "ip_address"),

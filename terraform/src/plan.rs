@@ -11,7 +11,7 @@ use crate::convert::is_same;
 use crate::data::SHARED_TENANT;
 use crate::diagnostics::{at, error, path};
 use crate::extra_attributes::omitted_value;
-use crate::kinds::{ASSIGNED, Resource};
+use crate::kinds::{ASSIGNED, DERIVED, Resource};
 use crate::protocol::{AttributePath, Diagnostic};
 use crate::schema::{Attribute, Mutability, Presence, Type};
 use crate::session::Session;
@@ -102,7 +102,7 @@ pub fn plan(
     }
     ssh_keys::plan(prior, &mut state);
     if let Some(prior) = prior {
-        for (requested, assigned) in ASSIGNED {
+        for (requested, assigned) in ASSIGNED.into_iter().chain(DERIVED) {
             if state.contains_key(assigned) && state.get(requested) != prior.get(requested) {
                 state.insert(assigned.to_owned(), Value::Unknown);
             }
