@@ -27,12 +27,12 @@ engine_directories() {
 }
 
 # Prints the libraries that the engine selects at run time, and that ldd therefore misses: ggml's backends, and the kernels of
-# Intel's MKL in conda-forge's build. A backend that is linked instead has a versioned name.
+# Intel's MKL in conda-forge's build. A backend that is linked instead has a versioned name, once symbolic links are resolved.
 engine_plugins() {
     local directory name='lib(ggml-[^/]*\.so|mkl_(core|gnu_thread|intel_lp64|(vml_)?(def|cmpt|mc3|avx2|avx512|avx10))\.so\.[0-9]+)'
     engine_directories | while read -r directory; do
-        (cd "$directory" && find . -maxdepth 3 -type f -regextype posix-extended -regex "\./(ggml/(.*/)?)?$name" -exec realpath {} +)
-    done | sort -u | if [[ $VULKAN == ON ]]; then cat; else sed /libggml-vulkan/d; fi
+        (cd "$directory" && find . -maxdepth 3 -xtype f -regextype posix-extended -regex "\./(ggml/(.*/)?)?$name" -exec realpath {} +)
+    done | sed -nE "\#/$name\$#p" | sort -u | if [[ $VULKAN == ON ]]; then cat; else sed /libggml-vulkan/d; fi
 }
 
 # Prints the libraries that these files are linked with, or fails if one is missing.
