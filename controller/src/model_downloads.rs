@@ -115,6 +115,10 @@ impl ModelDownloads {
         };
         let result = match outcome {
             Ok(stored) => ModelDetail::Stored(Box::new(stored)),
+            // The token may have been corrected meanwhile, so the download stays due.
+            Err(_) if self.replica.state().by_uid(model.uid).is_some_and(|now| now.spec != model.spec) => {
+                return;
+            }
             Err(error) => {
                 tracing::warn!(urn = %model.urn, %error, "failed to download a model");
                 ModelDetail::Failed(error.to_string().into())

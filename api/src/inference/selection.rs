@@ -44,10 +44,13 @@ pub fn select_file<'a>(
     paths: impl IntoIterator<Item = &'a str>,
     wanted: Option<&str>,
 ) -> Result<&'a str, SelectionError> {
-    match select_parts(paths, wanted) {
+    let paths = Vec::from_iter(paths);
+    let whole = paths.iter().copied().filter(|path| parse_part(path).is_none());
+    match select_parts(paths.iter().copied(), wanted) {
         Ok(parts) if parts.len() == 1 => Ok(parts[0]),
         Ok(_) | Err(SelectionError::MissingPart { .. }) => Err(SelectionError::Split),
-        Err(other) => Err(other),
+        // Split models do not make the choice of a single file ambiguous.
+        Err(error) => select_parts(whole, wanted).map(|parts| parts[0]).or(Err(error)),
     }
 }
 
@@ -66,8 +69,12 @@ pub fn select_parts<'a>(
         models.entry((name, count)).or_default().insert(number, path);
     }
     let label = wanted.unwrap_or(DEFAULT_QUANTISATION);
-    let criteria: [&dyn Fn(&str) -> bool; 3] =
-        [&|path| path == label, &|path| has_label(path, label), &|_| wanted.is_none()];
+    let criteria: [&dyn Fn(&str) -> bool; 4] = [
+        &|path| path == label,
+        &|path| has_label(path, label),
+        &|path| wanted.is_none() && parse_part(path).is_none(),
+        &|_| wanted.is_none(),
+    ];
     let mut matching = criteria
         .iter()
         .map(|matches| {
@@ -76,7 +83,13 @@ pub fn select_parts<'a>(
         .find(|matching| !matching.is_empty())
         .unwrap_or_default();
     // Some publishers offer the same model both whole and split.
-    if matching.iter().any(|((_, count), _)| *count == 1) {
+    let is_also_whole = |name: &str| {
+        let file = format!("{}.gguf", name.rsplit('/').next().unwrap_or(name));
+        matching.iter().any(|((path, count), _)| *count == 1 && path.rsplit('/').next() == Some(&file))
+    };
+    if let [((one, _), _), ((other, _), _)] = matching[..]
+        && (is_also_whole(one) || is_also_whole(other))
+    {
         matching.retain(|((_, count), _)| *count == 1);
     }
     match matching[..] {
@@ -152,7 +165,8 @@ mod tests {
             assert_eq!(select(&format!("{two} {one} {one}.lock"), wanted), Ok(format!("{one} {two}")));
         }
         assert_eq!(select(two, None), Err(SelectionError::MissingPart { number: 1, count: 2 }));
-        assert_eq!(select(&format!("{one} {two} m-Q8_0.gguf"), Some("Q8_0")).unwrap(), "m-Q8_0.gguf");
+        assert_eq!(select(&format!("{one} {two} Q8_0/m.gguf"), Some("Q8_0")).unwrap(), "Q8_0/m.gguf");
+        select(&format!("{one} {two} draft-Q8_0.gguf"), Some("Q8_0")).unwrap_err();
         assert_eq!(
             select("m.gguf.part2of2 m.gguf.part1of2", None).unwrap(),
             "m.gguf.part1of2 m.gguf.part2of2"

@@ -46,6 +46,8 @@ pub(super) enum GgufError {
     MissingPart { number: u64, count: u64 },
     #[error("the parts do not belong to the same model; get them again from their publisher")]
     MixedParts,
+    #[error("the parts have different alignments, and so cannot be joined; use a file that is not split")]
+    MixedAlignments,
     #[error(
         "the file only accompanies a model, as an adapter or an image encoder does; choose the model's own file"
     )]

@@ -30,6 +30,10 @@ pub(super) enum HubError {
         "The hub does not accept the token for {0}. Check that it is valid and may read this repository, and that its account has accepted the model's terms."
     )]
     TokenRefused(String),
+    #[error(
+        "The hub redirects to {0}, which refuses the download. Check that no firewall or proxy blocks it, and that the hub's URL is its final one."
+    )]
+    StorageRefused(String),
     #[error("The token is empty, or contains spaces or special characters. Copy it from the hub again.")]
     InvalidToken,
     #[error("{0} has too many files to list. Download the model yourself, and upload it.")]
@@ -206,8 +210,9 @@ impl<'a> Repository<'a> {
 
     /// Describes a failed request for `subject`. A hub answers alike for what is missing and for what is private.
     fn explain(&self, subject: &str, error: DownloadError) -> HubError {
-        let DownloadError::Status { status, .. } = &error else { return HubError::Download(error) };
+        let DownloadError::Status { status, host } = &error else { return HubError::Download(error) };
         match status.as_u16() {
+            401 | 403 if self.hub.host_str() != Some(host) => HubError::StorageRefused(host.clone()),
             401 | 403 if self.is_gated || self.spec.hub_token.is_some() => self.access_denied(),
             401 | 403 | 404 => HubError::NotOffered(subject.to_owned()),
             _ => HubError::Download(error),

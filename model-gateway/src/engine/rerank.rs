@@ -67,8 +67,10 @@ impl Engine {
 
     /// Starts a ranking. A request that does not fit the context is refused here, before any token is spent.
     pub(crate) async fn rank(&self, request: InferenceRequest) -> Result<Ranking<'_>, ApiError> {
-        let request = RankingRequest::deserialize(request.fields)
+        let mut request = RankingRequest::deserialize(request.fields)
             .map_err(|error| ApiError::Malformed(error.to_string()))?;
+        // The engine fills its template in two steps, and would take this text in a query for its own placeholder.
+        request.query = request.query.replace("{document}", "{ document }");
         let (limit, framing) = (self.traits().context_tokens, self.traits().reranker.framing_tokens);
         let available = limit.saturating_sub(framing + self.count_tokens(&request.query).await?);
         let document_tokens = available.min(request.max_tokens_per_doc.unwrap_or(u64::MAX));

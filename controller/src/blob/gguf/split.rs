@@ -63,7 +63,10 @@ pub(in crate::blob) fn join(mut file: &File, size_bytes: u64) -> Result<Option<J
                 _ => GgufError::MissingPart { number: index + 1, count },
             });
         };
-        if (part.split.count, part.alignment) != (count, first.alignment.min(MAX_ALIGNMENT)) {
+        if part.alignment != first.alignment.min(MAX_ALIGNMENT) {
+            return Err(GgufError::MixedAlignments);
+        }
+        if part.split.count != count {
             return Err(GgufError::MixedParts);
         }
         // A part without tensors may end before its padding.
