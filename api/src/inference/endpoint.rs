@@ -141,8 +141,8 @@ pub struct ModelEndpointStatus {
     /// The instance that serves the model.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub instance_ref: Option<Reference>,
-    /// The reason why the last change of the model, SKUs, image, context or parallel requests was rolled back. The spec has their
-    /// previous values again. The next update removes this field.
+    /// The reason why the last change of the model, SKUs, image, context, parallel requests or first domains was rolled back. The spec
+    /// has their previous values again. The next update removes this field.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub rollback_reason: Option<String>,
 }

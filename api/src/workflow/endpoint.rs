@@ -40,7 +40,8 @@ pub struct Serve {
     /// DNS names for an automatic certificate, which imply `publicIp`. Giving them again repeats a failed order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub domains: Option<Vec<String>>,
-    /// TLS certificate chain in PEM format. An empty text removes the certificate. Without `domains`, either removes an automatic one.
+    /// TLS certificate chain in PEM format; without `domains`, it replaces an automatic certificate. An empty text removes the uploaded
+    /// certificate, and with `publicIp: false` also an automatic one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
     /// The certificate's private key in PEM format.

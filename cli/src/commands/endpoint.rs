@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use rempart_api::inference::{ApiKey, ModelEndpointSpec, ModelEndpointStatus, PrivateKey};
+use rempart_api::inference::{ApiKey, ModelEndpointStatus, PrivateKey};
 use rempart_api::workflow::{self as api, Workflow};
 use rempart_api::{Condition, Kind, Phase, ResourceView, Urn};
 use serde_json::json;
@@ -126,7 +126,7 @@ struct Access {
     /// The certificate's private key in PEM format
     #[arg(long, value_name = "FILE")]
     private_key: Option<PathBuf>,
-    /// Remove the certificate, and serve plain HTTP in the network
+    /// Remove the uploaded certificate, and with --internal also an automatic one
     #[arg(long, conflicts_with_all = ["certificate", "private_key", "public"])]
     no_certificate: bool,
 }
@@ -152,7 +152,8 @@ impl Serve {
     fn awaits_rollout(&self) -> bool {
         let sources = [&self.model, &self.sku, &self.image, &self.volume_sku];
         let resizes = self.gpu || self.limits.context_tokens.or(self.limits.parallel_requests).is_some();
-        !self.wait.no_wait && (resizes || sources.into_iter().any(Option::is_some))
+        !self.wait.no_wait
+            && (resizes || !self.access.domains.is_empty() || sources.into_iter().any(Option::is_some))
     }
 
     async fn request(&self, session: &Session<'_>, urn: &Urn) -> Result<api::Serve> {
@@ -230,23 +231,24 @@ fn print_usage(session: &Session<'_>, urn: &Urn, view: &ResourceView) -> Result<
     let status: ModelEndpointStatus =
         view.status_as().map_err(|error| wait::unreadable_status(view, &error))?;
     let Some(url) = status.url.as_deref().map(sanitise) else { return Ok(()) };
-    session
-        .screen
-        .note(&format!("In an OpenAI client, set the base URL to {url} and the model to {}.", urn.name()));
-    if let Some(address) = status.public_address.or(status.address).filter(|address| !url.contains(address)) {
+    session.screen.note(&match status.reranker {
+        true => format!("Send queries and documents to {url}/rerank, with the model {}.", urn.name()),
+        false => format!("In an OpenAI client, set the base URL to {url} and the model to {}.", urn.name()),
+    });
+    let is_public = view.spec["publicIp"] == true;
+    let address = if is_public { status.public_address } else { status.address };
+    if let Some(address) = address.filter(|address| !url.contains(address)) {
         session.screen.note(&format!("Point the host name of that URL to {} in DNS.", sanitise(&address)));
     }
     if view.spec["domains"].is_array()
         && status.status.conditions.first().and_then(Condition::message).is_some()
     {
         session.screen.note(&format!(
-            "Its certificate is issued once that name resolves. To follow the order: rempart endpoint explain {}",
+            "Its certificate is issued once its domains resolve to its public address. To follow the order: rempart endpoint explain {}",
             urn.name()
         ));
     }
-    if serde_json::from_value(view.spec.clone())
-        .is_ok_and(|spec: ModelEndpointSpec| spec.public_ip != Some(true))
-    {
+    if !is_public {
         session.screen.note(&format!(
             "Only instances in its network can reach it. To try it from here: rempart endpoint connect {}",
             urn.name()

@@ -53,6 +53,12 @@ impl Scenario {
         Some(scenario)
     }
 
+    async fn start_authority(&mut self) -> Pebble {
+        let pebble = Pebble::start(&mut self.fixture, 60).await;
+        self.fixture.wait_until_connected().await;
+        pebble
+    }
+
     fn command(&self, line: &str) -> Command {
         let mut command = tenant_command(&self.fixture.cluster, self.fixture.dir.path(), line);
         if line.starts_with("model serve") && !line.contains("--no-wait") || line.contains("-key chat") {
@@ -320,20 +326,17 @@ async fn the_longest_context_that_is_accepted_runs_and_so_does_the_released_gate
     scenario.tenant("model serve chat --image released --model toy --yes");
     assert!(scenario.ask_through_controllers().contains("assistant"));
     assert_eq!(scenario.tenant("endpoint usage chat"), "");
+    let _pebble = scenario.start_authority().await;
     scenario.refused("model serve chat --domain chat.example", "choose a newer image");
-    scenario.tenant("model serve chat --internal --no-certificate");
+    assert!(scenario.active().await["publicAddress"].is_null());
+    assert!(scenario.ask_through_controllers().contains("assistant"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_automatic_certificate_is_renewed_across_a_migration_and_a_change_to_a_reranker() {
     let Some(mut scenario) = Scenario::open(1).await else { return };
-    assert!(
-        scenario
-            .tenant("model serve chat --domain chat.example --dry-run -o json")
-            .contains("no certificate authority")
-    );
-    let pebble = Pebble::start(&mut scenario.fixture, 60).await;
-    scenario.fixture.wait_until_connected().await;
+    scenario.refused("model serve chat --domain chat.example", "no certificate authority");
+    let pebble = scenario.start_authority().await;
     scenario.tenant("model serve chat --domain Chat.example");
     let has_failed = |status: &Value| status["conditions"][0]["reason"] == "CertificateOrderFailed";
     let status =
@@ -384,6 +387,7 @@ async fn an_automatic_certificate_is_renewed_across_a_migration_and_a_change_to_
 const CONFIGURATION: &str = r#"
 variable "key" { default = "sk-first" }
 variable "public" { default = false }
+variable "domain" { default = "" }
 resource "rempart_model_endpoint" "chat" {
   name            = "chat"
   model_ref       = "toy"
@@ -394,10 +398,13 @@ resource "rempart_model_endpoint" "chat" {
   zone            = "a"
   api_keys        = [{ name = "app", sha256 = sha256(var.key) }]
   public_ip       = var.public
+  domains         = var.domain == "" ? null : [var.domain]
   certificate     = var.public ? file("../../tls.pem") : null
   private_key     = var.public ? file("../../tls.key") : null
 }
 output "url" { value = rempart_model_endpoint.chat.url }
+data "rempart_model_endpoint" "chat" { name = rempart_model_endpoint.chat.name }
+output "public" { value = data.rempart_model_endpoint.chat.public_ip }
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -412,11 +419,14 @@ async fn terraform_waits_for_the_model_and_changes_keys_and_certificates_in_plac
         ("sk-first", false, "http://10."),
         ("sk-second", true, "https://chat.example"),
         ("sk-third", true, "https:"),
+        ("sk-third", true, "https://ai.example"),
         ("sk-third", false, "http:"),
     ] {
-        let variables = format!("-var key={key} -var public={is_public}");
+        let domain = if url.ends_with("ai.example") { "ai.example" } else { "" };
+        let variables = format!("-var key={key} -var public={is_public} -var domain={domain}");
         terraform.succeeds(&format!("apply -auto-approve {variables}"));
         assert!(terraform.succeeds("output -raw url").starts_with(url));
+        assert_eq!(terraform.succeeds("output -raw public").trim(), is_public.to_string());
         scenario.key = key.to_owned();
         assert!(scenario.ask_through_controllers().contains("assistant"));
         terraform.succeeds(&format!("plan -detailed-exitcode {variables}"));

@@ -19,7 +19,7 @@ pub(super) async fn show(session: &Session<'_>, format: Format, name: &str) -> R
         return output::value(screen, format, &usage);
     }
     if usage.items.is_empty() {
-        screen.note("There are no counts: the endpoint has no keys, has only just started, or runs an image or agent of release 0.4.0.");
+        screen.note("There are no counts: the endpoint has no keys, is not running yet, or runs an image or agent of release 0.4.0.");
         return Ok(());
     }
     let rows = Vec::from_iter(usage.items.iter().map(|key| {

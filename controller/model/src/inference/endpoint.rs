@@ -129,7 +129,9 @@ impl Tx {
         if old.is_none() || object.status.state != phase {
             object.status.enter(phase, self.now);
         }
-        self.retry_managed_order(&object);
+        if old == Some(&object.spec) {
+            self.retry_managed_order(&object);
+        }
         Ok(self.write_service(object))
     }
 }

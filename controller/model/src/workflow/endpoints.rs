@@ -138,8 +138,10 @@ impl Planner<'_> {
         spec.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
         if let Some(chain) = &request.certificate {
             spec["certificate"] = json!(Some(chain).filter(|chain| !chain.is_empty()));
-            // An automatic certificate would otherwise take precedence.
-            spec["domains"] = json!(request.domains);
+            // An automatic certificate would take precedence over the upload, and cannot be renewed without a public address.
+            if !chain.is_empty() || request.public_ip == Some(false) {
+                spec["domains"] = json!(request.domains);
+            }
         }
         if let Some(name) = &request.model {
             spec["modelRef"] = relative(&self.model(urn, name)?.urn);

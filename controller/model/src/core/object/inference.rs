@@ -102,4 +102,7 @@ pub struct EngineSettings {
     pub(crate) storage_sku_ref: Reference,
     pub(crate) context_tokens: Option<u32>,
     pub(crate) parallel_requests: Option<u32>,
+    /// Whether the endpoint had neither domains nor a certificate. Not every image can serve with domains alone.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub(crate) plain_http: bool,
 }

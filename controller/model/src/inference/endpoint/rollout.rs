@@ -7,7 +7,8 @@
 //!
 //! The rollback rewrites the spec, so the parts follow as after any update, and repeating the request tries the change again.
 //!
-//! Invariants: keys, certificates, addresses and rate limits are never rolled back; a rollback is never rolled back itself.
+//! Invariants: keys, uploads and rate limits are never rolled back; nor are domains, unless the working settings had plain HTTP;
+//! a rollback is never rolled back itself.
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ impl EngineSettings {
             storage_sku_ref: spec.storage_sku_ref.clone(),
             context_tokens: spec.context_tokens,
             parallel_requests: spec.parallel_requests,
+            plain_http: spec.domains.is_none() && spec.certificate.is_none(),
         }
     }
 
@@ -38,6 +40,16 @@ impl EngineSettings {
         (spec.model_ref, spec.image_ref) = (self.model_ref, self.image_ref);
         (spec.sku_ref, spec.storage_sku_ref) = (self.sku_ref, self.storage_sku_ref);
         (spec.context_tokens, spec.parallel_requests) = (self.context_tokens, self.parallel_requests);
+        if self.plain_http && spec.certificate.is_none() && spec.domains.take().is_some() {
+            spec.public_ip = None;
+        }
+    }
+
+    /// Returns whether a rollback to these settings would leave `spec` as it is.
+    fn are_in(&self, spec: &ModelEndpointSpec) -> bool {
+        let mut restored = spec.clone();
+        self.clone().write_into(&mut restored);
+        restored == *spec
     }
 }
 
@@ -46,7 +58,7 @@ impl Object {
     pub(super) fn returns_to_working_settings(&self) -> bool {
         matches!(
             (self.rollout(), &self.spec),
-            (Some(EndpointRollout::Pending(working)), Spec::ModelEndpoint(spec)) if **working == EngineSettings::of(spec)
+            (Some(EndpointRollout::Pending(working)), Spec::ModelEndpoint(spec)) if working.are_in(spec)
         )
     }
 }
@@ -59,16 +71,18 @@ impl State {
         old: &ModelEndpointSpec,
     ) -> Option<EndpointRollout> {
         let Spec::ModelEndpoint(new) = &endpoint.spec else { return None };
-        let (old, new) = (EngineSettings::of(old), EngineSettings::of(new));
+        let old = EngineSettings::of(old);
         let was_working = match endpoint.rollout() {
             _ if self.core.version < ClusterVersion::WITH_ENDPOINT_ROLLOUTS => return None,
             // This also holds for a return to the working settings, because their guest may be gone by now.
             Some(rollout @ EndpointRollout::Pending(_)) => return Some(rollout.clone()),
-            Some(rollout @ EndpointRollout::RollingBack(_)) if old == new => return Some(rollout.clone()),
+            Some(rollout @ EndpointRollout::RollingBack(_)) if old.are_in(new) => {
+                return Some(rollout.clone());
+            }
             Some(EndpointRollout::RollingBack(_)) => true,
             _ => self.has_working_guest(endpoint),
         };
-        (was_working && old != new).then(|| EndpointRollout::Pending(Box::new(old)))
+        (was_working && !old.are_in(new)).then(|| EndpointRollout::Pending(Box::new(old)))
     }
 
     /// Returns whether the endpoint's guest has served its model, and is not known to fail now.

@@ -86,7 +86,7 @@ fn check_tls(faults: &mut Vec<FieldError>, spec: &ModelEndpointSpec) {
     if let Some(domains) = &spec.domains {
         check_domains(faults, domains);
         if spec.public_ip != Some(true) {
-            let why = "is required with domains, which the certificate authority must reach; remove the automatic certificate too";
+            let why = "is required with domains, which the certificate authority must reach; remove the automatic certificate too (--no-certificate)";
             faults.push(FieldError::new("/spec/publicIp", why));
         }
     } else if spec.certificate.is_none() && spec.public_ip == Some(true) {

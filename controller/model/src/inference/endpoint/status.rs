@@ -26,7 +26,8 @@ pub(crate) fn endpoint_status(
         Detail::PublicIp(public) => Some(public.address),
         _ => None,
     };
-    let (address, public_address) = (address_of(&names.nic), address_of(&names.public_ip));
+    let (address, public_address) =
+        (address_of(&names.nic), address_of(&names.public_ip).filter(|_| spec.public_ip == Some(true)));
     let certificate = certificate_in_service(state, endpoint);
     // The URL must not change when the certificate is issued, because Terraform has stored it by then.
     let domain =

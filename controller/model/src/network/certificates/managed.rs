@@ -39,7 +39,7 @@ impl Tx {
         }
     }
 
-    /// Ends the back-off of a failed order when its service is updated, because tenants cannot update the certificate itself.
+    /// Ends the back-off of a failed order when the request for its service is repeated. Tenants cannot update the certificate itself.
     pub(crate) fn retry_managed_order(&mut self, owner: &Object) {
         let failed = |certificate: &Object| {
             certificate.certificate_detail()?.failure.as_ref().map(|_| certificate.uid)

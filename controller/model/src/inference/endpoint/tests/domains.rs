@@ -54,6 +54,8 @@ fn a_certificate_is_ordered_through_the_guest_and_outlives_it() {
     assert_eq!(world.state.service_answers_challenges(uid), Some(false));
     world.run_endpoint();
     record(&mut world, NetworkCommand::OrderFailed(uid, "No such name.".into()));
+    world.workflow(&endpoint(), "add-key", api_key("second", "2")).unwrap();
+    world.run_endpoint();
     assert!(!is_due(&world) && shown(&world) == "active CertificateOrderFailed");
     serve(&mut world, request).unwrap();
     world.run_endpoint();
@@ -79,8 +81,28 @@ fn uploaded_and_automatic_certificates_replace_each_other_without_a_gap() {
     assert!(configuration(&world).tls.is_some() && !desired(&world).required.acme);
     issue(&mut world);
     assert!(desired(&world).required.acme && rules(&world)[1]["ports"]["from"] == 80);
+    serve(&mut world, json!({"certificate": ""})).unwrap();
+    assert!(configuration(&world).tls.is_none() && desired(&world).issued.is_some());
     serve(&mut world, upload).unwrap();
     assert!(desired(&world).issued.is_none());
     world.run_endpoint();
     assert!(world.is_gone(&certificate()) && rules(&world)[1].is_null());
+}
+
+#[test]
+fn domains_are_rolled_back_only_if_the_endpoint_has_never_run_with_them() {
+    let mut world = World::with_endpoint();
+    for has_run in [false, true] {
+        serve(&mut world, json!({"domains": ["ai.example"]})).unwrap();
+        if has_run {
+            world.run_endpoint();
+            serve(&mut world, json!({"sku": "big"})).unwrap();
+        }
+        world.reconcile_parts();
+        world.report_service(ServiceState::Failed, "choose a newer image");
+        world.run_endpoint();
+        let status = world.status(&endpoint());
+        assert!(status["rollbackReason"].is_string());
+        assert_eq!([desired(&world).required.acme, status["publicAddress"].is_string()], [has_run; 2]);
+    }
 }
