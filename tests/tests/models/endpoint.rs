@@ -404,7 +404,7 @@ resource "rempart_model_endpoint" "chat" {
 }
 output "url" { value = rempart_model_endpoint.chat.url }
 data "rempart_model_endpoint" "chat" { name = rempart_model_endpoint.chat.name }
-output "public" { value = data.rempart_model_endpoint.chat.public_ip }
+output "public" { value = data.rempart_model_endpoint.chat.public_ip == true }
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
