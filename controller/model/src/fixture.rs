@@ -4,6 +4,8 @@ mod endpoints;
 mod gpus;
 mod migrations;
 pub(crate) mod specs;
+#[path = "../tests/random/transcript.rs"]
+mod transcript;
 mod workflows;
 
 use rempart_api::action::InstanceAction;
@@ -12,6 +14,7 @@ use rempart_api::{Kind, StringMap, Timestamp, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate as model;
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::{
     BackupCommand, BackupEvent, Command, DeleteCommand, EnrolCommand, FoundCommand, HostAction, HostCommand,
@@ -141,6 +144,7 @@ impl World {
             "a refused command modified the state"
         );
         self.state.check();
+        transcript::record_entry(&self.state, &applied);
         applied
     }
 

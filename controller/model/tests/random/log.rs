@@ -152,6 +152,7 @@ impl Log {
         let admitted = self.state.admit(envelope);
         let index = self.next_index();
         let (applied, answered) = step(&mut self.state, index, &bytes);
+        crate::transcript::record_entry(&self.state, &applied);
         self.entries.push(Some(bytes));
         self.outcomes.push(answered);
         assert_eq!(admitted, applied.outcome, "admission and apply returned different outcomes");

@@ -18,6 +18,7 @@ mod operation;
 mod overlaps;
 mod restore;
 mod spec;
+mod transcript;
 mod workflow;
 mod world;
 
@@ -28,6 +29,7 @@ use std::iter::once;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy};
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestRunner};
+use rempart_model as model;
 
 use crate::failover::{FailoverOperation, failover_operation};
 use crate::migration::{MigrationOperation, migration_operation};

@@ -257,6 +257,7 @@ impl World {
             .check_batches_are_accepted()
             .and_then(|()| plan(state, &request.urn, &request.workflow, context));
         self.id_counter = counter.get();
+        crate::transcript::record_plan(&planned);
         if let Some(code) = planned.as_ref().err().and_then(|refusal| refusal.code) {
             self.log.note(code.name());
         }
