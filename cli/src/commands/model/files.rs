@@ -23,7 +23,10 @@ pub(super) fn find_parts(path: &Path, wanted: Option<&str>) -> Result<Vec<PathBu
             names_in(&path.join(folder)).into_iter().flatten().map(move |name| format!("{folder}/{name}"))
         });
         return select(path, &names, wanted)
-            .or_else(|_| select(path, &Vec::from_iter(nested.chain(names.clone())), wanted))
+            .or_else(|error| match error {
+                SelectionError::MissingPart { .. } => Err(error),
+                _ => select(path, &Vec::from_iter(nested.chain(names.clone())), wanted),
+            })
             .map_err(|why| refused(&path.display().to_string(), why));
     }
     if wanted.is_some() && path.is_file() {
@@ -62,4 +65,15 @@ pub(super) async fn concatenate(parts: &[PathBuf]) -> Result<(Reader, u64)> {
         all = Box::new(all.chain(tokio::fs::File::open(path).await.map_err(unreadable)?));
     }
     Ok((all, size_bytes))
+}
+
+#[test]
+fn a_missing_part_does_not_select_a_model_in_a_subfolder() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("draft")).unwrap();
+    for name in ["big-00001-of-00002.gguf", "draft/small.gguf"] {
+        std::fs::write(folder.path().join(name), "").unwrap();
+    }
+    assert!(find_parts(folder.path(), None).unwrap_err().text.contains("lacks part 2"));
+    assert!(find_parts(folder.path(), Some("small")).unwrap()[0].ends_with("draft/small.gguf"));
 }
