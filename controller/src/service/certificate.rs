@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rempart_api::inference::PrivateKey;
 use rempart_api::workflow::Workflow;
-use rempart_model::{FieldError, NO_AUTHORITY, Object, Refusal, RefusalClass, Spec};
+use rempart_model::{FieldError, NO_AUTHORITY, Object, PutCommand, Refusal, Spec, State};
 
 use super::Service;
 use crate::replica::now;
@@ -31,9 +31,6 @@ impl Service {
                 }
             }
         }
-        if matches!(spec, Spec::ModelEndpoint(spec) if spec.domains.is_some() && spec.certificate.is_none()) {
-            self.require_authority(existing, false)?;
-        }
         uploaded_pair(spec).map_or(Ok(()), |(chain, key)| self.prepare_upload(existing, "/spec", chain, key))
     }
 
@@ -45,9 +42,6 @@ impl Service {
     ) -> Result<Cow<'a, Workflow>, Refusal> {
         match workflow {
             Workflow::Serve(serve) => {
-                if serve.domains.is_some() && serve.certificate.as_ref().is_none_or(String::is_empty) {
-                    self.require_authority(existing, serve.certificate.is_none())?;
-                }
                 let mut serve = serve.clone();
                 self.prepare_upload(existing, "", &mut serve.certificate, &mut serve.private_key)?;
                 return Ok(Cow::Owned(Workflow::Serve(serve)));
@@ -60,16 +54,14 @@ impl Service {
         Ok(Cow::Borrowed(workflow))
     }
 
-    /// Refuses the first domains of an endpoint if it would stop serving to wait for a certificate that this cloud cannot order.
-    fn require_authority(&self, existing: Option<&Object>, keeps_upload: bool) -> Result<(), Refusal> {
-        let is_unaffected = match existing.map(|endpoint| &endpoint.spec) {
-            Some(Spec::ModelEndpoint(old)) if old.certificate.is_some() => keeps_upload,
-            Some(Spec::ModelEndpoint(old)) => old.domains.is_some(),
-            _ => false,
-        };
-        (is_unaffected || self.inner.settings.has_certificate_authority)
-            .then_some(())
-            .ok_or_else(|| Refusal::new(RefusalClass::Conflict, NO_AUTHORITY))
+    /// Refuses a write after which an endpoint would wait for a certificate that this cloud cannot order.
+    pub(super) fn require_authority(&self, state: &State, put: &PutCommand) -> Result<(), Refusal> {
+        if !self.inner.settings.has_certificate_authority
+            && state.starts_awaiting_certificate(&put.urn, &put.spec)
+        {
+            return Err(Refusal::conflict(NO_AUTHORITY));
+        }
+        Ok(())
     }
 
     /// Returns a warning if one of the written specs asks for an automatic certificate which this cloud cannot order.

@@ -120,6 +120,7 @@ impl Service {
         rempart_model::check_references(state, &put)?;
         rempart_model::check_ssh_keys(state, &put)?;
         rempart_model::check_time_zone(state, &put)?;
+        self.require_authority(state, &put)?;
         self.prepare_certificates(state.get(urn).map(|stored| &**stored), &mut put.spec)?;
         if let (Spec::Migration(spec), None) = (&put.spec, state.get(urn)) {
             state.check_version(put.spec.since())?;

@@ -87,11 +87,12 @@ impl Service {
             return Err(Refusal::plan_changed().into());
         }
         (plan.changes, plan.warnings) = (planned.changes, planned.warnings);
-        let specs = planned.batch.iter().flat_map(|batch| &batch.steps).filter_map(|step| match step {
-            BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(&put.spec),
+        let puts = planned.batch.iter().flat_map(|batch| &batch.steps).filter_map(|step| match step {
+            BatchStep::Put(put) | BatchStep::Create { put, .. } => Some(put),
             _ => None,
         });
-        plan.warnings.extend(self.warn_of_missing_authority(specs));
+        puts.clone().try_for_each(|put| self.require_authority(state, put))?;
+        plan.warnings.extend(self.warn_of_missing_authority(puts.map(|put| &put.spec)));
         Ok((plan, planned.batch.map(|batch| Command::Batch(Box::new(batch)))))
     }
 

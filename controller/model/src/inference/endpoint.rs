@@ -17,7 +17,7 @@ pub(crate) mod status;
 use std::sync::Arc;
 
 use rempart_api::inference::ModelEndpointSpec;
-use rempart_api::{Kind, Phase};
+use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
@@ -78,6 +78,14 @@ impl State {
         Ok(())
     }
 
+    /// Returns whether writing `spec` would leave an endpoint without any certificate until its automatic one is issued.
+    pub fn starts_awaiting_certificate(&self, urn: &Urn, spec: &Spec) -> bool {
+        let has_only_domains = |spec: &Spec| matches!(spec, Spec::ModelEndpoint(spec) if spec.domains.is_some() && spec.certificate.is_none());
+        let is_issued = |old| self.managed_certificate(old).and_then(Object::issued_certificate).is_some();
+        has_only_domains(spec)
+            && !self.get(urn).is_some_and(|old| has_only_domains(&old.spec) || is_issued(old))
+    }
+
     fn has_shared_image(&self, endpoint: &Object) -> bool {
         self.targets(endpoint, Kind::Image).all(|image| image.tenant() == SHARED_TENANT)
     }
@@ -132,7 +140,26 @@ impl Tx {
         if old == Some(&object.spec) {
             self.retry_managed_order(&object);
         }
-        Ok(self.write_service(object))
+        Ok(self.write_endpoint(object))
+    }
+
+    /// Writes an endpoint. If it returns from domains to plain HTTP, the same entry closes the port of the ACME challenges to the
+    /// internet, because the leader's next batch may be late or refused.
+    fn write_endpoint(&mut self, endpoint: Object) -> Arc<Object> {
+        if let Spec::ModelEndpoint(spec) = &endpoint.spec
+            && spec.domains.is_none()
+            && spec.certificate.is_none()
+            && self.state.managed_by(&endpoint.urn).any(|part| part.urn.kind() == Kind::Certificate)
+        {
+            let desired = parts::parts(&self.state, &endpoint, spec);
+            for part in desired.into_iter().filter(|part| part.urn.kind() == Kind::SecurityGroup) {
+                let Some(stored) = self.state.get(&part.urn) else { continue };
+                let mut group = Object { spec: part.spec, ..Object::clone(stored) };
+                group.count_request(self.now);
+                self.write(group);
+            }
+        }
+        self.write_service(endpoint)
     }
 }
 

@@ -22,7 +22,11 @@ pub(crate) const CHALLENGE_PORT: u32 = 80;
 
 /// Returns DNS names as a set, in which their order, case and final dots make no difference.
 pub(crate) fn name_set(domains: &[String]) -> BTreeSet<String> {
-    domains.iter().map(|name| name.trim_end_matches('.').to_ascii_lowercase()).collect()
+    domains.iter().map(|name| normalise_name(name)).collect()
+}
+
+pub(crate) fn normalise_name(domain: &str) -> String {
+    domain.trim_end_matches('.').to_ascii_lowercase()
 }
 
 impl Object {

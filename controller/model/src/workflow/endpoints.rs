@@ -104,6 +104,7 @@ impl Planner<'_> {
         }
         let mut spec = self.put(urn, &merged)?.spec;
         self.seal(urn, &mut spec)?;
+        let stops_serving = self.state().starts_awaiting_certificate(urn, &spec);
         self.update(urn, |put| put.spec = spec)?;
         if revision(self.state(), old) != revision(self.state(), &*self.existing(urn)?) {
             self.note(ChangeAction::Restart, &PartNames::of(urn).instance);
@@ -114,11 +115,10 @@ impl Planner<'_> {
         } else if serving(self.state(), old) != serving(self.state(), &*self.existing(urn)?) {
             self.warn(format!("endpoint {} reloads its model, and does not answer meanwhile", urn.name()));
         }
-        if request.domains.is_some() && self.state().managed_certificate(old).is_none() {
-            self.warn(match merged["certificate"].is_null() {
-                true => format!("endpoint {} stops serving HTTP, and answers again once its domains resolve to its public address and its certificate is issued; its image must be of release 0.5.0 or later", urn.name()),
-                false => format!("endpoint {} serves its uploaded certificate until the automatic one is issued; that needs an image of release 0.5.0 or later", urn.name()),
-            });
+        if stops_serving {
+            self.warn(format!("endpoint {} stops serving, and answers again once its domains resolve to its public address and its certificate is issued; its image must be of release 0.5.0 or later", urn.name()));
+        } else if request.domains.is_some() && old.spec.to_json()["domains"].is_null() {
+            self.warn(format!("endpoint {} serves its uploaded certificate until the automatic one is issued; that needs an image of release 0.5.0 or later", urn.name()));
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl Tx {
         if endpoint.status.state != Phase::Error {
             endpoint.status.enter(Phase::Error, self.now);
         }
-        self.write_service(endpoint);
+        self.write_endpoint(endpoint);
         Ok(())
     }
 }

@@ -30,8 +30,7 @@ pub(crate) fn endpoint_status(
         (address_of(&names.nic), address_of(&names.public_ip).filter(|_| spec.public_ip == Some(true)));
     let certificate = certificate_in_service(state, endpoint);
     // The URL must not change when the certificate is issued, because Terraform has stored it by then.
-    let domain =
-        spec.domains.iter().flatten().next().map(|name| name.trim_end_matches('.').to_ascii_lowercase());
+    let domain = spec.domains.iter().flatten().next().map(|name| certificates::normalise_name(name));
     let scheme = if spec.certificate.is_some() || domain.is_some() { "https" } else { "http" };
     let host = domain
         .or_else(|| certificate.as_ref()?.host_name(endpoint.urn.name()))
@@ -71,13 +70,13 @@ fn certificate_in_service(state: &State, endpoint: &Object) -> Option<Certificat
 
 /// Explains an endpoint whose model answers, but whose certificate has expired or is being ordered.
 pub(crate) fn explain_certificate(state: &State, endpoint: &Object) -> Option<(Phase, Explanation)> {
+    let has_expired =
+        certificate_in_service(state, endpoint).is_some_and(|facts| facts.expires_at < state.core.clock);
     if let Some(automatic) = state.managed_certificate(endpoint) {
         // The endpoint is active before its first certificate, because clients point the domains to its address only afterwards.
-        let has_expired = automatic.certificate_expiry().is_some_and(|end| end < state.core.clock);
         let phase = if has_expired { Phase::Error } else { Phase::Active };
         return Some((phase, certificates::status::explain(state, automatic)?));
     }
     let message = "The certificate has expired, so clients refuse to connect. Upload a renewed one.";
-    (certificate_in_service(state, endpoint)?.expires_at < state.core.clock)
-        .then(|| (Phase::Error, Explanation::new("CertificateExpired", message, message)))
+    has_expired.then(|| (Phase::Error, Explanation::new("CertificateExpired", message, message)))
 }

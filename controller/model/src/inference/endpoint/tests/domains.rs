@@ -106,3 +106,40 @@ fn domains_are_rolled_back_only_if_the_endpoint_has_never_run_with_them() {
         assert_eq!([desired(&world).required.acme, status["publicAddress"].is_string()], [has_run; 2]);
     }
 }
+
+#[test]
+fn removing_an_upload_warns_until_the_automatic_certificate_is_issued() {
+    let mut world = World::with_endpoint();
+    serve(&mut world, json!({"certificate": "c", "privateKey": "k"})).unwrap();
+    serve(&mut world, json!({"domains": ["ai.example"]})).unwrap();
+    world.run_endpoint();
+    let warnings = |world: &mut World| {
+        world.plan(&endpoint(), "serve", json!({"certificate": ""})).unwrap().warnings.concat()
+    };
+    assert!(warnings(&mut world).contains("stops serving"));
+    issue(&mut world);
+    assert_eq!(warnings(&mut world), "");
+}
+
+#[test]
+fn port_80_closes_in_the_entry_that_returns_to_plain_http() {
+    let mut world = World::with_endpoint();
+    let (plain, private) = (world.get(&endpoint()).spec.clone(), rules(&world));
+    serve(&mut world, json!({"domains": ["ai.example"]})).unwrap();
+    world.run_endpoint();
+    assert_ne!(rules(&world), private);
+    world.edit(&endpoint(), |put| put.spec = plain).unwrap();
+    assert_eq!(rules(&world), private);
+}
+
+#[test]
+fn an_upload_that_expires_before_the_first_order_succeeds_is_an_error() {
+    let mut world = World::with_endpoint();
+    serve(&mut world, json!({"certificate": crate::fixture::specs::TWO_NAMES, "privateKey": "k"})).unwrap();
+    serve(&mut world, json!({"domains": ["ai.example"]})).unwrap();
+    world.run_endpoint();
+    world.clock = 5_000_000_000_000;
+    let uid = world.get(&certificate()).uid;
+    record(&mut world, NetworkCommand::OrderFailed(uid, "No such name.".into()));
+    assert_eq!(shown(&world), "error CertificateOrderFailed");
+}

@@ -5,20 +5,8 @@ use rempart_api::Timestamp;
 use super::proxies::{certificate, https, report_proxy, served_keys};
 use super::public::settle;
 use super::*;
+use crate::fixture::specs::TWO_NAMES;
 use crate::{IssuedCertificate, OrderChallenges, ProxyState};
-
-/// A self-signed certificate for `a.example` and `www.a.example`.
-const TWO_NAMES: &str = "\
------BEGIN CERTIFICATE-----
-MIIBVDCCAQagAwIBAgIUHVRmFUEzEd7h8qxEUUdr7NAI9KswBQYDK2VwMAwxCjAI
-BgNVBAMMAWEwIBcNMjcwMTAxMDA0MjExWhgPMjEyNjEyMDgwMDQyMTFaMAwxCjAI
-BgNVBAMMAWEwKjAFBgMrZXADIQCIwsYUUtt3B7NdRpjxtAaNtNgXp3DCIYcjCBIc
-rbXwcaN4MHYwHQYDVR0OBBYEFPd6hHp8SrjGzbKgR9BtB5JZtXvuMB8GA1UdIwQY
-MBaAFPd6hHp8SrjGzbKgR9BtB5JZtXvuMA8GA1UdEwEB/wQFMAMBAf8wIwYDVR0R
-BBwwGoIJYS5leGFtcGxlgg13d3cuYS5leGFtcGxlMAUGAytlcANBAKBiBqaJcb2Y
-Q8LGbO2538n4Nft73Ofh7pE/Qut949Ze/wZvl8CymE0hprDZgZ567vXl1Tz6GQxB
-4G7wNGOAvg4=
------END CERTIFICATE-----";
 
 fn record(world: &mut World, command: impl FnOnce(uuid::Uuid) -> NetworkCommand) {
     let uid = world.get(&certificate("web")).uid;
