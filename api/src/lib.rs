@@ -66,7 +66,9 @@ pub mod user;
 pub mod workflow;
 pub mod workspace;
 
-pub use kind::{Export, Kind, KindInfo, MetadataVariant, Provider, Scope, Verbs};
+pub use kind::{
+    Column, ColumnFormat, Export, Kind, KindInfo, Menu, MetadataVariant, Parts, Provider, Scope, Verbs,
+};
 pub use metadata::{ListMetadata, Metadata, ResourceList, ResourceView};
 pub use name::{NameError, check_name, check_short_name, check_zone};
 pub use problem::{ErrorCode, Problem, ProblemSource, ProblemType};

@@ -62,6 +62,14 @@ impl fmt::Display for Release {
     }
 }
 
+/// Returns the start of a table, for a released constant whose length is a part of its type.
+pub(crate) const fn first_rows<Row: Copy, const COUNT: usize>(table: &[Row]) -> [Row; COUNT] {
+    match table.first_chunk() {
+        Some(rows) => *rows,
+        None => panic!("a released row is missing"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -186,6 +186,6 @@ pub struct Onboarding {
     pub tenant: String,
     /// The tenant's quota. Unlisted items are unlimited.
     #[serde(default)]
-    #[schemars(schema_with = "crate::tenancy::quota_schema")]
+    #[schemars(schema_with = "crate::tenancy::wire::whole_quota_schema")]
     pub quota: Quota,
 }

@@ -15,11 +15,14 @@ use serde_json::{Value, json};
 use crate::inference::ApiKey;
 use crate::{Kind, StringMap, Urn};
 
+pub(crate) mod declare;
 mod endpoint;
 mod instance;
 mod load_balancer;
 mod routes;
 
+pub use declare::WorkflowInfo;
+use declare::workflows;
 pub use endpoint::{RevokeKey, Serve};
 pub use instance::{
     DataVolume, DataVolumes, Delete, Launch, NetworkOptions, Rebuild, Resize, Restore, UserData,
@@ -59,82 +62,87 @@ pub fn predecessors(annotations: &StringMap) -> impl Iterator<Item = &str> {
     annotations.get(REPLACES_ANNOTATION).into_iter().flat_map(|names| names.split(','))
 }
 
-/// A workflow with its request body.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "workflow", content = "body", rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Workflow {
-    /// Creates an instance with its volumes and network resources, and starts it.
-    Launch(Box<Launch>),
-    /// Recreates an instance from a backup, with its settings and identity.
-    Restore(Box<Restore>),
-    /// Changes an instance's SKU. A running guest is shut down and started again.
-    Resize(Resize),
-    /// Replaces an instance's boot volume with a new one. A running guest is shut down and started again.
-    Rebuild(Rebuild),
-    /// Deletes an instance, load balancer, NAT gateway, network or workspace with its parts.
-    Delete(Delete),
-    /// Creates a network with a subnet, a route table and an internet gateway, all of its name.
-    CreateNetwork(CreateNetwork),
-    /// Attaches a NIC to an instance, which may be running.
-    AttachNic(AttachNic),
-    /// Detaches a NIC from a stopped instance.
-    DetachNic(DetachNic),
-    /// Moves a public IP to another NIC, or detaches it.
-    Move(MoveAddress),
-    /// Creates a model endpoint with suitable defaults, or changes the given settings of an existing one.
-    Serve(Box<Serve>),
-    /// Adds an API key to a model endpoint.
-    AddKey(ApiKey),
-    /// Removes an API key from a model endpoint.
-    RevokeKey(RevokeKey),
-    /// Creates a load balancer with its NIC, or changes its ports, members or health checks.
-    Configure(Box<ConfigureBalancer>),
-    /// Creates a NAT gateway with its NIC and public IP, and routes subnets through it.
-    CreateNatGateway(CreateNatGateway),
-    /// Adds routes to a route table of a network, or removes some.
-    EditRoutes(EditRoutes),
+// Append only. `WorkflowInfo` explains the fields.
+workflows! {
+    Launch(Box<Launch>) {
+        name: "launch", kinds: [Instance], since: 4, verb: "create",
+        summary: "Create an instance with its volumes and network, and start it",
+    }
+    Restore(Box<Restore>) {
+        name: "restore", kinds: [Instance], since: 4, verb: "restore",
+        summary: "Recreate an instance from a backup",
+    }
+    Resize(Resize) {
+        name: "resize", kinds: [Instance], since: 4, verb: "resize",
+        summary: "Change an instance's SKU, restarting a running guest",
+    }
+    Rebuild(Rebuild) {
+        name: "rebuild", kinds: [Instance], since: 4, verb: "rebuild",
+        summary: "Replace an instance's boot volume, restarting a running guest",
+    }
+    Delete(Delete) {
+        name: "delete", kinds: [Instance, Network, Workspace, LoadBalancer, NatGateway], since: 4, verb: "delete",
+        summary: "Delete a resource with its parts",
+    }
+    CreateNetwork(CreateNetwork) {
+        name: "create-network", kinds: [Network], since: 4, verb: "create",
+        summary: "Create a network with a subnet and an internet gateway",
+    }
+    AttachNic(AttachNic) {
+        name: "attach-nic", kinds: [Instance], since: 4, verb: "attach a NIC to",
+        summary: "Attach a new or existing NIC to an instance",
+    }
+    DetachNic(DetachNic) {
+        name: "detach-nic", kinds: [Instance], since: 4, verb: "detach a NIC from",
+        summary: "Detach a NIC from a stopped instance",
+    }
+    Move(MoveAddress) {
+        name: "move", kinds: [PublicIp], since: 4, verb: "move",
+        summary: "Move a public IP to another NIC, or detach it",
+    }
+    Serve(Box<Serve>) {
+        name: "serve", kinds: [ModelEndpoint], since: 5, verb: "set up",
+        summary: "Create a model endpoint, or change some of its settings",
+    }
+    AddKey(ApiKey) {
+        name: "add-key", kinds: [ModelEndpoint], since: 5, verb: "add a key to",
+        summary: "Add an API key to a model endpoint",
+    }
+    RevokeKey(RevokeKey) {
+        name: "revoke-key", kinds: [ModelEndpoint], since: 5, verb: "revoke a key of",
+        summary: "Revoke an API key of a model endpoint",
+    }
+    Configure(Box<ConfigureBalancer>) {
+        name: "configure", kinds: [LoadBalancer], since: 5, verb: "change",
+        summary: "Create a load balancer, or change its ports, members or health checks",
+    }
+    CreateNatGateway(CreateNatGateway) {
+        name: "create-nat-gateway", kinds: [NatGateway], since: 5, verb: "create",
+        summary: "Create a NAT gateway, and route subnets through it",
+    }
+    EditRoutes(EditRoutes) {
+        name: "edit-routes", kinds: [Network], since: 5, verb: "change the routes of",
+        summary: "Add or remove routes of a network",
+    }
 }
 
 impl Workflow {
-    /// Every workflow's name, with the kinds that have it.
-    pub const ROUTES: [(&str, &[Kind]); 15] = [
-        ("launch", &[Kind::Instance]),
-        ("restore", &[Kind::Instance]),
-        ("resize", &[Kind::Instance]),
-        ("rebuild", &[Kind::Instance]),
-        ("delete", &[Kind::Instance, Kind::Network, Kind::Workspace, Kind::LoadBalancer, Kind::NatGateway]),
-        ("create-network", &[Kind::Network]),
-        ("attach-nic", &[Kind::Instance]),
-        ("detach-nic", &[Kind::Instance]),
-        ("move", &[Kind::PublicIp]),
-        ("serve", &[Kind::ModelEndpoint]),
-        ("add-key", &[Kind::ModelEndpoint]),
-        ("revoke-key", &[Kind::ModelEndpoint]),
-        ("configure", &[Kind::LoadBalancer]),
-        ("create-nat-gateway", &[Kind::NatGateway]),
-        ("edit-routes", &[Kind::Network]),
-    ];
+    /// The workflows of release 0.4.0, with their kinds. Prefer [`Workflow::table`], because the length of this array cannot change.
+    pub const ROUTES: [(&str, &[Kind]); 15] = crate::release::first_rows(ROUTES);
+
+    /// Returns the rows of all workflows.
+    pub const fn table() -> &'static [WorkflowInfo] {
+        TABLE
+    }
+
+    /// Returns the row of the workflow with this name.
+    pub fn named(name: &str) -> Option<&'static WorkflowInfo> {
+        TABLE.iter().find(|row| row.name == name)
+    }
 
     /// Returns the last segment of the workflow's path.
     pub const fn name(&self) -> &'static str {
-        match self {
-            Workflow::Launch(_) => "launch",
-            Workflow::Restore(_) => "restore",
-            Workflow::Resize(_) => "resize",
-            Workflow::Rebuild(_) => "rebuild",
-            Workflow::Delete(_) => "delete",
-            Workflow::CreateNetwork(_) => "create-network",
-            Workflow::AttachNic(_) => "attach-nic",
-            Workflow::DetachNic(_) => "detach-nic",
-            Workflow::Move(_) => "move",
-            Workflow::Serve(_) => "serve",
-            Workflow::AddKey(_) => "add-key",
-            Workflow::RevokeKey(_) => "revoke-key",
-            Workflow::Configure(_) => "configure",
-            Workflow::CreateNatGateway(_) => "create-nat-gateway",
-            Workflow::EditRoutes(_) => "edit-routes",
-        }
+        self.info().name
     }
 
     /// Returns whether the workflow creates its resource's workspace if that does not exist.

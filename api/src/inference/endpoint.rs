@@ -78,7 +78,7 @@ pub struct ModelEndpointSpec {
 }
 
 /// An API key of an endpoint. The control plane never sees the key itself.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct ApiKey {
     /// Name of the key, unique in its endpoint. Limits and token counts apply to each name.

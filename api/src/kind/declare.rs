@@ -7,7 +7,10 @@ macro_rules! kinds {
         words: [$word:literal, $($alias:literal),+],
         provider: $provider:ident, scope: $scope:ident, metadata: $metadata:ident,
         since: $since:literal, export: $export:ident $(($order:literal))?,
-        spec: $module:ident::$spec:ident, status: $has_status:ident $(($status:ty))?,
+        spec: $module:ident::$spec:ident, status: $has_status:ident $(($($status:ident)::+))?,
+        quota: $has_quota:ident $(($quota:ident))?, parts: $parts:ident, deletion: $deletion:ident,
+        command: $command:expr, menu: $has_menu:ident $(($group:ident($position:literal)))?,
+        columns: [$($column:ident $(($($field:literal),+))?),+],
         $(with: [$($option:ident $(($argument:expr))?),+],)?
     })+) => {
         /// A kind of resource. The order is the order of storage and never changes: append only.
@@ -35,14 +38,22 @@ macro_rules! kinds {
                 noun: $noun,
                 words: ($word, &[$($alias),+]),
                 spec: SchemaGenerator::subschema_for::<crate::$module::$spec>,
-                status: $has_status $((SchemaGenerator::subschema_for::<$status>))?,
+                status: $has_status $((SchemaGenerator::subschema_for::<crate::$($status)::+>))?,
                 since: $since,
                 export: Export::$export $(($order))?,
+                quota: $has_quota $((crate::tenancy::Countable::$quota))?,
+                parts: Parts::$parts,
+                deletion: DeletionStage::$deletion,
+                command: $command,
+                menu: $has_menu $((Menu::$group($position)))?,
+                columns: &[$(kinds!(@column $column $($($field)+)?)),+],
                 has_short_name: false,
                 is_readable_by_members: false,
                 is_internal: false,
             } $($(.$option($($argument)?))+)?
         ),+];
+
+        $(const _: () = crate::workflow::declare::check_deletion_of_parts(Kind::$kind, Parts::$parts);)+
 
         /// Invokes the macro `callback` with `Variant(SpecType), ...` for every [`Kind`].
         #[macro_export]
@@ -52,6 +63,9 @@ macro_rules! kinds {
             };
         }
     };
+    (@column $shared:ident) => { Column::$shared };
+    (@column Computed $heading:literal) => { Column::new(ColumnFormat::Computed, $heading, "") };
+    (@column $format:ident $heading:literal $pointer:literal) => { Column::new(ColumnFormat::$format, $heading, $pointer) };
     (@is Some) => { true };
     (@is None) => { false };
 }

@@ -4,7 +4,8 @@ use std::sync::LazyLock;
 
 use schemars::{Schema, SchemaGenerator};
 
-use super::{Kind, Provider, TABLE};
+use super::{Column, Kind, Menu, Provider, TABLE};
+use crate::tenancy::Countable;
 
 /// The scope of a kind, which determines the path segments before its collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +66,28 @@ impl Export {
     }
 }
 
+/// Whether workflows create other resources for a resource of a kind. The `delete` workflow then deletes them with it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Parts {
+    /// It has no parts, or it is composite and manages them itself.
+    No,
+    /// Its parts name it as `COLLECTION/NAME` in [their annotation](crate::workflow::OWNER_ANNOTATION).
+    Owned,
+    /// Its parts give only its name. Instances and workspaces have this older form, which cannot tell further kinds apart.
+    OwnedByName,
+}
+
+/// The stage in which a kind is deleted with its tenant or workspace. Users go before the resources that they use.
+#[derive(Clone, Copy)]
+pub(super) enum DeletionStage {
+    /// Kinds that hold NICs or volumes.
+    First,
+    /// Kinds that those hold, and that hold others in turn.
+    Second,
+    Last,
+}
+
 /// The routing and metadata of a kind. Its other properties are methods of [`Kind`].
 // Released with public fields only, so a new field would break struct literals.
 #[derive(Debug, Clone, Copy)]
@@ -105,6 +128,12 @@ pub(super) struct Declaration {
     pub(super) status: Option<SchemaFn>,
     pub(super) since: u32,
     pub(super) export: Export,
+    pub(super) quota: Option<Countable>,
+    pub(super) parts: Parts,
+    pub(super) deletion: DeletionStage,
+    pub(super) command: Option<u16>,
+    pub(super) menu: Option<Menu>,
+    pub(super) columns: &'static [Column],
     pub(super) has_short_name: bool,
     pub(super) is_readable_by_members: bool,
     pub(super) is_internal: bool,
@@ -205,6 +234,36 @@ impl Kind {
         let mut kinds: Vec<_> = all.filter(|kind| kind.export() != Export::No).collect();
         kinds.sort_by_key(|kind| kind.export().order());
         kinds
+    }
+
+    /// Returns the quota item in which each resource of this kind counts once, besides [`Countable::Resources`].
+    pub fn quota_item(self) -> Option<Countable> {
+        self.declaration().quota
+    }
+
+    /// Returns whether and how resources of this kind own parts.
+    pub fn parts(self) -> Parts {
+        self.declaration().parts
+    }
+
+    /// Returns a key that sorts users before the kinds that they use, and children before their parents.
+    pub fn deletion_order(self) -> impl Ord + Copy {
+        (self.declaration().deletion as u8, std::cmp::Reverse(self.info().scope), self)
+    }
+
+    /// Returns the position of the kind's noun in `rempart --help`; `None` if only the generic commands handle it.
+    pub fn command_position(self) -> Option<u16> {
+        self.declaration().command
+    }
+
+    /// Returns the kind's place in the menu of the web console.
+    pub fn menu(self) -> Option<Menu> {
+        self.declaration().menu
+    }
+
+    /// Returns the columns of the kind's list.
+    pub fn columns(self) -> &'static [Column] {
+        self.declaration().columns
     }
 
     /// Returns whether names have at most 64 characters instead of 128, because other resources carry them.

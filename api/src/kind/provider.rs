@@ -1,119 +1,85 @@
-//! Providers: the groups of kinds that share a base path and a name in permissions.
+//! The table of providers: the groups of kinds that share a base path and a name in permissions.
 
-/// A provider: a group of kinds under one base path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs)]
-pub enum Provider {
-    Region,
-    Authorization,
-    Workspace,
-    Compute,
-    Storage,
-    Network,
+macro_rules! providers {
+    ($($(#[$doc:meta])* $provider:ident {
+        name: $name:literal, version: $version:literal, since: $since:literal, granted_with: $is_granted:ident $(($base:ident))?
+    })+) => {
+        /// A provider: a group of kinds under one base path.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[allow(missing_docs)]
+        pub enum Provider {
+            $($(#[$doc])* $provider,)+
+        }
+
+        const PROVIDERS: &[Provider] = &[$(Provider::$provider),+];
+
+        impl Provider {
+            /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Provider::$provider => $name),+ }
+            }
+
+            /// Returns the name with version, as in `metadata.provider` and URNs: `seca.compute/v1`.
+            pub const fn id(self) -> &'static str {
+                match self { $(Provider::$provider => concat!($name, "/", $version)),+ }
+            }
+
+            /// Returns the version, as in paths and `metadata.apiVersion`: `v1`.
+            pub const fn version(self) -> &'static str {
+                match self { $(Provider::$provider => $version),+ }
+            }
+
+            /// Returns the first cluster version whose roles may name the provider.
+            pub const fn since(self) -> u32 {
+                match self { $(Provider::$provider => $since),+ }
+            }
+
+            /// Returns the SECA provider whose permissions also apply to this one, because SECA's roles know only its foundation.
+            pub const fn granted_with(self) -> Option<Provider> {
+                match self { $(Provider::$provider => $is_granted $((Provider::$base))?),+ }
+            }
+        }
+    };
+}
+
+providers! {
+    Region { name: "seca.region", version: "v1", since: 1, granted_with: None }
+    Authorization { name: "seca.authorization", version: "v1", since: 1, granted_with: None }
+    Workspace { name: "seca.workspace", version: "v1", since: 1, granted_with: None }
+    Compute { name: "seca.compute", version: "v1", since: 1, granted_with: None }
+    Storage { name: "seca.storage", version: "v1", since: 1, granted_with: None }
+    Network { name: "seca.network", version: "v1", since: 1, granted_with: None }
     /// Rempart's own: tenants, their owners and quotas.
-    Tenancy,
+    Tenancy { name: "rempart.tenancy", version: "v1", since: 1, granted_with: None }
     /// Rempart's own: hypervisor hosts.
-    Fleet,
+    Fleet { name: "rempart.fleet", version: "v1", since: 1, granted_with: None }
     /// Rempart's own: service accounts, token revocations and SSH keys.
-    Identity,
+    Identity { name: "rempart.identity", version: "v1", since: 1, granted_with: None }
     /// Rempart's own: operator-managed offerings that SECA has no kind for.
-    Catalogue,
+    Catalogue { name: "rempart.catalogue", version: "v1", since: 1, granted_with: None }
     /// Rempart's own: storage resources that SECA has no kind for.
-    Snapshots,
+    Snapshots { name: "rempart.storage", version: "v1", since: 1, granted_with: Some(Storage) }
     /// Rempart's own: endpoints that serve language models.
-    Inference,
+    Inference { name: "rempart.inference", version: "v1", since: 5, granted_with: Some(Compute) }
     /// SECA's extension for network load balancers.
-    LoadBalancer,
+    LoadBalancer { name: "seca.loadbalancer", version: "v1beta1", since: 5, granted_with: Some(Network) }
     /// Rempart's own: network resources that SECA has no kind for.
-    NetworkServices,
+    NetworkServices { name: "rempart.network", version: "v1", since: 5, granted_with: Some(Network) }
     /// SECA's extension for NAT gateways.
-    NatGateway,
+    NatGateway { name: "seca.natgateway", version: "v1beta1", since: 5, granted_with: Some(Network) }
 }
 
 impl Provider {
-    /// Every provider, those of SECA's foundation first.
-    pub const ALL: [Provider; 15] = [
-        Provider::Region,
-        Provider::Authorization,
-        Provider::Workspace,
-        Provider::Compute,
-        Provider::Storage,
-        Provider::Network,
-        Provider::Tenancy,
-        Provider::Fleet,
-        Provider::Identity,
-        Provider::Catalogue,
-        Provider::Snapshots,
-        Provider::Inference,
-        Provider::LoadBalancer,
-        Provider::NetworkServices,
-        Provider::NatGateway,
-    ];
+    /// The providers of release 0.4.0. Prefer [`Provider::all`], because the length of this array cannot change.
+    pub const ALL: [Provider; 15] = crate::release::first_rows(PROVIDERS);
 
-    /// Returns the name without version, as in paths and `Region.spec.providers[].name`: `seca.compute`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Provider::Region => "seca.region",
-            Provider::Authorization => "seca.authorization",
-            Provider::Workspace => "seca.workspace",
-            Provider::Compute => "seca.compute",
-            Provider::Storage => "seca.storage",
-            Provider::Network => "seca.network",
-            Provider::Tenancy => "rempart.tenancy",
-            Provider::Fleet => "rempart.fleet",
-            Provider::Identity => "rempart.identity",
-            Provider::Catalogue => "rempart.catalogue",
-            Provider::Snapshots => "rempart.storage",
-            Provider::Inference => "rempart.inference",
-            Provider::LoadBalancer => "seca.loadbalancer",
-            Provider::NetworkServices => "rempart.network",
-            Provider::NatGateway => "seca.natgateway",
-        }
-    }
-
-    /// Returns the name with version, as in `metadata.provider` and URNs: `seca.compute/v1`.
-    pub const fn id(self) -> &'static str {
-        match self {
-            Provider::Region => "seca.region/v1",
-            Provider::Authorization => "seca.authorization/v1",
-            Provider::Workspace => "seca.workspace/v1",
-            Provider::Compute => "seca.compute/v1",
-            Provider::Storage => "seca.storage/v1",
-            Provider::Network => "seca.network/v1",
-            Provider::Tenancy => "rempart.tenancy/v1",
-            Provider::Fleet => "rempart.fleet/v1",
-            Provider::Identity => "rempart.identity/v1",
-            Provider::Catalogue => "rempart.catalogue/v1",
-            Provider::Snapshots => "rempart.storage/v1",
-            Provider::Inference => "rempart.inference/v1",
-            Provider::LoadBalancer => "seca.loadbalancer/v1beta1",
-            Provider::NetworkServices => "rempart.network/v1",
-            Provider::NatGateway => "seca.natgateway/v1beta1",
-        }
-    }
-
-    /// Returns the version, as in paths and `metadata.apiVersion`: `v1`.
-    pub const fn version(self) -> &'static str {
-        match self {
-            Provider::LoadBalancer | Provider::NatGateway => "v1beta1",
-            _ => "v1",
-        }
-    }
-
-    /// Returns the SECA provider whose permissions also apply to this one, because SECA's roles know only its foundation.
-    pub const fn granted_with(self) -> Option<Provider> {
-        match self {
-            Provider::Snapshots => Some(Provider::Storage),
-            Provider::Inference => Some(Provider::Compute),
-            Provider::LoadBalancer | Provider::NetworkServices | Provider::NatGateway => {
-                Some(Provider::Network)
-            }
-            _ => None,
-        }
+    /// Returns every provider, those of SECA's foundation first.
+    pub fn all() -> impl Iterator<Item = Provider> {
+        PROVIDERS.iter().copied()
     }
 
     /// Looks up a provider by its name without version.
     pub fn from_name(name: &str) -> Option<Provider> {
-        Provider::ALL.into_iter().find(|provider| provider.name() == name)
+        Provider::all().find(|provider| provider.name() == name)
     }
 }

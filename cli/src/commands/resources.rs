@@ -185,7 +185,8 @@ pub(crate) async fn delete(session: &Session<'_>, format: Format, delete: &Delet
     let (kind, delete) = (delete.kind.0, &delete.args);
     let DryRunOption { dry_run } = delete.dry_run;
     let mut urns = delete.names.iter().map(|name| session.urn(kind, name)).collect::<Result<Vec<_>>>()?;
-    let has_parts = matches!(kind, Kind::Network | Kind::Workspace | Kind::LoadBalancer | Kind::NatGateway);
+    // An instance keeps its parts here; `rempart remove` deletes them.
+    let has_parts = kind.parts() != rempart_api::Parts::No && kind != Kind::Instance;
     if dry_run && !has_parts {
         return Err(Failure::usage(
             "--dry-run applies only to networks, workspaces, load balancers and NAT gateways",

@@ -26,8 +26,6 @@ pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
         quotas => quotas?,
     };
     if format != Format::Table {
-        let usage_of =
-            |view: &ResourceView| view.status.as_ref().map_or(Value::Null, |status| status["usage"].clone());
         let workspaces: serde_json::Map<_, _> =
             quotas.iter().map(|view| (view.metadata.name.clone(), usage_of(view))).collect();
         return output::value(
@@ -43,9 +41,15 @@ pub(crate) async fn run(session: &Session<'_>, format: Format) -> Result<()> {
     session.screen.print(&render(session.screen, &["OF", "RESOURCE", "USED", "QUOTA"], &rows))
 }
 
+/// Returns the usage of all items, including those that this client does not know.
+fn usage_of(view: &ResourceView) -> Value {
+    let members = ["usage", "extendedUsage"].map(|member| view.status.as_ref()?[member].as_object().cloned());
+    members.into_iter().flatten().flatten().collect()
+}
+
 /// Returns the usage and limit of a tenant or workspace quota.
 pub(crate) fn amount(view: &ResourceView, countable: Countable) -> Option<Amount> {
-    serde_json::from_value(view.status.as_ref()?.get("usage")?.get(countable.name())?.clone()).ok()
+    serde_json::from_value(usage_of(view)[countable.name()].take()).ok()
 }
 
 fn rows(scope: &str, view: &ResourceView) -> Vec<Vec<Cell>> {
@@ -59,5 +63,5 @@ fn rows(scope: &str, view: &ResourceView) -> Vec<Vec<Cell>> {
         let limit = limit.map_or_else(String::new, |limit| limit.to_string());
         vec![scope.into(), countable.noun().into(), Cell { tone, ..used.to_string().into() }, limit.into()]
     };
-    Countable::ALL.into_iter().filter_map(amount).map(row).collect()
+    Countable::all().filter_map(amount).map(row).collect()
 }

@@ -67,10 +67,11 @@ pub(crate) async fn run(
         }
         Workflow::Configure(_) => Err(Failure::new(Exit::Refused, "load balancers need cluster version 5")
             .next("Ask the operator to upgrade all controllers")),
-        Workflow::CreateNatGateway(_) | Workflow::EditRoutes(_) => {
-            Err(Failure::new(Exit::Refused, "this command needs cluster version 5")
-                .next("Ask the operator to upgrade all controllers"))
-        }
+        later if later.info().since > 4 => Err(Failure::new(
+            Exit::Refused,
+            format!("this command needs cluster version {}", later.info().since),
+        )
+        .next("Ask the operator to upgrade all controllers")),
         _ => Err(unsupported("this command")),
     };
     let Err(failure) = result else { return Ok(runner.plan) };

@@ -19,10 +19,14 @@ use rempart_api::migration::MigrationCause;
 
 use crate::core::conflicts::Operation;
 use crate::core::object::Object;
+use crate::core::spec::Admitted;
 
-/// The questions and notices that instances have for migrations and drains. The fleet implements it, because moving an instance
+/// The questions and notices that instances have for placement, migrations and drains. The fleet implements it, because moving an instance
 /// needs this feature in turn.
 pub(crate) trait Mobility {
+    /// Writes a new instance, and binds it to the proposed host if it still fits there.
+    fn place_new(&mut self, instance: Object, host: Option<&str>) -> Admitted;
+
     /// Returns whether `object` could be migrated now: to `host`, or else to any.
     fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool;
 

@@ -8,7 +8,7 @@ use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::object::instance::is_converged;
 use crate::core::object::{Detail, InstanceDetail, Object};
-use crate::core::spec::{Spec, zone_of};
+use crate::core::spec::Spec;
 use crate::core::state::{State, WINDOW};
 use crate::core::transition::{Step, current_step, overdue};
 use crate::fleet::placement;
@@ -89,7 +89,7 @@ impl State {
             assert_eq!(region.available_zones, *self.core.zones, "zones of the region");
         }
         for object in self.objects.values() {
-            let Some(zone) = zone_of(&object.spec) else { continue };
+            let Some(zone) = object.spec.zone() else { continue };
             assert!(
                 self.core.zones.iter().any(|known| known == zone),
                 "{} is in an unknown zone: {zone}",

@@ -102,6 +102,7 @@ pub use desired::DesiredObject;
 pub use explain::explain;
 pub use fleet::agents::FeatureGap;
 pub use fleet::failover::{PowerOffCause, evacuation_order, failover_capacity};
+pub use fleet::hosts::status::host_status;
 pub use fleet::migration::{
     DesiredMigration, DueMigration, MigrationOrder, choose_target, drain_status, due_migrations,
 };
@@ -132,6 +133,4 @@ pub use storage::backups::{
 };
 pub use storage::snapshots::desired::DesiredSnapshot;
 pub use storage::volumes::desired::{DesiredVolume, ResourceOrigin};
-pub use view::{
-    SpecView, StatusView, View, ViewContext, ViewOptions, host_status, view, view_context, view_in,
-};
+pub use view::{SpecView, StatusView, View, ViewContext, ViewOptions, view, view_context, view_in};

@@ -17,7 +17,7 @@ pub(crate) mod routes;
 mod rules;
 pub(crate) mod security_groups;
 mod service_hosts;
-pub(crate) mod status;
+mod status;
 pub(crate) mod trace;
 mod vni;
 

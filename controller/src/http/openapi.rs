@@ -66,7 +66,9 @@ pub(super) fn document() -> Value {
     workflow::add(&mut paths, &mut schemas);
     session::add(&mut paths, &mut schemas);
     let problem = schemas.subschema_for::<Problem>();
-    let tags = Provider::ALL.map(|provider| json!({ "name": provider.name() }));
+    let tags = Vec::from_iter(Provider::all().map(|provider| json!({ "name": provider.name() })));
+    let quota_items = Countable::all()
+        .map(|item| json!({ "name": item, "since": item.since(), "extended": item.is_extended() }));
     let definitions: Value = schemas.take_definitions(true).into();
     json!({
         "openapi": "3.1.0",
@@ -79,6 +81,7 @@ pub(super) fn document() -> Value {
         },
         "servers": [{ "url": "/" }],
         "security": [{ "token": [] }],
+        "x-quota-items": Vec::from_iter(quota_items),
         "tags": tags,
         "paths": paths,
         "components": {
@@ -137,6 +140,7 @@ fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut Schema
     if row.catalogue {
         response_schema["properties"]["status"] = schemas.subschema_for::<SkuStatus>().to_value();
     }
+    response_schema["x-kind"] = declaration(row.kind);
     let definitions = schemas.definitions_mut();
     definitions.insert(title.clone(), response_schema);
     let reference = json!({ "$ref": format!("#/components/schemas/{title}") });
@@ -187,6 +191,20 @@ fn add_kind(paths: &mut Map<String, Value>, row: &KindInfo, schemas: &mut Schema
         }
         paths.insert(format!("{path}/{{name}}/{action}"), json!({ "parameters": own, "post": post }));
     }
+}
+
+/// Returns the parts of a kind's row that its paths and schemas do not show.
+fn declaration(kind: Kind) -> Value {
+    json!({
+        "name": kind,
+        "word": kind.words().0,
+        "plural": kind.words().1.first(),
+        "since": kind.since(),
+        "quota": kind.quota_item(),
+        "ownsParts": kind.parts() != rempart_api::Parts::No,
+        "menu": kind.menu(),
+        "columns": kind.columns(),
+    })
 }
 
 /// Completes the list operation of a collection under `parents`.
@@ -289,7 +307,8 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
         status["allOf"] = json!([schemas.subschema_for::<rempart_api::Status>(), of]);
     }
     if matches!(kind, Kind::Tenant | Kind::WorkspaceQuota) {
-        status["properties"] = json!({ "usage": { "$ref": "#/components/schemas/UsageByCountable" } });
+        let usage = json!({ "$ref": "#/components/schemas/UsageByCountable" });
+        status["properties"] = json!({ "usage": usage, "extendedUsage": usage });
     }
     if kind.info().scope >= Scope::Workspace {
         let description = "URN of the instance, network or workspace that this resource was created for";
@@ -301,7 +320,7 @@ fn status(kind: Kind, schemas: &mut SchemaGenerator) -> Option<Value> {
 /// Adds the paths that are not in the table of kinds.
 fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     let usage = schemas.subschema_for::<Usage>().to_value();
-    let usages = Countable::ALL.map(|countable| (countable.name(), usage.clone()));
+    let usages = Countable::all().map(|countable| (countable.name(), usage.clone()));
     let usage = json!({ "type": "object", "properties": Map::from_iter(usages) });
     let access = schemas.subschema_for::<ConsoleAccess>().to_value();
     let content = schemas.subschema_for::<BlobSpec>().to_value();
@@ -346,7 +365,7 @@ fn add_others(paths: &mut Map<String, Value>, schemas: &mut SchemaGenerator) {
     for (scope, segments) in
         [Scope::Global, Scope::Tenant, Scope::Workspace, Scope::Network].map(|scope| (scope, segments(scope)))
     {
-        let providers: Vec<_> = Provider::ALL.iter().map(|provider| provider.name()).collect();
+        let providers: Vec<_> = Provider::all().map(Provider::name).collect();
         let mut path = format!("/providers/{}/v1/{{provider}}", standing::PROVIDER);
         let mut parameters = vec![
             json!({ "name": "provider", "in": "path", "required": true, "schema": { "enum": providers } }),

@@ -179,7 +179,7 @@ impl Route {
                 return Some(Route { target, alias: None, is_shared_tenant_by_alias: false });
             }
             [workflow::PROVIDER, "v1", ref path @ .., name] => {
-                let (name, kinds) = Workflow::ROUTES.into_iter().find(|(known, _)| *known == name)?;
+                let workflow::WorkflowInfo { name, kinds, .. } = Workflow::named(name)?;
                 let of_kind = |kind: &Kind| {
                     Urn::from_segments(kind.info().provider, path).filter(|urn| urn.kind() == *kind)
                 };

@@ -22,24 +22,15 @@ use crate::service::{Call, Caller, Reply, Request, ServiceError, traceparent};
 
 /// Parses the body of the workflow `name`. An empty body stands for `{}`.
 pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
-    let workflow = match name {
-        "launch" => read_shape("", body).map(|launch| Workflow::Launch(Box::new(launch))),
-        "restore" => read_shape("", body).map(|restore| Workflow::Restore(Box::new(restore))),
-        "resize" => read_shape("", body).map(Workflow::Resize),
-        "rebuild" => read_shape("", body).map(Workflow::Rebuild),
-        "delete" => read_shape("", body).map(Workflow::Delete),
-        "create-network" => read_shape("", body).map(Workflow::CreateNetwork),
-        "attach-nic" => read_shape("", body).map(Workflow::AttachNic),
-        "detach-nic" => read_shape("", body).map(Workflow::DetachNic),
-        "move" => read_shape("", body).map(Workflow::Move),
-        "serve" => read_shape("", body).map(|serve| Workflow::Serve(Box::new(serve))),
-        "add-key" => read_shape("", body).map(Workflow::AddKey),
-        "configure" => read_shape("", body).map(Workflow::Configure),
-        "create-nat-gateway" => read_shape("", body).map(Workflow::CreateNatGateway),
-        "edit-routes" => read_shape("", body).map(Workflow::EditRoutes),
-        "revoke-key" => read_shape("", body).map(Workflow::RevokeKey),
-        _ => return Err(super::route::no_route()),
-    };
+    macro_rules! read_body {
+        ($($workflow:ident($name:literal, $kinds:tt)),+) => {
+            match name {
+                $($name => read_shape("", body).map(Workflow::$workflow),)+
+                _ => return Err(super::route::no_route()),
+            }
+        };
+    }
+    let workflow = rempart_api::with_workflows!(read_body);
     match workflow.map_err(body::malformed)? {
         Workflow::Launch(launch) if launch.labels.len() > MAX_LABELS => {
             Err(body::too_many_labels(launch.labels.len()))
@@ -50,15 +41,7 @@ pub(super) fn parse(name: &str, body: &Value) -> Result<Workflow, ApiError> {
 
 /// Returns the workflow `name` with a body that stands in until the real one is read.
 pub(super) fn placeholder(name: &str) -> Result<Workflow, ApiError> {
-    let required = [
-        json!({}),
-        json!({ "backup": "" }),
-        json!({ "sku": "" }),
-        json!({ "nic": "" }),
-        json!({ "name": "" }),
-        json!({ "name": "", "sha256": "" }),
-    ];
-    required.iter().find_map(|body| parse(name, body).ok()).ok_or_else(super::route::no_route)
+    Workflow::named(name).map(|row| (row.blank)()).ok_or_else(super::route::no_route)
 }
 
 /// Reads a workflow's body and mode.
@@ -215,13 +198,6 @@ fn in_write(error: ApiError, position: usize) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_route_has_a_parser() {
-        for (name, _) in Workflow::ROUTES {
-            assert_eq!(placeholder(name).ok().map(|workflow| workflow.name()), Some(name));
-        }
-    }
 
     #[test]
     fn doubtful_query_never_carries_a_request_out() {

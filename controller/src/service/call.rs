@@ -334,7 +334,9 @@ impl Call {
             Call::Workflow { workflow: Workflow::Restore(restore), .. } if restore.in_place => {
                 ClusterVersion::WITH_RESTORES_IN_PLACE
             }
-            Call::Workflow { .. } => ClusterVersion::WITH_WORKFLOWS,
+            Call::Workflow { urn, workflow, .. } => {
+                ClusterVersion(workflow.info().since.max(urn.kind().since()))
+            }
             Call::Batch { writes, .. } => {
                 writes.iter().map(Call::since).fold(ClusterVersion::WITH_WORKFLOWS, Ord::max)
             }

@@ -82,7 +82,7 @@ static ADVERTISED_PROVIDERS: LazyLock<Vec<&str>> = LazyLock::new(|| {
         rempart_api::audit::PROVIDER,
         rempart_api::workflow::PROVIDER,
     ];
-    Provider::ALL.into_iter().map(Provider::name).chain(without_resources).collect()
+    Provider::all().map(Provider::name).chain(without_resources).collect()
 });
 
 /// Timeout after which a call fails with an unknown outcome. Long enough to cover an election.

@@ -83,7 +83,8 @@ fn shorten(schema: &mut Value) {
 /// Parses the options of `action` for a resource of `kind`. Returns `None` if no workflow has that action name.
 pub(crate) fn parse(action: &str, kind: Kind, options: Option<&Value>) -> Option<Result<Workflow, String>> {
     actions().find(|offered| *offered == action)?;
-    let (name, kinds) = Workflow::ROUTES.into_iter().find(|(name, _)| action_name(name) == action)?;
+    let api::WorkflowInfo { name, kinds, .. } =
+        Workflow::table().iter().find(|row| action_name(row.name) == action)?;
     if !kinds.contains(&kind) {
         let words: Vec<&str> = kinds.iter().map(|kind| kind.words().0).collect();
         return Some(Err(format!(

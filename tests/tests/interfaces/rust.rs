@@ -12,6 +12,10 @@ use crate::interfaces::contract::Lines;
 /// never send the others as these types.
 const OPEN_ENUMS: [&str; 4] = ["Countable", "Provider", "ErrorCode", "Workflow"];
 
+/// The first lines of the tables whose rows are the variants of an enum, with its name.
+const TABLES: [(&str, &str); 3] =
+    [("providers! {", "Provider"), ("quota_items! {", "Countable"), ("workflows! {", "Workflow")];
+
 /// Returns the lines for the sources in `directory`. `routes` are the lines of the OpenAPI document.
 pub(crate) fn current(directory: &Path, routes: &Lines) -> Lines {
     let schemas = |side: &str| -> BTreeSet<&str> {
@@ -61,7 +65,8 @@ fn read(module: &str, text: &str, is_only_received: &dyn Fn(&str) -> bool, lines
             Some((keyword, identifier(line.strip_prefix(&format!("pub {keyword} "))?)))
                 .filter(|_| line.ends_with('{'))
         });
-        if let Some((keyword, name)) = item {
+        let table = TABLES.iter().find(|(start, _)| line == *start).map(|(_, name)| ("enum", *name));
+        if let Some((keyword, name)) = item.or(table) {
             let body: Vec<&str> = rest.by_ref().take_while(|line| *line != "}").collect();
             let subject = format!("{keyword} {module}::{name}");
             let (members, is_closed) = match keyword {
@@ -99,7 +104,7 @@ fn fields(body: &[&str], attributes: &str, is_only_received: bool) -> (Vec<Strin
 fn variants(body: &[&str], attributes: &str, name: &str) -> (Vec<String>, bool) {
     let is_exhaustive = !attributes.contains("non_exhaustive") || attributes.contains("Deserialize");
     (
-        members(body).map(|line| line.trim_end_matches(" {").to_owned()).collect(),
+        members(body).map(|line| line.split(" {").next().unwrap_or(line).to_owned()).collect(),
         is_exhaustive && !OPEN_ENUMS.contains(&name),
     )
 }

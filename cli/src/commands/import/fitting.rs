@@ -93,7 +93,6 @@ impl TargetCatalog {
         let spec = &body["spec"];
         let mut needs = match kind {
             Kind::Instance => vec![
-                (Countable::Instances, 1),
                 (Countable::Vcpu, of_sku("vCPU")),
                 (Countable::RamGb, of_sku("ram")),
                 (
@@ -102,16 +101,14 @@ impl TargetCatalog {
                 ),
             ],
             Kind::BlockStorage => {
-                vec![(Countable::Volumes, 1), (Countable::StorageGb, spec["sizeGB"].as_u64().unwrap_or(0))]
+                vec![(Countable::StorageGb, spec["sizeGB"].as_u64().unwrap_or(0))]
             }
-            Kind::LoadBalancer => vec![(Countable::LoadBalancers, 1)],
-            Kind::NatGateway => vec![(Countable::NatGateways, 1)],
-            Kind::PublicIp => vec![(Countable::PublicIps, 1)],
             Kind::Nic => {
                 vec![(Countable::Addresses, spec["addresses"].as_array().map_or(1, Vec::len).max(1) as u64)]
             }
             _ => Vec::new(),
         };
+        needs.extend(kind.quota_item().map(|item| (item, 1)));
         needs.push((Countable::Resources, 1));
         needs
     }

@@ -67,16 +67,8 @@ pub(super) async fn explain(
 /// Returns the verb for "cannot VERB instance ...".
 fn verb(workflow: &Workflow) -> &'static str {
     match workflow {
-        Workflow::Launch(_) | Workflow::CreateNetwork(_) | Workflow::CreateNatGateway(_) => "create",
-        Workflow::EditRoutes(_) => "change the routes of",
-        Workflow::AttachNic(_) => "attach a NIC to",
-        Workflow::DetachNic(_) => "detach a NIC from",
-        Workflow::Serve(_) => "set up",
-        Workflow::AddKey(_) => "add a key to",
-        Workflow::RevokeKey(_) => "revoke a key of",
         Workflow::Configure(request) if request.create => "create",
-        Workflow::Configure(_) => "change",
-        other => other.name(),
+        other => other.info().verb,
     }
 }
 

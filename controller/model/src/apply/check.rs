@@ -10,7 +10,7 @@ use rempart_api::protection::DELETION_PROTECTION;
 use rempart_api::sku::DEFAULT;
 use rempart_api::snapshot::COPIED_FROM;
 use rempart_api::storage::{BANDWIDTH, ENCRYPTION, LIMITS, POOL};
-use rempart_api::{ErrorCode, Kind, Reference, StringMap, Urn};
+use rempart_api::{ErrorCode, Kind, Parts, Reference, StringMap, Urn};
 
 use crate::core::command::PutCommand;
 use crate::core::conflicts::Operation;
@@ -121,7 +121,7 @@ impl Tx {
         if self.state.core.version >= ClusterVersion::WITH_VOLUME_LIMITS {
             check_our_extensions(put, old, has_defaults, &mut faults);
         }
-        put.spec.check(&self.state, &mut faults);
+        put.spec.rules().check(&self.state, &mut faults);
         if let Some(old) = old {
             put.spec.check_change(&old.spec, &old.detail, &mut faults);
             self.check_fixed_links(put, old, &mut faults, &mut conflicts);
@@ -269,7 +269,7 @@ impl Tx {
                         if let Some(Refusal { code: Some(code @ ErrorCode::NotReleased), detail, .. }) = busy
                         {
                             conflict(detail).with_code(code, [])
-                        } else if matches!(user.urn.kind(), Kind::LoadBalancer | Kind::NatGateway) {
+                        } else if user.urn.kind().parts() == Parts::Owned {
                             conflict(format!(
                                 "{target} belongs to {}; use another {}",
                                 user.urn,

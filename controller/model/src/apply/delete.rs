@@ -56,25 +56,7 @@ impl Tx {
             ))
             .with_code(ErrorCode::UsedBy, users));
         }
-        if delete.urn.kind() == Kind::Region {
-            return Err(Refusal::conflict(format!(
-                "{} cannot be deleted: a region exists as long as its cluster",
-                delete.urn
-            )));
-        }
-        if delete.urn.kind() == Kind::User {
-            self.state.check_user_deletable(&delete.urn)?;
-        }
-        if delete.urn.kind() == Kind::Host {
-            self.check_empty(delete.urn.name())?;
-        }
-        if delete.urn.kind() == Kind::AddressPool {
-            self.check_pool_unused(&old)?;
-        }
-        if delete.urn.kind() == Kind::InternetGateway {
-            self.check_gateway_unused(&old)?;
-        }
-        self.check_no_unfinished_migration(&old)?;
+        old.spec.rules().check_deletion(self, &old)?;
         let mut object = (*old).clone();
         object.deleted_at = Some(self.now);
         object.count_request(self.now);

@@ -240,7 +240,7 @@ impl Tx {
             faults.push(FieldError::new("/region", error.to_string()));
         }
         let spec = Spec::from(region);
-        spec.check(&self.state, &mut faults);
+        spec.rules().check(&self.state, &mut faults);
         if !faults.is_empty() {
             return Err(Refusal::invalid(faults));
         }

@@ -35,13 +35,7 @@ impl Tx {
     /// Deletes resources one by one, as the owner would. Those that are in use or not empty wait for a later batch.
     fn delete_some(&mut self, tenant: &str) -> usize {
         let mut kinds: Vec<_> = Kind::table().iter().filter(|row| row.scope != Scope::Global).collect();
-        // Delete instances, network services and NICs first, since they use most other kinds, and children before parents.
-        let uses = |kind| match kind {
-            Kind::Instance | Kind::LoadBalancer | Kind::NatGateway => 0,
-            Kind::Nic => 1,
-            _ => 2,
-        };
-        kinds.sort_by_key(|row| (uses(row.kind), std::cmp::Reverse(row.scope)));
+        kinds.sort_by_key(|row| row.kind.deletion_order());
         let mut done = 0;
         for row in kinds {
             for urn in self.live_resources(row.kind, tenant) {

@@ -3,6 +3,7 @@
 //! Invariants: [`crate::Core::zones`] equal those of the region object, and every object with a zone is in one of them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rempart_api::region::RegionSpec;
 use rempart_api::{Kind, Urn};
@@ -10,7 +11,7 @@ use rempart_api::{Kind, Urn};
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal, list_names};
-use crate::core::spec::{SpecRules, check_count, zone_of};
+use crate::core::spec::{Admission, Admitted, SpecRules, check_count, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
@@ -31,7 +32,7 @@ impl Tx {
         }
     }
 
-    /// Refuses to remove a zone that is not empty. Scans all objects of zonal kinds, but only if a zone is being removed.
+    /// Refuses to remove a zone that is not empty. Scans all objects, but only if a zone is being removed.
     pub(crate) fn check_left_zones(
         &self,
         urn: &Urn,
@@ -54,12 +55,14 @@ impl Tx {
 
 /// Everything in a zone, hosts first.
 fn objects_in_zone<'a>(state: &'a State, zone: &'a str) -> impl Iterator<Item = &'a Object> + 'a {
-    let kinds = [Kind::Host, Kind::Instance, Kind::Subnet, Kind::NatGateway].into_iter();
+    let kinds = [Kind::Host].into_iter().chain(Kind::stored().filter(|kind| *kind != Kind::Host));
     let all = kinds.flat_map(|kind| state.of_kind(kind)).map(|object| &**object);
-    all.filter(move |object| zone_of(&object.spec) == Some(zone))
+    all.filter(move |object| object.spec.zone() == Some(zone))
 }
 
 impl SpecRules for RegionSpec {
+    without!(links, secrets, zone, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/availableZones", self.available_zones.len(), 1, 32);
         for (position, zone) in self.available_zones.iter().enumerate() {
@@ -80,5 +83,22 @@ impl SpecRules for RegionSpec {
                 ));
             }
         }
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if let Some(old) = put.old {
+            tx.check_left_zones(&object.urn, old, self)?;
+            tx.state.core.zones = Arc::new(self.available_zones.clone());
+            // The view fills in the providers.
+            object.spec = RegionSpec { providers: Vec::new(), ..self.clone() }.into();
+        }
+        Ok(put.activate(tx, object))
+    }
+
+    fn check_deletion(&self, _tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        Err(Refusal::conflict(format!(
+            "{} cannot be deleted: a region exists as long as its cluster",
+            object.urn
+        )))
     }
 }

@@ -1,16 +1,28 @@
 //! Rules for instances and their SKUs.
 
 use rempart_api::compute::{InstanceSkuSpec, InstanceSpec, PowerState};
+use rempart_api::tenancy::Countable;
 use rempart_api::{Kind, check_short_name, gpu};
 use thin_vec::ThinVec;
 
-use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail};
+use super::Mobility as _;
+use super::explain::explain_instance;
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{DesiredPower, Detail, HostAssignment, InstanceDetail, Object};
 use crate::core::refusal::FieldError;
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{Link, LinkStrength, SpecRules, check_range, check_same, check_text, check_zone};
+use crate::core::spec::{
+    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_range, check_same,
+    check_text, check_zone, without,
+};
 use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::Tx;
+use crate::network;
 
 impl SpecRules for InstanceSpec {
+    without!(redacted, status, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
         let keys = self.ssh_keys.as_deref().unwrap_or_default();
@@ -105,9 +117,62 @@ impl SpecRules for InstanceSpec {
             replaced: ThinVec::new(),
         }))
     }
+
+    fn zone(&self) -> Option<&str> {
+        Some(&self.zone)
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_nics(&object)?;
+        tx.check_routed_addresses(&object)?;
+        tx.check_serials(&object)?;
+        match put.old {
+            None => tx.place_new(object, put.host),
+            Some(old) => tx.admit_changed_instance(object, self, old),
+        }
+    }
+
+    fn usage(&self, state: &State, object: &Object, sums: &mut UsageSums) {
+        let Detail::Instance(instance) = &object.detail else { return };
+        // Without hardware, the instance counts with the current size of its SKU; see `State::recount_waiting`.
+        let requested =
+            || match &state.get(&state.resolve(&self.sku_ref, Kind::InstanceSku, &object.urn).ok()?)?.spec {
+                Spec::InstanceSku(sku) if !object.is_deleting() => Some((sku.vcpu, u64::from(sku.ram) << 10)),
+                _ => None,
+            };
+        let (vcpus, memory_mib) = instance.largest_size().or_else(requested).unwrap_or_default();
+        sums.add(Countable::Vcpu, vcpus.into());
+        sums.add(Countable::RamGb, memory_mib.div_ceil(1 << 10));
+        let is_counted = instance.hardware.is_some() || !object.is_deleting();
+        let gpus = state.required_gpus(object).filter(|_| is_counted);
+        sums.add(Countable::Gpus, gpus.map_or(0, |gpus| gpus.count.into()));
+        sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Instance(instance) = &object.detail else { return };
+        fields.set("powerState", instance.power_state);
+        fields.set_some("powerStateSince", instance.power_state_since);
+        fields.set_some("gpu", object.gpus());
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, fleet: &dyn FleetCauses) -> Option<Explanation> {
+        match &object.detail {
+            Detail::Instance(instance) if object.placement().is_some() => {
+                explain_instance(state, object, instance, || fleet.explain_move(state, object))
+            }
+            _ => (!object.is_deleting()).then(|| fleet.explain_placement(state, object)),
+        }
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        network::explain::explain(state, object).or_else(|| network::overlap::explain_overlap(state, object))
+    }
 }
 
 impl SpecRules for InstanceSkuSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/vCPU", self.vcpu.into(), 1, 60);
         check_range(faults, "/spec/ram", self.ram.into(), 1, 65_536);

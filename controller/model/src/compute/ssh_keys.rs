@@ -3,17 +3,18 @@
 use rempart_api::Urn;
 use rempart_api::compute::InstanceSpec;
 use rempart_api::ssh_key::{SshKeySpec, check_public_keys};
-use serde_json::Value;
 
 use crate::core::command::PutCommand;
-use crate::core::object::Detail;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{Spec, SpecRules, check_same};
+use crate::core::spec::{Spec, SpecRules, StatusFields, check_same, without};
 use crate::core::state::State;
 
 const PUBLIC_KEY: &str = "/spec/publicKey";
 
 impl SpecRules for SshKeySpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         faults.extend(self.fingerprint().err().map(|why| FieldError::new(PUBLIC_KEY, why.to_string())));
     }
@@ -22,8 +23,8 @@ impl SpecRules for SshKeySpec {
         check_same(faults, PUBLIC_KEY, &old.line(), &self.line());
     }
 
-    fn derived_status(&self) -> Vec<(&'static str, Value)> {
-        vec![("fingerprint", self.fingerprint().unwrap_or_default().into())]
+    fn own_status(&self, _object: &Object, fields: &mut StatusFields) {
+        fields.set("fingerprint", self.fingerprint().unwrap_or_default());
     }
 }
 

@@ -3,7 +3,7 @@
 use rempart_api::fleet::HostState;
 use rempart_api::{Kind, Timestamp, Urn};
 
-use super::object::{Detail, Failure};
+use super::object::{Detail, Failure, Object};
 use super::state::State;
 use super::state::queries::host_state;
 
@@ -25,6 +25,25 @@ impl Explanation {
     pub(crate) fn new(reason: &str, tenant: impl Into<String>, operator: impl Into<String>) -> Explanation {
         Explanation { reason: reason.to_owned(), tenant: tenant.into(), operator: operator.into() }
     }
+}
+
+/// The explanations that instances and volumes need from the fleet, which builds on them.
+pub(crate) trait FleetCauses {
+    /// Explains why an instance has no host.
+    fn explain_placement(&self, state: &State, instance: &Object) -> Explanation;
+
+    /// Explains the migration that `object` takes part in or waits for.
+    fn explain_move(&self, state: &State, object: &Object) -> Option<Explanation>;
+}
+
+/// Explains a deletion that waits only for other resources; `None` if `object` is not being deleted.
+pub(crate) fn explain_deletion(state: &State, object: &Object) -> Option<Explanation> {
+    let left = object.is_deleting().then(|| state.child_count(&object.urn))?;
+    let (reason, message) = match state.referrers(&object.urn).next().filter(|_| left == 0) {
+        Some(user) => ("InUse", format!("Deletion is waiting for {} to be deleted.", user.urn)),
+        None => ("ChildrenRemain", format!("Waiting for {left} contained resources to be deleted.")),
+    };
+    Some(Explanation::new(reason, message.clone(), message))
 }
 
 /// Returns the start of a condition, to the second, as the end of a sentence.

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use rempart_api::workflow::{NETWORK_OWNER_ANNOTATION, OWNER_ANNOTATION};
-use rempart_api::{ErrorCode, Kind, Provider, StringMap, Urn, protection};
+use rempart_api::{ErrorCode, Kind, Parts, Provider, StringMap, Urn, protection};
 use uuid::Uuid;
 
 use super::object::{Detail, InstanceDetail, Object, ServiceReport};
@@ -17,10 +17,11 @@ use super::state::State;
 
 /// Returns the annotation that a workflow gives the parts of `owner`, if they get one.
 pub(crate) fn annotation_for(owner: &Urn) -> Option<String> {
-    match owner.kind() {
-        Kind::Instance | Kind::Workspace => Some(owner.name().to_owned()),
-        kind @ (Kind::LoadBalancer | Kind::NatGateway) => {
-            Some(format!("{}/{}", kind.info().collection, owner.name()))
+    match owner.kind().parts() {
+        Parts::OwnedByName => Some(owner.name().to_owned()),
+        // Networks had parts before annotations could name a collection, so only exports annotate those.
+        Parts::Owned if owner.kind() != Kind::Network => {
+            Some(format!("{}/{}", owner.kind().info().collection, owner.name()))
         }
         _ => None,
     }
@@ -48,9 +49,8 @@ impl Object {
             return self.owner.as_ref().map(|owner| owner.urn.clone());
         };
         if let Some((collection, name)) = name.split_once('/') {
-            let kind = [Kind::Network, Kind::LoadBalancer, Kind::NatGateway]
-                .into_iter()
-                .find(|kind| kind.info().collection == collection)?;
+            let kind = Kind::stored()
+                .find(|kind| kind.parts() == Parts::Owned && kind.info().collection == collection)?;
             return rempart_api::check_name(name).ok().map(|()| self.urn.sibling(kind, name));
         }
         rempart_api::check_name(name).ok()?;
@@ -201,7 +201,7 @@ pub(crate) fn desired_parts(state: &State, owner: &Object) -> Option<Vec<Part>> 
     if let Some(parts) = crate::composite::tests::parts(owner) {
         return Some(parts);
     }
-    owner.spec.parts(state, owner)
+    owner.spec.rules().parts(state, owner)
 }
 
 /// Annotation that records the revision with which a part was created.

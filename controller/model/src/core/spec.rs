@@ -1,65 +1,32 @@
-//! The spec of any kind, and the hooks through which each feature supplies the rules of its kinds.
+//! The spec of any kind, its references, and the checks that the [`SpecRules`] of many kinds share.
 //!
 //! To add a kind, see "Adding a resource kind" in CONTRIBUTING.md.
 
 pub(crate) mod references;
+mod rules;
 pub(crate) mod secret;
 mod shape;
+mod status;
 mod target;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::{Kind, Reference};
+use rempart_api::{Kind, Reference, Urn};
 use serde::{Deserialize, Serialize};
 
 use super::object::{Detail, Object};
 use super::refusal::FieldError;
 use super::state::State;
+use super::tx::{ObjectChange, Tx};
 use super::version::ClusterVersion;
 pub use references::check_references;
+pub(crate) use rules::{Admission, Admitted, SpecRules, without};
 pub use secret::SEALED_PREFIX;
 pub use shape::{SpecError, SpecErrorKind, read_shape};
+pub(crate) use status::StatusFields;
 pub(crate) use target::ReferenceTarget;
-
-/// The kind-specific hooks of a spec. The defaults suit a plain record.
-pub(crate) trait SpecRules {
-    /// Validates the spec's bounds, patterns and enumerations, and its zones against the region.
-    fn check(&self, state: &State, faults: &mut Vec<FieldError>);
-
-    /// Checks immutable fields against `old`, the current spec.
-    fn check_change(&self, _old: &Self, _detail: &Detail, _faults: &mut Vec<FieldError>) {}
-
-    /// Every reference in the spec.
-    fn links(&self) -> Vec<Link<'_>> {
-        Vec::new()
-    }
-
-    /// Returns the references that hold a literal address or block instead of a resource, with their JSON Pointers.
-    fn literals(&self) -> Vec<(String, &Reference)> {
-        Vec::new()
-    }
-
-    /// Returns the secret fields by name. Only the owner and the host may read them; `State` stores them sealed.
-    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
-        Vec::new()
-    }
-
-    /// Returns the initial internal state of an object of this kind.
-    fn new_detail(&self) -> Detail {
-        Detail::None
-    }
-
-    /// Returns the resources that a composite kind consists of; `None` for other kinds.
-    fn parts(&self, _state: &State, _owner: &Object) -> Option<Vec<super::ownership::Part>> {
-        None
-    }
-
-    /// Returns the status fields that follow from the spec alone, by their JSON names.
-    fn derived_status(&self) -> Vec<(&'static str, serde_json::Value)> {
-        Vec::new()
-    }
-}
 
 /// A reference in a spec, with its constraints.
 #[derive(Debug, Clone)]
@@ -197,8 +164,9 @@ macro_rules! specs {
                 match self { $(Spec::$kind(spec) => Arc::make_mut(spec).secrets()),+ }
             }
 
-            pub(crate) fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
-                match self { $(Spec::$kind(spec) => spec.check(state, faults)),+ }
+            /// Returns the hooks of this spec's kind.
+            pub(crate) fn rules(&self) -> &dyn SpecRules {
+                match self { $(Spec::$kind(spec) => &**spec),+ }
             }
 
             pub(crate) fn check_change(&self, old: &Spec, detail: &Detail, faults: &mut Vec<FieldError>) {
@@ -210,23 +178,31 @@ macro_rules! specs {
 
             /// Every reference in the spec.
             pub fn links(&self) -> Vec<Link<'_>> {
-                match self { $(Spec::$kind(spec) => spec.links()),+ }
+                self.rules().links()
             }
 
-            pub(crate) fn literals(&self) -> Vec<(String, &Reference)> {
-                match self { $(Spec::$kind(spec) => spec.literals()),+ }
+            /// Returns the zone; `None` for kinds without one, and for a host or subnet whose zone is not set.
+            pub(crate) fn zone(&self) -> Option<&str> {
+                self.rules().zone().filter(|zone| !zone.is_empty())
             }
 
-            pub(crate) fn new_detail(&self) -> Detail {
-                match self { $(Spec::$kind(spec) => spec.new_detail()),+ }
+            pub(crate) fn admit(&self, tx: &mut Tx, object: Object, old_spec: Option<&Spec>, host: Option<&str>) -> Admitted {
+                match self {
+                    $(Spec::$kind(spec) => {
+                        let old = if let Some(Spec::$kind(old)) = old_spec { Some(&**old) } else { None };
+                        spec.admit(tx, object, Admission { old, old_spec, host })
+                    })+
+                }
             }
+        }
 
-            pub(crate) fn parts(&self, state: &State, owner: &Object) -> Option<Vec<super::ownership::Part>> {
-                match self { $(Spec::$kind(spec) => spec.parts(state, owner)),+ }
-            }
-
-            pub(crate) fn derived_status(&self) -> Vec<(&'static str, serde_json::Value)> {
-                match self { $(Spec::$kind(spec) => spec.derived_status()),+ }
+        impl State {
+            /// Returns the other resources whose views this change affects. Aggregates, such as the usage of a tenant, are left
+            /// out, because they change constantly.
+            pub fn dependents_of(&self, change: &ObjectChange) -> BTreeSet<Urn> {
+                let mut dependents = BTreeSet::from_iter(change.versions().next().and_then(Object::manager).cloned());
+                $(dependents.extend(<$spec>::dependents(self, change));)+
+                dependents
             }
         }
     };
@@ -292,18 +268,6 @@ pub(crate) fn check_same<T: PartialEq>(faults: &mut Vec<FieldError>, pointer: &s
     if old != new {
         faults.push(FieldError::new(pointer, IMMUTABLE));
     }
-}
-
-/// Returns the zone in a spec; `None` for kinds without one, and for a host whose zone is not set yet.
-pub(crate) fn zone_of(spec: &Spec) -> Option<&str> {
-    let zone: &str = match spec {
-        Spec::Host(host) => &host.zone,
-        Spec::Instance(instance) => &instance.zone,
-        Spec::Subnet(subnet) => &subnet.zone,
-        Spec::NatGateway(gateway) => &gateway.zone,
-        _ => return None,
-    };
-    (!zone.is_empty()).then_some(zone)
 }
 
 #[cfg(test)]

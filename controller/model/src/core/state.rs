@@ -9,7 +9,7 @@ mod index;
 pub(crate) mod permissions;
 pub(crate) mod queries;
 pub(crate) mod restore;
-mod usage;
+pub(crate) mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

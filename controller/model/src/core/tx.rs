@@ -36,6 +36,20 @@ pub struct ObjectChange {
     pub after: Option<Arc<Object>>,
 }
 
+impl ObjectChange {
+    /// Returns the object before and after, as far as it exists.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &Object> {
+        self.before.as_deref().into_iter().chain(self.after.as_deref())
+    }
+
+    /// Like [`ObjectChange::versions`], but returns nothing if the spec is the same, as after the report of a host.
+    pub(crate) fn versions_of_spec(&self) -> impl Iterator<Item = &Object> {
+        let is_same =
+            matches!((&self.before, &self.after), (Some(before), Some(after)) if before.spec == after.spec);
+        self.versions().filter(move |_| !is_same)
+    }
+}
+
 /// The transaction of one command on its copy of the state.
 pub(crate) struct Tx {
     pub(crate) state: State,
@@ -250,7 +264,7 @@ impl Tx {
             deleted_at: None,
             resource_version: 1,
             changed_index: self.index,
-            detail: spec.new_detail(),
+            detail: spec.rules().new_detail(),
             spec,
             status,
             overdue: None,

@@ -14,7 +14,7 @@ use crate::core::object::Object;
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::state::State;
 use crate::core::version::ClusterVersion;
-use crate::network::agents::FeatureUse;
+use crate::network::agents::{FeatureUse, feature_of_service};
 
 /// The instances that use a feature which their hosts lack.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -159,14 +159,10 @@ pub(crate) fn explain(state: &State, object: &Object) -> Option<Explanation> {
     if state.outdated.is_empty() || object.is_deleting() {
         return None;
     }
-    let feature = match object.urn.kind() {
-        Kind::LoadBalancer => AgentFeature::LoadBalancers,
-        Kind::NatGateway => AgentFeature::CustomRoutes,
-        _ => {
-            let host = &object.placement()?.host;
-            let feature = state.missing_features(object, host).into_iter().find(|own| own.is_essential())?;
-            return Some(explain_gap(object, host, feature));
-        }
+    let Some(feature) = feature_of_service(object.urn.kind()) else {
+        let host = &object.placement()?.host;
+        let feature = state.missing_features(object, host).into_iter().find(|own| own.is_essential())?;
+        return Some(explain_gap(object, host, feature));
     };
     let network = state.networks_depending_on(object).pop_first()?;
     let (instance, host) = state.instances_in(&network).find(|(_, host)| state.lacks(host, feature))?;

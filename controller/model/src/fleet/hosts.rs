@@ -6,6 +6,7 @@ mod enrolment;
 pub(crate) mod explain;
 mod network_access;
 mod rules;
+pub(crate) mod status;
 
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use rempart_api::identity::{AccountKey, ServiceAccountSpec, TokenRevocationSpec}
 use rempart_api::{Kind, Timestamp, Urn};
 
 use crate::core::refusal::FieldError;
-use crate::core::spec::{Spec, SpecRules, check_text, max_subject_length};
+use crate::core::spec::{Spec, SpecRules, check_text, max_subject_length, without};
 use crate::core::state::State;
 
 const MAX_KEYS: usize = 8;
@@ -17,6 +17,8 @@ const MAX_KEYS: usize = 8;
 const KEY_CHARACTERS: usize = 43;
 
 impl SpecRules for ServiceAccountSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if self.keys.len() > MAX_KEYS {
             let why = format!("must have at most {MAX_KEYS} keys; got {}", self.keys.len());
@@ -45,6 +47,8 @@ impl SpecRules for ServiceAccountSpec {
 }
 
 impl SpecRules for TokenRevocationSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/subject", &self.subject, max_subject_length(state));
     }

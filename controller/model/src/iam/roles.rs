@@ -7,16 +7,17 @@ use super::permissions::MAX_PATTERNS;
 use crate::core::explanation::Explanation;
 use crate::core::object::Object;
 use crate::core::refusal::FieldError;
-use crate::core::spec::{Spec, SpecRules, check_count, check_text, max_subject_length};
+use crate::core::spec::{SpecRules, check_count, check_text, max_subject_length, without};
 use crate::core::state::State;
 use crate::core::state::permissions::{Permissions, VerbSet, is_pattern, provider_of, tenant_providers};
-use crate::core::version::ClusterVersion;
 
 const MAX_PERMISSIONS: usize = 256;
 const MAX_RESOURCES: usize = 256;
 const MAX_VERBS: usize = 16;
 
 impl SpecRules for RoleSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/permissions", self.permissions.len(), 1, MAX_PERMISSIONS);
         for (position, permission) in self.permissions.iter().enumerate() {
@@ -34,14 +35,7 @@ impl SpecRules for RoleSpec {
 fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, permission: &Permission) {
     let at = format!("{pointer}/provider");
     check_text(faults, &*at, &permission.provider, 64);
-    let is_offered = |provider: &Provider| match provider {
-        Provider::Inference => state.core.version >= ClusterVersion::WITH_MODEL_ENDPOINTS,
-        Provider::LoadBalancer | Provider::NetworkServices => {
-            state.core.version >= ClusterVersion::WITH_LOAD_BALANCERS
-        }
-        Provider::NatGateway => state.core.version >= ClusterVersion::WITH_NAT_GATEWAYS,
-        _ => true,
-    };
+    let is_offered = |provider: &Provider| state.core.version.0 >= provider.since();
     if provider_of(&permission.provider).filter(is_offered).is_none() {
         let offered: Vec<_> = tenant_providers().filter(is_offered).map(Provider::name).collect();
         let truncated: String = permission.provider.chars().take(64).collect();
@@ -69,6 +63,8 @@ fn check_permission(state: &State, faults: &mut Vec<FieldError>, pointer: &str, 
 }
 
 impl SpecRules for RoleAssignmentSpec {
+    without!(links, secrets, zone, admit, usage, status, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/roles", self.roles.len(), 1, 32);
         for (position, role) in self.roles.iter().enumerate() {
@@ -86,6 +82,29 @@ impl SpecRules for RoleAssignmentSpec {
         for (position, scope) in self.scopes.iter().enumerate() {
             check_scope(state, faults, &format!("/spec/scopes/{position}"), scope);
         }
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        // An assignment may name missing roles. It grants nothing until they exist, which is reported nowhere else.
+        let missing: Vec<&str> = self
+            .roles
+            .iter()
+            .map(String::as_str)
+            .filter(|role| !state.has_role(object.urn.tenant(), role))
+            .collect();
+        let names = missing.join(", ");
+        let message = match missing.len() {
+            0 => return None,
+            1 => format!(
+                "Role {names} does not exist, so it grants no permissions until it is created. To see the existing roles, run: \
+        rempart list roles"
+            ),
+            _ => format!(
+                "Roles {names} do not exist, so they grant no permissions until they are created. To see the existing roles, run: \
+        rempart list roles"
+            ),
+        };
+        Some(Explanation::new("RoleMissing", message.clone(), message))
     }
 }
 
@@ -106,31 +125,6 @@ fn check_scope(state: &State, faults: &mut Vec<FieldError>, pointer: &str, scope
             }
         }
     }
-}
-
-/// Explains an assignment that names missing roles. That is allowed, but grants nothing until they exist, and is reported nowhere
-/// else.
-pub(crate) fn explain_assignment(state: &State, object: &Object) -> Option<Explanation> {
-    let Spec::RoleAssignment(assignment) = &object.spec else { return None };
-    let missing: Vec<&str> = assignment
-        .roles
-        .iter()
-        .map(String::as_str)
-        .filter(|role| !state.has_role(object.urn.tenant(), role))
-        .collect();
-    let names = missing.join(", ");
-    let message = match missing.len() {
-        0 => return None,
-        1 => format!(
-            "Role {names} does not exist, so it grants no permissions until it is created. To see the existing roles, run: \
-             rempart list roles"
-        ),
-        _ => format!(
-            "Roles {names} do not exist, so they grant no permissions until they are created. To see the existing roles, run: \
-             rempart list roles"
-        ),
-    };
-    Some(Explanation::new("RoleMissing", message.clone(), message))
 }
 
 #[cfg(test)]

@@ -1,15 +1,20 @@
 //! Rules for tenants and workspace quotas.
 
+use std::collections::BTreeMap;
+
 use rempart_api::tenancy::{TenantSpec, WorkspaceQuotaSpec};
 
+use crate::core::object::Object;
 use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_text, max_subject_length};
+use crate::core::spec::{SpecRules, StatusFields, check_text, max_subject_length, without};
 use crate::core::state::State;
 
 /// Maximum length of a tenant's subject allowlist.
 const MAX_SUBJECTS: usize = 1024;
 
 impl SpecRules for TenantSpec {
+    without!(links, secrets, zone, admit, usage, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if self.owners.is_empty() || self.owners.len() > 256 {
             faults.push(FieldError::new(
@@ -29,8 +34,23 @@ impl SpecRules for TenantSpec {
             check_text(faults, format!("/spec/subjects/{position}"), subject, max_subject_length(state));
         }
     }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        add_usage(state, object.urn.name(), "", fields);
+    }
 }
 
 impl SpecRules for WorkspaceQuotaSpec {
-    fn check(&self, _state: &State, _faults: &mut Vec<FieldError>) {}
+    without!(check, links, secrets, zone, admit, usage, explain, dependents);
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        add_usage(state, object.urn.tenant(), object.urn.name(), fields);
+    }
+}
+
+fn add_usage(state: &State, tenant: &str, workspace: &str, fields: &mut StatusFields) {
+    let (extended, usage): (BTreeMap<_, _>, _) =
+        state.usage(tenant, workspace).into_iter().partition(|(item, _)| item.is_extended());
+    fields.set("usage", usage);
+    fields.set_some("extendedUsage", Some(extended).filter(|items| !items.is_empty()));
 }

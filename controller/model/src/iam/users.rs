@@ -9,13 +9,12 @@
 
 use rempart_api::user::{AccountReset, PasskeyInfo, SUBJECT_PREFIX, UserSpec};
 use rempart_api::{Kind, Timestamp, Urn};
-use serde_json::{Map, Value, json};
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::users::{UserCommand, UserEvent};
 use crate::core::object::{Detail, Object, StoredPasskey, UserDetail};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{SpecRules, check_text};
+use crate::core::spec::{SpecRules, StatusFields, check_text, without};
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
@@ -25,6 +24,8 @@ const MAX_PASSKEYS: usize = 10;
 const MAX_RESETS_KEPT: usize = 10;
 
 impl SpecRules for UserSpec {
+    without!(links, secrets, zone, admit, usage, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if let Some(name) = &self.display_name {
             check_text(faults, "/spec/displayName", name, 128);
@@ -33,6 +34,32 @@ impl SpecRules for UserSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::User(Box::default())
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        let Detail::User(detail) = &object.detail else { return };
+        let info = |(passkey, created_at): &(StoredPasskey, Timestamp)| PasskeyInfo {
+            id: passkey.id.clone(),
+            name: passkey.name.clone(),
+            created_at: *created_at,
+        };
+        fields.set("subject", format!("{SUBJECT_PREFIX}{}", object.urn.name()));
+        fields.set("passkeys", detail.passkeys.iter().map(info).collect::<Vec<_>>());
+        fields.set("recoveryCodes", detail.recovery_codes.len());
+        fields.set("resets", &detail.resets);
+        fields.set_some("invitationExpiresAt", state.invitation_expiry(detail));
+        fields.set_some(
+            "restoredAt",
+            state.restored_since(detail.passkeys.first().map_or(object.created_at, |(_, at)| *at)),
+        );
+        if let Some(tenant) = detail.invited_by.and_then(|uid| state.by_uid(uid)) {
+            fields.set("invitedBy", tenant.urn.name());
+        }
+        fields.set_some("recoveredAt", detail.recovered_at);
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.state.check_user_deletable(&object.urn)
     }
 }
 
@@ -188,33 +215,6 @@ impl Tx {
         self.write(user);
         Ok(Answer::Accepted)
     }
-}
-
-pub(crate) fn status_fields(state: &State, user: &Object, detail: &UserDetail) -> Map<String, Value> {
-    let mut fields = Map::new();
-    let mut set = |name: &str, value: Value| _ = fields.insert(name.to_owned(), value);
-    let info = |(passkey, created_at): &(StoredPasskey, Timestamp)| PasskeyInfo {
-        id: passkey.id.clone(),
-        name: passkey.name.clone(),
-        created_at: *created_at,
-    };
-    set("subject", json!(format!("{SUBJECT_PREFIX}{}", user.urn.name())));
-    set("passkeys", json!(detail.passkeys.iter().map(info).collect::<Vec<_>>()));
-    set("recoveryCodes", json!(detail.recovery_codes.len()));
-    set("resets", json!(detail.resets));
-    if let Some(at) = state.invitation_expiry(detail) {
-        set("invitationExpiresAt", json!(at));
-    }
-    if let Some(at) = state.restored_since(detail.passkeys.first().map_or(user.created_at, |(_, at)| *at)) {
-        set("restoredAt", json!(at));
-    }
-    if let Some(tenant) = detail.invited_by.and_then(|uid| state.by_uid(uid)) {
-        set("invitedBy", json!(tenant.urn.name()));
-    }
-    if let Some(at) = detail.recovered_at {
-        set("recoveredAt", json!(at));
-    }
-    fields
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use rempart_api::inference::ModelSpec;
 use rempart_api::{Kind, Phase};
-use serde_json::{Value, json};
 
 use crate::core::answer::{Answer, Outcome};
 use crate::core::command::inference::ModelCommand;
@@ -20,7 +19,9 @@ use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{Spec, SpecRules, check_digest, check_same, check_text};
+use crate::core::spec::{
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_digest, check_same, check_text, without,
+};
 use crate::core::state::State;
 use crate::core::transition::{Step, current_step};
 use crate::core::tx::Tx;
@@ -38,6 +39,8 @@ fn source_fields(spec: &ModelSpec) -> [(&'static str, &Option<String>); 4] {
 }
 
 impl SpecRules for ModelSpec {
+    without!(links, zone, usage, status, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         for (pointer, text) in source_fields(self) {
             match text {
@@ -101,6 +104,45 @@ impl SpecRules for ModelSpec {
     fn new_detail(&self) -> Detail {
         Detail::Model(Box::new(NOT_STARTED))
     }
+
+    fn redacted(&self) -> Option<Spec> {
+        let mut shown = self.clone();
+        shown.hub_token.take().map(|_| shown.into())
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        // The hub is immutable, so a kept token cannot be sent elsewhere.
+        if let (Spec::Model(new), Some(old)) = (&mut object.spec, put.old)
+            && new.hub_token.is_none()
+        {
+            Arc::make_mut(new).hub_token.clone_from(&old.hub_token);
+        }
+        if let Detail::Model(detail) = &mut object.detail {
+            match **detail {
+                ModelDetail::Stored(_) => object.status.enter(Phase::Active, tx.now),
+                // A PUT repeats a failed download.
+                ModelDetail::Failed(_) => **detail = NOT_STARTED,
+                ModelDetail::Awaited { .. } if object.status.state == Phase::Pending => {
+                    object.status.enter(Phase::Creating, tx.now)
+                }
+                ModelDetail::Awaited { .. } => {}
+            }
+        }
+        Ok(tx.write_model(object))
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        if let Some(stored) = object.stored_model() {
+            fields.set("file", &stored.file);
+            fields.set("license", &stored.license);
+        }
+        fields.set_some("license", self.license.as_ref());
+    }
+
+    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
+        let Detail::Model(detail) = &object.detail else { return None };
+        explain_model(object, detail)
+    }
 }
 
 fn is_word(text: &str, punctuation: &str) -> bool {
@@ -146,27 +188,6 @@ impl Object {
 }
 
 impl Tx {
-    /// Completes the PUT of a model, which also repeats a failed download.
-    pub(crate) fn admit_model(&mut self, mut object: Object, old: Option<&Spec>) -> Arc<Object> {
-        // The hub is immutable, so a kept token cannot be sent elsewhere.
-        if let (Spec::Model(new), Some(Spec::Model(old))) = (&mut object.spec, old)
-            && new.hub_token.is_none()
-        {
-            Arc::make_mut(new).hub_token.clone_from(&old.hub_token);
-        }
-        if let Detail::Model(detail) = &mut object.detail {
-            match **detail {
-                ModelDetail::Stored(_) => object.status.enter(Phase::Active, self.now),
-                ModelDetail::Failed(_) => **detail = NOT_STARTED,
-                ModelDetail::Awaited { .. } if object.status.state == Phase::Pending => {
-                    object.status.enter(Phase::Creating, self.now)
-                }
-                ModelDetail::Awaited { .. } => {}
-            }
-        }
-        self.write_model(object)
-    }
-
     fn write_model(&mut self, mut object: Object) -> Arc<Object> {
         if object.stored_model().is_some()
             && let Spec::Model(spec) = &mut object.spec
@@ -215,17 +236,7 @@ impl Tx {
     }
 }
 
-pub(crate) fn add_model_status(spec: &ModelSpec, detail: &ModelDetail, mut set: impl FnMut(&str, Value)) {
-    if let ModelDetail::Stored(stored) = detail {
-        set("file", json!(stored.file));
-        set("license", json!(stored.license));
-    }
-    if let Some(license) = &spec.license {
-        set("license", json!(license));
-    }
-}
-
-pub(crate) fn explain_model(object: &Object, detail: &ModelDetail) -> Option<Explanation> {
+fn explain_model(object: &Object, detail: &ModelDetail) -> Option<Explanation> {
     let (reason, message) = match detail {
         ModelDetail::Stored(_) => return None,
         // The cause can name addresses in the operator's network.

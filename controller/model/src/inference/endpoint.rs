@@ -21,7 +21,7 @@ use rempart_api::{Kind, Phase, Urn};
 
 use crate::core::object::{Detail, ModelDetail, Object, StoredModel};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::Spec;
+use crate::core::spec::{Admitted, Spec};
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -39,17 +39,6 @@ impl State {
     /// Returns the file that an endpoint serves.
     pub(crate) fn model_of<'a>(&'a self, endpoint: &'a Object) -> Option<&'a StoredModel> {
         self.linked(endpoint, Kind::Model).next()?.stored_model()
-    }
-
-    /// Gives a new volume its content, if it is the model volume of an endpoint.
-    pub(crate) fn fill_model_volume(&self, volume: &mut Object) {
-        let endpoint = volume.manager().and_then(|manager| self.get(manager));
-        let endpoint = endpoint.filter(|endpoint| PartNames::of(&endpoint.urn).model_volume == volume.urn);
-        if let (Some(model), Detail::Volume(detail)) =
-            (endpoint.and_then(|endpoint| self.model_of(endpoint)), &mut volume.detail)
-        {
-            detail.content = Some(Arc::new(model.content.clone()));
-        }
     }
 
     /// Checks that the instance of an endpoint can be created. An update that fails this would delete a working instance for nothing.
@@ -115,29 +104,24 @@ impl State {
 
 impl Tx {
     /// Completes the PUT of an endpoint. It becomes active when its service reports that it is ready.
-    pub(crate) fn admit_endpoint(
-        &mut self,
-        mut object: Object,
-        old: Option<&Spec>,
-    ) -> Result<Arc<Object>, Refusal> {
-        let old_spec = if let Some(Spec::ModelEndpoint(old)) = old { Some(&**old) } else { None };
+    fn admit_endpoint(&mut self, mut object: Object, old: Option<&ModelEndpointSpec>) -> Admitted {
         let old_revision = self.state.get(&object.urn).map(|old| revision(&self.state, old));
         let is_new_guest = old_revision != Some(revision(&self.state, &object));
-        self.state.keep_private_key(&mut object, old_spec, is_new_guest)?;
+        self.state.keep_private_key(&mut object, old, is_new_guest)?;
         if is_new_guest {
             self.state.check_servable(&object)?;
         }
         if !object.returns_to_working_settings() {
             self.state.check_endpoint_memory(&object, is_new_guest)?;
         }
-        if let Some(old) = old_spec {
+        if let Some(old) = old {
             object.detail = self.state.rollout_after_update(&object, old).map_or(Detail::None, Detail::from);
         }
         let phase = if old.is_none() { Phase::Creating } else { Phase::Updating };
         if old.is_none() || object.status.state != phase {
             object.status.enter(phase, self.now);
         }
-        if old == Some(&object.spec) {
+        if matches!(&object.spec, Spec::ModelEndpoint(new) if old == Some(new)) {
             self.retry_managed_order(&object);
         }
         Ok(self.write_endpoint(object))

@@ -4,11 +4,15 @@ use rempart_api::catalogue::AddressPoolSpec;
 use rempart_api::network::IpVersion;
 
 use crate::core::cidr_block::CidrBlock;
-use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_count};
+use crate::core::object::Object;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Admission, Admitted, SpecRules, check_count, without};
 use crate::core::state::State;
+use crate::core::tx::Tx;
 
 impl SpecRules for AddressPoolSpec {
+    without!(links, secrets, zone, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/blocks", self.blocks.len(), 1, 64);
         let mut before: Vec<CidrBlock> = Vec::new();
@@ -28,6 +32,15 @@ impl SpecRules for AddressPoolSpec {
             };
             faults.push(FieldError::new(format!("/spec/blocks/{position}"), why));
         }
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_pool(&object, put.old_spec)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.check_pool_unused(object)
     }
 }
 

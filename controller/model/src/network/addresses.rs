@@ -13,7 +13,7 @@ use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Mac, NicDetail, Object, PublicIpDetail};
 use crate::core::planted::planted;
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec, zone_of};
+use crate::core::spec::{IMMUTABLE_WHILE_ATTACHED, ReferenceTarget, Spec};
 use crate::core::state::claims::ClaimSpace;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
@@ -331,6 +331,6 @@ impl crate::core::state::State {
     /// The zone of a NIC: that of its subnet, if it has one.
     pub(crate) fn zone_of(&self, nic: &Object) -> Option<&str> {
         let Detail::Nic(detail) = &nic.detail else { return None };
-        zone_of(&self.get(&detail.subnet)?.spec)
+        self.get(&detail.subnet)?.spec.zone()
     }
 }

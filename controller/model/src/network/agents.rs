@@ -77,3 +77,12 @@ impl State {
         })
     }
 }
+
+/// Returns the feature that the instances in a network need in order to use a service of this kind.
+pub(crate) fn feature_of_service(kind: Kind) -> Option<AgentFeature> {
+    match kind {
+        Kind::LoadBalancer => Some(AgentFeature::LoadBalancers),
+        Kind::NatGateway => Some(AgentFeature::CustomRoutes),
+        _ => None,
+    }
+}

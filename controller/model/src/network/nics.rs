@@ -3,15 +3,21 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use rempart_api::Kind;
 use rempart_api::network::{NetworkSkuSpec, NicSpec, PublicIpSpec};
 use rempart_api::portability::MAC_ADDRESS;
+use rempart_api::tenancy::Countable;
+use rempart_api::{Kind, Reference, Urn};
 
 use crate::core::cidr_block::{number_of, parse_address};
+use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Mac, Object};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules, check_range};
+use crate::core::spec::{
+    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, check_range, without,
+};
 use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::{ObjectChange, Tx};
 
 /// Maximum number of addresses per NIC.
 const MAX_ADDRESSES: usize = 32;
@@ -24,6 +30,8 @@ pub(crate) fn requested_addresses(spec: &NicSpec) -> Vec<IpAddr> {
 }
 
 impl SpecRules for NicSpec {
+    without!(secrets, zone, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let addresses = self.addresses.as_deref().unwrap_or_default();
         if addresses.len() > MAX_ADDRESSES {
@@ -68,9 +76,37 @@ impl SpecRules for NicSpec {
         }));
         links
     }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_routed_addresses(&object)?;
+        tx.check_nic_of_balancer(&object)?;
+        tx.check_nic_of_gateway(&object)?;
+        tx.admit_nic(&mut object, self)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn usage(&self, _state: &State, object: &Object, sums: &mut UsageSums) {
+        let Detail::Nic(nic) = &object.detail else { return };
+        sums.add(Countable::Addresses, nic.addresses.len() as u64);
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        fields.set_list(
+            "publicIpRefs",
+            state.targets(object, Kind::PublicIp).map(|address| Reference::to_urn(&address)),
+        );
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Nic(nic) = &object.detail else { return };
+        fields.set("addresses", &nic.addresses);
+        fields.set("macAddress", nic.mac);
+    }
 }
 
 impl SpecRules for PublicIpSpec {
+    without!(links, secrets, zone, usage);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(text) = &self.address else { return };
         match parse_address(text) {
@@ -88,12 +124,44 @@ impl SpecRules for PublicIpSpec {
             faults.push(FieldError::new("/spec/version", IMMUTABLE));
         }
     }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.admit_public_ip(&mut object, self)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        let Some(holder) = state.referrers(&object.urn).next() else { return };
+        let instance = state.referrers(&holder.urn).find(|user| user.urn.kind() == Kind::Instance);
+        fields.set("attachedTo", Reference::to_urn(&instance.unwrap_or(holder).urn));
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::PublicIp(public) = &object.detail else { return };
+        fields.set("ipAddress", public.address);
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        let Detail::PublicIp(public) = &object.detail else { return None };
+        let message = "This address is reserved for the provider network and may not work. Replace it with a new public IP.";
+        state.is_infrastructure(public.address).then(|| Explanation::new("AddressConflict", message, message))
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        let holders = change.versions_of_spec().flat_map(|object| match object.urn.kind() {
+            Kind::Instance => state.linked(object, Kind::Nic).collect(),
+            _ => vec![object],
+        });
+        holders.flat_map(|holder| state.targets(holder, Kind::PublicIp)).collect()
+    }
 }
 
 /// The MAC address of every subnet's router.
 const ROUTER_MAC: u64 = 0x0200_5e00_0001;
 
 impl SpecRules for NetworkSkuSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/bandwidth", self.bandwidth.into(), 1, 800_000);
         check_range(faults, "/spec/packets", self.packets, 1, 200_000_000_000);

@@ -14,7 +14,10 @@ use crate::core::cidr_block::{CidrBlock, number_of};
 use crate::core::object::Object;
 use crate::core::refusal::{FieldError, Refusal, list_names};
 use crate::core::spec::references::literals_among;
-use crate::core::spec::{Link, LinkStrength, ReferenceTarget, Spec, SpecRules, check_count};
+use crate::core::spec::{
+    Admission, Admitted, Link, LinkStrength, ReferenceTarget, Spec, SpecRules, StatusFields, check_count,
+    without,
+};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
 use crate::core::version::ClusterVersion;
@@ -45,6 +48,8 @@ fn target_among(route: &Route, kinds: &[Kind]) -> Result<ReferenceTarget, String
 }
 
 impl SpecRules for RouteTableSpec {
+    without!(secrets, zone, usage, explain);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/routes", self.routes.len(), 1, 1000);
         let mut seen = BTreeSet::new();
@@ -97,6 +102,33 @@ impl SpecRules for RouteTableSpec {
         let targets = targets
             .map(|(position, route)| (format!("/spec/routes/{position}/targetRef"), &route.target_ref));
         literals_among(targets, &TARGETS)
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.check_routes(&object)?;
+        tx.check_route_count(&object)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        fields.set("routes", super::status::routes(state, object, self));
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        let is_same = |(old, new): (&Object, &Object)| {
+            old.spec == new.spec
+                && old.placement() == new.placement()
+                && is_started(old) == is_started(new)
+                && old.service_hosts() == new.service_hosts()
+        };
+        if !matches!(change.urn.kind(), Kind::Instance | Kind::Nic | Kind::NatGateway)
+            || change.before.as_deref().zip(change.after.as_deref()).is_some_and(is_same)
+        {
+            return Vec::new();
+        }
+        let networks = BTreeSet::from_iter(change.versions().flat_map(|object| state.networks_with(object)));
+        let tables = networks.iter().flat_map(|network| state.tables_with_custom_routes(network));
+        tables.map(|table| table.urn.clone()).collect()
     }
 }
 
@@ -180,44 +212,6 @@ impl State {
                 problems.filter_map(|(route, why)| Some((&*route.destination_cidr_block, why?))).collect();
             (!pending.is_empty()).then_some((&table.urn, pending))
         })
-    }
-
-    /// Returns the route tables and NAT gateways whose status a change can affect.
-    pub(crate) fn routes_affected_by(&self, change: &ObjectChange) -> Vec<Urn> {
-        let (before, after) = (change.before.as_deref(), change.after.as_deref());
-        let is_same = |(old, new): (&Object, &Object)| {
-            old.spec == new.spec
-                && old.placement() == new.placement()
-                && is_started(old) == is_started(new)
-                && old.service_hosts() == new.service_hosts()
-        };
-        let networks = || {
-            BTreeSet::from_iter(before.into_iter().chain(after).flat_map(|object| self.networks_with(object)))
-        };
-        match change.urn.kind() {
-            Kind::Host => self
-                .of_kind(Kind::NatGateway)
-                .filter(|gateway| gateway.is_served_by(change.urn.name()))
-                .map(|gateway| gateway.urn.clone())
-                .collect(),
-            Kind::SecurityGroup | Kind::SecurityGroupRule => self
-                .of_tenant(Kind::NatGateway, change.urn.tenant())
-                .map(|gateway| gateway.urn.clone())
-                .collect(),
-            Kind::Subnet | Kind::RouteTable => networks()
-                .iter()
-                .flat_map(|network| self.nat_gateways_in(network))
-                .map(|gateway| gateway.object.urn.clone())
-                .collect(),
-            Kind::Instance | Kind::Nic | Kind::NatGateway if !before.zip(after).is_some_and(is_same) => {
-                networks()
-                    .iter()
-                    .flat_map(|network| self.tables_with_custom_routes(network))
-                    .map(|table| table.urn.clone())
-                    .collect()
-            }
-            _ => Vec::new(),
-        }
     }
 }
 

@@ -1,17 +1,20 @@
 //! Rules for networks, subnets and internet gateways in isolation. Their relations to each other are checked where blocks are
 //! allocated (`network/blocks.rs`).
 
-use std::net::Ipv4Addr;
-use std::net::Ipv6Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
-use rempart_api::Kind;
 use rempart_api::network::{Cidr, InternetGatewaySpec, IpVersion, NetworkSpec, SubnetSpec};
+use rempart_api::{Kind, Reference};
 
 use crate::core::cidr_block::{CidrBlock, VERSIONS, block_of, text_of};
-use crate::core::object::Detail;
-use crate::core::refusal::FieldError;
-use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules, check_zone};
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{
+    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, check_zone, without,
+};
 use crate::core::state::State;
+use crate::core::state::claims::effective_cidrs;
+use crate::core::tx::Tx;
 
 const fn v4(octets: [u8; 4], length: u32) -> CidrBlock {
     let [a, b, c, d] = octets;
@@ -48,6 +51,8 @@ pub(crate) fn pointer_of(cidr: &str, version: IpVersion) -> String {
 }
 
 impl SpecRules for NetworkSpec {
+    without!(secrets, zone, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let additional = self.additional_cidrs.as_deref().unwrap_or_default();
         if additional.len() > 32 {
@@ -81,9 +86,22 @@ impl SpecRules for NetworkSpec {
     fn links(&self) -> Vec<Link<'_>> {
         vec![Link::new("/spec/skuRef", &self.sku_ref, Kind::NetworkSku, LinkStrength::AtPut).fixed()]
     }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.admit_network(&mut object, self, put.old_spec)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let blocks = effective_cidrs(&object.spec, &object.detail);
+        fields.set("cidr", blocks.cidr);
+        fields.set_list("additionalCidrs", blocks.additional);
+    }
 }
 
 impl SpecRules for SubnetSpec {
+    without!(secrets, usage, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_cidr(faults, "/spec/cidr", &self.cidr);
         // SECA's Terraform provider always sends an empty zone.
@@ -110,10 +128,35 @@ impl SpecRules for SubnetSpec {
         );
         links
     }
+
+    fn zone(&self) -> Option<&str> {
+        Some(&self.zone)
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.admit_subnet(&mut object, self, put.old_spec)?;
+        tx.check_route_count(&object)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        fields.set_some(
+            "routeTableRef",
+            state.linked(object, Kind::RouteTable).next().map(|table| Reference::to_urn(&table.urn)),
+        );
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        fields.set("cidr", effective_cidrs(&object.spec, &object.detail).cidr);
+    }
 }
 
 impl SpecRules for InternetGatewaySpec {
-    fn check(&self, _state: &State, _faults: &mut Vec<FieldError>) {}
+    without!(check, links, secrets, zone, admit, usage, status, explain, dependents);
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.check_gateway_unused(object)
+    }
 }
 
 pub(super) fn check_cidr(faults: &mut Vec<FieldError>, pointer: &str, cidr: &Cidr) {

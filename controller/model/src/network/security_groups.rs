@@ -1,12 +1,14 @@
 //! Security groups and their rules.
 
 use rempart_api::network::{Ports, Protocol, SecurityGroupRuleSpec, SecurityGroupSpec};
-use rempart_api::{Kind, Reference};
+use rempart_api::{Kind, Reference, Urn};
 
+use crate::core::object::Object;
 use crate::core::refusal::FieldError;
 use crate::core::spec::references::literals_among;
-use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules};
+use crate::core::spec::{Link, LinkStrength, ReferenceTarget, SpecRules, StatusFields, without};
 use crate::core::state::State;
+use crate::core::tx::ObjectChange;
 
 /// Maximum number of a group's inline rules, and of its referenced rules.
 pub(crate) const MAX_RULES: usize = 500;
@@ -18,6 +20,8 @@ const MAX_PORTS: usize = 100;
 pub(crate) const PEERS: [Kind; 3] = [Kind::InternetGateway, Kind::Instance, Kind::SecurityGroup];
 
 impl SpecRules for SecurityGroupSpec {
+    without!(secrets, zone, admit, usage, explain);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let rules = self.rules.as_deref().unwrap_or_default();
         let counts = [("rules", rules.len()), ("ruleRefs", self.rule_refs.as_ref().map_or(0, Vec::len))];
@@ -49,9 +53,20 @@ impl SpecRules for SecurityGroupSpec {
         let rules = self.rules.iter().flatten().enumerate();
         rules.flat_map(|(position, rule)| addresses(&format!("/spec/rules/{position}"), rule)).collect()
     }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        fields.set("rules", super::status::rules(state, object, self));
+        fields.set("effectiveRules", state.effective_rules(object));
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        state.groups_affected_by(change).collect()
+    }
 }
 
 impl SpecRules for SecurityGroupRuleSpec {
+    without!(secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_rule(faults, "/spec", self);
     }

@@ -1,68 +1,14 @@
-//! Kind-specific status fields of network resources.
+//! The statuses of the routes in a route table, and of the rules in a security group.
 
 use rempart_api::network::{RouteTableSpec, SecurityGroupSpec};
-use rempart_api::{Kind, Phase, Reference, Status, Timestamp};
-use serde_json::{Map, Value, json};
+use rempart_api::{Kind, Phase, Status, Timestamp};
+use serde_json::{Value, json};
 
 use super::routes::target_of;
 use super::security_groups::MAX_RULES;
-use crate::core::object::{Detail, Object};
-use crate::core::spec::{ReferenceTarget, Spec};
+use crate::core::object::Object;
+use crate::core::spec::ReferenceTarget;
 use crate::core::state::State;
-use crate::core::state::claims::effective_cidrs;
-
-/// Adds the status fields that depend only on `object`.
-pub(crate) fn add_own(object: &Object, mut set: impl FnMut(&str, Value)) {
-    match (&object.spec, &object.detail) {
-        (Spec::Network(_), detail) => {
-            let blocks = effective_cidrs(&object.spec, detail);
-            set("cidr", json!(blocks.cidr));
-            if !blocks.additional.is_empty() {
-                set("additionalCidrs", json!(blocks.additional));
-            }
-        }
-        (Spec::Subnet(_), detail) => set("cidr", json!(effective_cidrs(&object.spec, detail).cidr)),
-        (_, Detail::Nic(nic)) => {
-            set("addresses", json!(nic.addresses));
-            set("macAddress", json!(nic.mac));
-        }
-        (_, Detail::PublicIp(public)) => set("ipAddress", json!(public.address)),
-        _ => {}
-    }
-}
-
-/// Adds the status fields that depend on other objects.
-pub(crate) fn add_around(state: &State, object: &Object, members: &mut Map<String, Value>) {
-    let mut set = |member: &str, value: Value| _ = members.insert(member.to_owned(), value);
-    match (&object.spec, &object.detail) {
-        (Spec::Subnet(spec), _) => {
-            if let Ok(table) = state.resolve(&spec.route_table_ref, Kind::RouteTable, &object.urn)
-                && state.get(&table).is_some()
-            {
-                set("routeTableRef", json!(Reference::to_urn(&table)));
-            }
-        }
-        (Spec::RouteTable(table), _) => set("routes", routes(state, object, table)),
-        (Spec::SecurityGroup(group), _) => {
-            set("rules", rules(state, object, group));
-            set("effectiveRules", json!(state.effective_rules(object)));
-        }
-        (_, Detail::Nic(_)) => {
-            let public = state.targets(object, Kind::PublicIp).map(|address| Reference::to_urn(&address));
-            let public: Vec<_> = public.collect();
-            if !public.is_empty() {
-                set("publicIpRefs", json!(public));
-            }
-        }
-        (_, Detail::PublicIp(_)) => {
-            if let Some(nic) = state.referrers(&object.urn).next() {
-                let instance = state.referrers(&nic.urn).find(|user| user.urn.kind() == Kind::Instance);
-                set("attachedTo", json!(Reference::to_urn(&instance.unwrap_or(nic).urn)));
-            }
-        }
-        _ => {}
-    }
-}
 
 /// Returns the status of a route or rule. It is not stored, so it is dated to the object's last change.
 fn part(object: &Object, state: Phase, why: Option<(&str, String)>) -> Value {
@@ -81,7 +27,7 @@ fn part_since(at: Timestamp, state: Phase, why: Option<(&str, String)>) -> Value
     json!(status)
 }
 
-fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
+pub(super) fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
     let network = object.urn.parent().and_then(|network| state.get(&network));
     let blocks = network.map(|network| network.blocks()).unwrap_or_default();
     let unusable = |why: String| {
@@ -119,7 +65,7 @@ fn routes(state: &State, object: &Object, table: &RouteTableSpec) -> Value {
 }
 
 /// Returns the statuses of a group's inline rules, then its referenced rules. The API contract shows at most 500.
-fn rules(state: &State, object: &Object, group: &SecurityGroupSpec) -> Value {
+pub(super) fn rules(state: &State, object: &Object, group: &SecurityGroupSpec) -> Value {
     let own = group.rules.iter().flatten().map(|_| part(object, Phase::Active, None));
     let referenced = group.rule_refs.iter().flatten().map(|rule| {
         match state.resolve(rule, Kind::SecurityGroupRule, &object.urn) {

@@ -3,16 +3,24 @@
 pub(crate) mod capture;
 pub(crate) mod download;
 
-use rempart_api::Kind;
 use rempart_api::image::{DISK_SIZE_GB, no_volume};
 use rempart_api::storage::ImageSpec;
+use rempart_api::tenancy::Countable;
+use rempart_api::{Kind, Phase};
 
+use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{IMMUTABLE, Link, LinkStrength, SpecRules};
+use crate::core::spec::{
+    Admission, Admitted, IMMUTABLE, Link, LinkStrength, SpecRules, StatusFields, without,
+};
 use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::Tx;
 
 impl SpecRules for ImageSpec {
+    without!(secrets, zone, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let Some(source) = &self.source else { return };
         if self.block_storage_ref != no_volume() {
@@ -39,6 +47,52 @@ impl SpecRules for ImageSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Image(Box::default())
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if self.block_storage_ref == no_volume() {
+            return tx.admit_downloaded_image(object, put.old_spec);
+        }
+        let source =
+            tx.state.linked(&object, Kind::BlockStorage).next().filter(|_| put.old.is_none()).cloned();
+        if let Some(source) = source {
+            tx.admit_new_image(&mut object, &source)?;
+        }
+        if !matches!(&object.detail, Detail::Image(image) if image.source.is_some()) {
+            return Ok(put.activate(tx, object));
+        }
+        // The copy ends this transition, regardless of later PUTs.
+        if put.old.is_none() {
+            object.status.enter(Phase::Creating, tx.now);
+        }
+        Ok(tx.write(object))
+    }
+
+    fn usage(&self, _state: &State, object: &Object, sums: &mut UsageSums) {
+        let Detail::Image(image) = &object.detail else { return };
+        // No volume has held the file of a downloaded image, so nothing else limits it.
+        if image.download.is_some() {
+            let bytes = image.content.as_ref().map_or(1, |content| content.size_bytes);
+            sums.add(Countable::StorageGb, bytes.div_ceil(1 << 30));
+        }
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Image(image) = &object.detail else { return };
+        let bytes =
+            image.content.as_ref().map_or(u64::from(image.size_gb) << 30, |blob| blob.virtual_size_bytes);
+        fields.set("sizeMB", bytes.div_ceil(1 << 20).max(1));
+        fields.set_some("download", object.download_status());
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        match &object.detail {
+            Detail::Image(image) if image.source.is_some() => {
+                capture::explain_image(state, object.uid, image)
+            }
+            Detail::Image(image) if image.download.is_some() => download::explain_download(object, image),
+            _ => explain_deletion(state, object),
+        }
     }
 }
 

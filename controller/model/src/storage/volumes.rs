@@ -10,15 +10,23 @@ pub(crate) mod pools;
 pub(crate) mod space;
 mod unlock;
 
-use rempart_api::Kind;
 use rempart_api::storage::{BlockStorageSpec, StorageSkuSpec};
+use rempart_api::tenancy::Countable;
+use rempart_api::{Kind, Reference, Urn};
 
-use crate::core::object::Detail;
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{Detail, HardwareDisk, Object};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{Link, LinkStrength, SpecRules, check_range};
+use crate::core::spec::{
+    Admission, Admitted, Link, LinkStrength, SpecRules, StatusFields, check_range, without,
+};
 use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::{ObjectChange, Tx};
 
 impl SpecRules for BlockStorageSpec {
+    without!(secrets, zone, explain);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/sizeGB", self.size_gb.into(), 1, 1_000_000);
     }
@@ -47,9 +55,59 @@ impl SpecRules for BlockStorageSpec {
     fn new_detail(&self) -> Detail {
         Detail::Volume(Box::default())
     }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if put.old.is_none() {
+            tx.state.admit_encryption(&mut object);
+            tx.state.admit_pool(&mut object);
+            tx.admit_clone(&mut object, self)?;
+            tx.admit_restored_volume(&mut object, self)?;
+            if let Some(owner) = object.manager().and_then(|manager| tx.state.get(manager)) {
+                owner.spec.rules().fill_volume(&tx.state, owner, &mut object);
+            }
+        }
+        tx.admit_volume(&mut object, self, put.old_spec)?;
+        let is_on_host =
+            matches!(&object.detail, Detail::Volume(volume) if volume.realised_size_gb.is_some());
+        Ok(if is_on_host { tx.write(object) } else { put.activate(tx, object) })
+    }
+
+    fn usage(&self, _state: &State, object: &Object, sums: &mut UsageSums) {
+        let Detail::Volume(volume) = &object.detail else { return };
+        sums.add(Countable::StorageGb, u64::from(self.size_gb) + u64::from(volume.snapshots_gb));
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        let instance = state.referrers(&object.urn).find(|user| user.urn.kind() == Kind::Instance);
+        fields.set_some("attachedTo", instance.map(|instance| Reference::to_urn(&instance.urn)));
+        fields.set_some("limits", state.volume_limits(object));
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Volume(volume) = &object.detail else { return };
+        fields.set("sizeGB", volume.realised_size_gb.unwrap_or(self.size_gb));
+        fields.set("serial", HardwareDisk { volume: object.uid, slot: 0 }.serial());
+        fields.set_some("backedUpAt", volume.backed_up_at());
+        fields.set_some("customerKey", volume.customer_key.is_some().then_some(true));
+        fields.set_some("locked", volume.locked.then_some(true));
+        fields.set_some("encrypted", volume.encrypted.then_some(true));
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, fleet: &dyn FleetCauses) -> Option<Explanation> {
+        let Detail::Volume(volume) = &object.detail else { return None };
+        explain::explain_volume(state, object, volume, || fleet.explain_move(state, object))
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        let instances = change.versions_of_spec().filter(|object| object.urn.kind() == Kind::Instance);
+        let attached = instances.flat_map(|instance| state.targets(instance, Kind::BlockStorage));
+        attached.chain(state.volumes_affected_by_sku(change).map(|volume| volume.urn.clone())).collect()
+    }
 }
 
 impl SpecRules for StorageSkuSpec {
+    without!(links, secrets, zone, admit, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_range(faults, "/spec/iops", self.iops.into(), 1, 45_000);
         check_range(faults, "/spec/minVolumeSize", self.min_volume_size.into(), 1, u32::MAX.into());

@@ -1,6 +1,8 @@
+use rempart_api::Kind;
 use rempart_api::backup::{BackupStatus, ScheduleStatus};
 use rempart_api::compute::{InstanceSpec, InstanceStatus};
 use rempart_api::effective_rules::EffectiveGroupStatus;
+use rempart_api::fleet::HostStatus;
 use rempart_api::network::{NetworkStatus, NicStatus, PublicIpStatus, RouteTableStatus, SubnetStatus};
 use rempart_api::snapshot::SnapshotStatus;
 use rempart_api::storage::{ImageStatus, VolumeStatus};
@@ -10,6 +12,7 @@ use serde_json::json;
 
 use super::*;
 use crate::core::command::BackupEvent;
+use crate::core::object::Detail;
 use crate::fixture::*;
 
 const SHOW: ViewOptions<'_> = ViewOptions {

@@ -193,11 +193,7 @@ impl Planner<'_> {
             is_owned && object.urn.kind().info().provider == Provider::Network && !object.is_protected()
         };
         if contents.iter().all(is_leftover) {
-            // Users before the resources that they use.
-            let order = [Kind::Nic, Kind::Subnet, Kind::RouteTable];
-            contents.sort_by_key(|part| {
-                order.iter().position(|kind| *kind == part.urn.kind()).unwrap_or(order.len())
-            });
+            contents.sort_by_key(|part| part.urn.kind().deletion_order());
             contents.into_iter().try_for_each(|part| self.delete(&part.urn))?;
         }
         self.delete_unless_deleting(&workspace)

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::Planner;
 use crate::core::object::{HardwareDisk, Object};
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
-use crate::core::spec::{Spec, zone_of};
+use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 
@@ -160,7 +160,7 @@ impl Planner<'_> {
         let state = self.state();
         let of_volume = |volume| {
             let host = state.get(&Urn::global(Kind::Host, &state.get(volume)?.placement()?.host))?;
-            zone_of(&host.spec).map(str::to_owned)
+            host.spec.zone().map(str::to_owned)
         };
         volumes.iter().find_map(of_volume).or_else(|| state.zones().first().cloned()).unwrap_or_default()
     }

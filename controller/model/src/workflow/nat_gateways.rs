@@ -15,7 +15,6 @@ use super::routes::{MAX_ITEMS, position_of, reference_to};
 use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
 use crate::core::object::Object;
 use crate::core::refusal::{Refusal, list_names};
-use crate::core::spec::zone_of;
 use crate::core::state::permissions::VerbSet;
 use crate::network::routes::routes_of;
 
@@ -43,7 +42,7 @@ impl Planner<'_> {
             self.subnet_for(urn, Some(network.name()), &self.default_zone(&[]))?;
         }
         let subnets = self.subnets_to_route(&network, request)?;
-        let of_subnet = subnets.first().and_then(|subnet| zone_of(&subnet.spec));
+        let of_subnet = subnets.first().and_then(|subnet| subnet.spec.zone());
         let zone =
             request.zone.as_deref().or(of_subnet).map_or_else(|| self.default_zone(&[]), str::to_owned);
         let subnet = match subnets.first().filter(|_| of_subnet.is_none_or(|own| own == zone)) {

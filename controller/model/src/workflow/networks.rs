@@ -10,7 +10,6 @@ use super::lookup::{invalid, named, relative, workspace_of};
 use crate::core::cidr_block::CidrBlock;
 use crate::core::object::InternetAccess;
 use crate::core::refusal::{Refusal, RefusalClass};
-use crate::core::spec::zone_of;
 
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
 pub(super) const NOWHERE: &str = "192.0.2.0/32";
@@ -121,8 +120,8 @@ impl Planner<'_> {
     /// Returns the first subnet of `network` that serves `zone`.
     pub(super) fn subnet_in(&self, network: &Urn, zone: &str) -> Option<Urn> {
         let mut subnets = self.state().collection(&inside(network, Kind::Subnet, ""));
-        let found = subnets
-            .find(|subnet| !subnet.is_deleting() && zone_of(&subnet.spec).is_none_or(|own| own == zone));
+        let found =
+            subnets.find(|subnet| !subnet.is_deleting() && subnet.spec.zone().is_none_or(|own| own == zone));
         found.map(|subnet| subnet.urn.clone())
     }
 

@@ -15,7 +15,7 @@ use crate::core::command::PutCommand;
 use crate::core::object::Object;
 use crate::core::ownership;
 use crate::core::refusal::Refusal;
-use crate::core::spec::{Spec, zone_of};
+use crate::core::spec::Spec;
 use crate::network::overlap::explain_overlap;
 
 impl Planner<'_> {
@@ -53,7 +53,7 @@ impl Planner<'_> {
     /// Creates a further NIC. By default it has the security groups of the first, so that it opens nothing new.
     fn create_nic(&mut self, instance: &Object, nic: &Urn, options: &NetworkOptions) -> Result<(), Refusal> {
         let urn = &instance.urn;
-        let zone = zone_of(&instance.spec).unwrap_or_default();
+        let zone = instance.spec.zone().unwrap_or_default();
         let subnet = self.subnet_for(urn, options.name.as_deref(), zone)?;
         let first =
             self.state().linked(instance, Kind::Nic).next().filter(|_| options.security_groups.is_empty());

@@ -20,7 +20,7 @@ use crate::core::state::{SHARED_TENANT, State, canonical_tenant, is_shared, reso
 pub fn check_references(state: &State, put: &PutCommand) -> Result<(), Refusal> {
     let old = state.get(&put.urn).map(|old| &old.spec);
     let links_before: BTreeSet<_> = old.iter().flat_map(|old| old.links()).map(identity).collect();
-    let literals_before = old.iter().flat_map(|old| old.literals());
+    let literals_before = old.iter().flat_map(|old| old.rules().literals());
     let literals_before: BTreeSet<_> =
         literals_before.map(|(_, old)| (&*old.resource, old.beside())).collect();
     let region = &state.core().region;
@@ -33,7 +33,7 @@ pub fn check_references(state: &State, put: &PutCommand) -> Result<(), Refusal> 
             faults.push(FieldError::new(link.pointer, why));
         }
     }
-    for (pointer, literal) in put.spec.literals() {
+    for (pointer, literal) in put.spec.rules().literals() {
         if literals_before.contains(&(&*literal.resource, literal.beside())) {
             continue;
         }

@@ -258,9 +258,7 @@ pub(crate) fn tenant_providers() -> impl Iterator<Item = Provider> {
         Kind::table().iter().any(|row| row.provider == *provider && row.scope != rempart_api::Scope::Global)
     };
     // Regions are public, but SECA's system roles name their provider anyway.
-    Provider::ALL
-        .into_iter()
-        .filter(move |provider| *provider == Provider::Region || is_tenant_scoped(provider))
+    Provider::all().filter(move |provider| *provider == Provider::Region || is_tenant_scoped(provider))
 }
 
 /// The provider that a permission names, with or without its version.

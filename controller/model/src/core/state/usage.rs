@@ -15,14 +15,14 @@ use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::{SHARED_TENANT, State};
 use crate::core::command::BatchStep;
-use crate::core::object::{Detail, Object};
+use crate::core::object::Object;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 
 /// The resource usage of a tenant or workspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct UsageSums {
-    amounts: [u64; Countable::ALL.len()],
+    amounts: [u64; Countable::COUNT],
     /// Resources that are not being deleted.
     pub(crate) live: u64,
     /// Instances whose desired power is on.
@@ -32,47 +32,14 @@ pub(crate) struct UsageSums {
 impl UsageSums {
     fn of(state: &State, object: &Object) -> UsageSums {
         let mut sums = UsageSums { live: u64::from(!object.is_deleting()), ..UsageSums::default() };
-        let mut count = |countable: Countable, amount: u64| sums.amounts[countable as usize] = amount;
-        count(Countable::Resources, 1);
-        match (&object.spec, &object.detail) {
-            (Spec::Instance(_), Detail::Instance(instance)) => {
-                let (vcpu, ram_gb) = match instance.largest_size() {
-                    Some((vcpus, memory_mib)) => (vcpus.into(), memory_mib.div_ceil(1 << 10)),
-                    None => state.requested_size(object),
-                };
-                count(Countable::Instances, 1);
-                count(Countable::Vcpu, vcpu);
-                count(Countable::RamGb, ram_gb);
-                let is_counted = instance.hardware.is_some() || !object.is_deleting();
-                let gpus = state.required_gpus(object).filter(|_| is_counted);
-                count(Countable::Gpus, gpus.map_or(0, |gpus| gpus.count.into()));
-                sums.powered_on = u64::from(instance.power.on && !object.is_deleting());
-            }
-            (Spec::BlockStorage(volume), Detail::Volume(detail)) => {
-                count(Countable::Volumes, 1);
-                count(Countable::StorageGb, u64::from(volume.size_gb) + u64::from(detail.snapshots_gb));
-            }
-            // A backup in the tenant's own bucket uses no operator storage, but counts as 1 GB to limit their number.
-            (_, Detail::Backup(backup)) if backup.bucket.is_some() && backup.is_stored() => {
-                count(Countable::StorageGb, 1)
-            }
-            // Counts with its volumes' full size until the size of its increment is known.
-            (_, Detail::Backup(backup)) => {
-                let stored_gb = backup.stored_bytes.map(|bytes| bytes.div_ceil(1 << 30).max(1));
-                count(Countable::StorageGb, stored_gb.unwrap_or(backup.size_gb()));
-            }
-            // No volume has held the file of a downloaded image, so nothing else limits it.
-            (_, Detail::Image(image)) if image.download.is_some() => {
-                let bytes = image.content.as_ref().map_or(1, |content| content.size_bytes);
-                count(Countable::StorageGb, bytes.div_ceil(1 << 30));
-            }
-            (Spec::LoadBalancer(_), _) => count(Countable::LoadBalancers, 1),
-            (Spec::NatGateway(_), _) => count(Countable::NatGateways, 1),
-            (Spec::PublicIp(_), _) => count(Countable::PublicIps, 1),
-            (_, Detail::Nic(nic)) => count(Countable::Addresses, nic.addresses.len() as u64),
-            _ => {}
-        }
+        sums.add(Countable::Resources, 1);
+        object.urn.kind().quota_item().into_iter().for_each(|item| sums.add(item, 1));
+        object.spec.rules().usage(state, object, &mut sums);
         sums
+    }
+
+    pub(crate) fn add(&mut self, item: Countable, amount: u64) {
+        self.amounts[item as usize] += amount;
     }
 
     fn each(&mut self, other: &UsageSums, combine: impl Fn(&mut u64, u64)) {
@@ -104,17 +71,6 @@ fn owner(tenant: &str, workspace: &str) -> Urn {
 }
 
 impl State {
-    /// Returns the vCPUs and GB of memory of an instance that has no hardware yet, from its SKU's current values. Zero once it is
-    /// being deleted.
-    fn requested_size(&self, instance: &Object) -> (u64, u64) {
-        let Spec::Instance(spec) = &instance.spec else { return (0, 0) };
-        let sku = self.resolve(&spec.sku_ref, Kind::InstanceSku, &instance.urn);
-        match sku.ok().and_then(|urn| self.get(&urn)).map(|sku| &sku.spec) {
-            Some(Spec::InstanceSku(sku)) if !instance.is_deleting() => (sku.vcpu.into(), sku.ram.into()),
-            _ => (0, 0),
-        }
-    }
-
     fn sums_of(&self, owner: &Urn) -> UsageSums {
         self.usage.get(owner).copied().unwrap_or_default()
     }
@@ -174,11 +130,9 @@ impl State {
             (countable, Usage { used: sums.amount(countable), limit })
         };
         let is_shown = |(countable, usage): &(Countable, Usage)| {
-            !matches!(countable, Countable::Gpus | Countable::LoadBalancers | Countable::NatGateways)
-                || usage.used > 0
-                || usage.limit.is_some()
+            countable.since() == 1 || usage.used > 0 || usage.limit.is_some()
         };
-        Countable::ALL.into_iter().map(usage).filter(is_shown).collect()
+        Countable::all().map(usage).filter(is_shown).collect()
     }
 
     /// Returns the size in bytes up to which a new file of this downloaded image fits its tenant's quota.

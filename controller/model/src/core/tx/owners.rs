@@ -4,7 +4,7 @@
 //!
 //! Invariant: a volume or a detached public IP passes to another owner only if a request changes its annotation.
 
-use rempart_api::Kind;
+use rempart_api::{Kind, Parts};
 use uuid::Uuid;
 
 use super::Tx;
@@ -36,7 +36,7 @@ impl Tx {
         }
     }
 
-    /// Binds the parts that wait for a new instance, network, load balancer or NAT gateway to its uid.
+    /// Binds the parts that wait for a new resource to its uid.
     pub(crate) fn claim_parts(&mut self, owner: &Object) {
         let state = &self.state;
         if self.dry_run || state.core.version < ClusterVersion::WITH_OWNER_UIDS {
@@ -48,9 +48,7 @@ impl Tx {
                 let addresses = nics().flat_map(|nic| state.linked(nic, Kind::PublicIp));
                 state.linked(owner, Kind::BlockStorage).chain(nics()).chain(addresses).collect()
             }
-            Kind::Network | Kind::LoadBalancer | Kind::NatGateway => {
-                state.parts_of(&owner.urn).map(|part| &**part).collect()
-            }
+            kind if kind.parts() == Parts::Owned => state.parts_of(&owner.urn).map(|part| &**part).collect(),
             _ => return,
         };
         // A launch or restore can reuse the NIC that its predecessor left, with the public IPs that are still on it.

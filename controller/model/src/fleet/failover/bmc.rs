@@ -7,7 +7,6 @@ use rempart_api::{Kind, Timestamp, Urn};
 use super::fence::stale_step;
 use crate::core::object::{Detail, HostDetail};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::Spec;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -18,7 +17,7 @@ const BY_BMC: &str = "BMC";
 pub(crate) fn admit(
     new: &mut HostSpec,
     detail: &mut Detail,
-    old: Option<&Spec>,
+    old: Option<&HostSpec>,
     version: ClusterVersion,
 ) -> Result<(), Refusal> {
     let Detail::Host(host) = detail else { return Ok(()) };
@@ -26,10 +25,7 @@ pub(crate) fn admit(
         host.bmc = None;
         return Ok(());
     }
-    let old = match old {
-        Some(Spec::Host(old)) if old.bmc_url == new.bmc_url => Some(old),
-        _ => None,
-    };
+    let old = old.filter(|old| old.bmc_url == new.bmc_url);
     // The leader stops checking after a refused login. Entering the same password again says that the BMC has been corrected.
     let is_retry = version >= ClusterVersion::WITH_BMC_RETRIES
         && new.bmc_password.is_some()

@@ -2,12 +2,21 @@
 
 use rempart_api::fleet::{HostSpec, Overcommit};
 
-use crate::core::object::{CpuModel, Detail};
-use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_range, check_same, check_text, check_zone, secret};
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{CpuModel, Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_range, check_same, check_text, check_zone,
+    secret, without,
+};
 use crate::core::state::State;
+use crate::core::tx::Tx;
+use crate::fleet::failover::bmc;
+use crate::fleet::migration::drain_events;
 
 impl SpecRules for HostSpec {
+    without!(links, usage, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
         check_bmc(self, faults);
@@ -40,6 +49,38 @@ impl SpecRules for HostSpec {
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.bmc_password.as_mut().map(|text| ("bmcPassword", text)).into_iter().collect()
+    }
+
+    fn redacted(&self) -> Option<Spec> {
+        let mut shown = self.clone();
+        shown.bmc_password.take().map(|_| shown.into())
+    }
+
+    fn zone(&self) -> Option<&str> {
+        Some(&self.zone)
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        let mut spec = self.clone();
+        // An omitted overcommit resets to the default.
+        spec.overcommit.get_or_insert_default();
+        bmc::admit(&mut spec, &mut object.detail, put.old, tx.state.core.version)?;
+        Ok(tx.admit_host(Object { spec: spec.into(), ..object }))
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.check_empty(object.urn.name())?;
+        tx.check_no_unfinished_migration(object)
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        fields.set_members(super::status::host_status(state, object));
+        fields.set_list("drainEvents", drain_events(state, object.urn.name()));
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        let Detail::Host(host) = &object.detail else { return None };
+        super::explain::explain(state, object, host)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::compute::Mobility;
 use crate::core::conflicts::{Decision, Operation};
 use crate::core::object::{Detail, DrainDetail, HostDetail, MigrationDetail, Object, PendingChange};
 use crate::core::refusal::Refusal;
+use crate::core::spec::Admitted;
 use crate::core::tx::Tx;
 use crate::core::version::ClusterVersion;
 
@@ -129,6 +130,10 @@ impl Tx {
 }
 
 impl Mobility for Tx {
+    fn place_new(&mut self, instance: Object, host: Option<&str>) -> Admitted {
+        self.admit_new_instance(instance, host)
+    }
+
     fn can_migrate(&self, object: &Object, host: Option<&str>, cause: MigrationCause) -> bool {
         let spec = MigrationSpec { host: host.map(str::to_owned), ..MigrationSpec::default() };
         self.state.core.version >= ClusterVersion::WITH_MIGRATIONS

@@ -2,12 +2,16 @@
 
 use rempart_api::migration::MigrationSpec;
 
-use crate::core::object::Detail;
-use crate::core::refusal::FieldError;
-use crate::core::spec::{SpecRules, check_same};
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, check_same, without};
 use crate::core::state::State;
+use crate::core::tx::Tx;
 
 impl SpecRules for MigrationSpec {
+    without!(links, secrets, zone, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         if !(1..=512).contains(&self.resource.len()) {
             faults.push(FieldError::new(
@@ -34,5 +38,27 @@ impl SpecRules for MigrationSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Migration(Box::default())
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        match tx.state.get(&object.urn).map(|stored| stored.status.clone()) {
+            // A PUT changes only the labels of a migration, never its state.
+            Some(status) => Ok(tx.write(Object { status, ..object })),
+            None => tx.admit_new_migration(object, self, put.host),
+        }
+    }
+
+    fn check_deletion(&self, tx: &Tx, object: &Object) -> Result<(), Refusal> {
+        tx.check_no_unfinished_migration(object)
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Migration(detail) = &object.detail else { return };
+        fields.set_members(&detail.progress);
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        let Detail::Migration(detail) = &object.detail else { return None };
+        super::explain::explain(state, detail)
     }
 }

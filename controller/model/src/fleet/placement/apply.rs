@@ -13,7 +13,7 @@ use crate::core::refusal::Refusal;
 use crate::core::tx::Tx;
 
 impl Tx {
-    pub(crate) fn admit_new_instance(
+    pub(in crate::fleet) fn admit_new_instance(
         &mut self,
         mut object: Object,
         host: Option<&str>,

@@ -1,3 +1,5 @@
+use serde_json::{Value, json};
+
 use rempart_api::Urn;
 
 use super::*;

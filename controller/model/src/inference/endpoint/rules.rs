@@ -1,6 +1,7 @@
 //! Validates the spec of a model endpoint.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use rempart_api::Kind;
 use rempart_api::inference::{ApiKey, ModelEndpointSpec};
@@ -9,14 +10,18 @@ use crate::core::object::{Detail, Object};
 use crate::core::ownership::Part;
 use crate::core::refusal::FieldError;
 use crate::core::spec::{
-    Link, LinkStrength, SpecRules, check_count, check_digest, check_range, check_same, check_text, check_zone,
+    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, check_digest,
+    check_range, check_same, check_text, check_zone, without,
 };
 use crate::core::state::State;
+use crate::core::tx::Tx;
 use crate::network::certificates::rules::{check_domains, check_upload};
 
 const MAX_KEYS: usize = 100;
 
 impl SpecRules for ModelEndpointSpec {
+    without!(zone, usage, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         check_zone(state, faults, "/spec/zone", &self.zone);
         // A bare name would become ambiguous when another network gets a subnet of that name.
@@ -56,6 +61,27 @@ impl SpecRules for ModelEndpointSpec {
 
     fn parts(&self, state: &State, owner: &Object) -> Option<Vec<Part>> {
         Some(super::parts::parts(state, owner, self))
+    }
+
+    fn redacted(&self) -> Option<Spec> {
+        let mut shown = self.clone();
+        shown.private_key.take().map(|_| shown.into())
+    }
+
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.admit_endpoint(object, put.old)
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        super::status::add_fields(state, object, self, fields);
+    }
+
+    fn fill_volume(&self, state: &State, owner: &Object, volume: &mut Object) {
+        if let (Some(model), Detail::Volume(detail)) = (state.model_of(owner), &mut volume.detail)
+            && super::PartNames::of(&owner.urn).model_volume == volume.urn
+        {
+            detail.content = Some(Arc::new(model.content.clone()));
+        }
     }
 }
 

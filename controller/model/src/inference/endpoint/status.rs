@@ -4,21 +4,21 @@ use std::net::IpAddr;
 
 use rempart_api::inference::ModelEndpointSpec;
 use rempart_api::{Phase, Reference};
-use serde_json::{Map, Value, json};
 
 use super::PartNames;
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, EndpointRollout, Object};
-use crate::core::spec::Spec;
+use crate::core::spec::{Spec, StatusFields};
 use crate::core::state::State;
 use crate::network::certificates;
 use crate::network::certificates::facts::CertificateFacts;
 
-pub(crate) fn endpoint_status(
+pub(super) fn add_fields(
     state: &State,
     endpoint: &Object,
     spec: &ModelEndpointSpec,
-) -> Map<String, Value> {
+    fields: &mut StatusFields,
+) {
     let names = PartNames::of(&endpoint.urn);
     let part = |urn| state.get(urn).filter(|part| part.manager() == Some(&endpoint.urn));
     let address_of = |urn| match &part(urn).filter(|part| !part.is_deleting())?.detail {
@@ -40,22 +40,15 @@ pub(crate) fn endpoint_status(
         EndpointRollout::RollingBack(reason) | EndpointRollout::RolledBack(reason) => Some(reason),
         EndpointRollout::Pending(_) => None,
     });
-    let fields = [
-        ("url", json!(host.map(|host| format!("{scheme}://{host}/v1")))),
-        ("address", json!(address)),
-        ("publicAddress", json!(public_address)),
-        ("task", json!(file.map(|file| file.task))),
-        ("reranker", json!(file.and_then(|file| file.reranker.then_some(true)))),
-        ("certificateExpiresAt", json!(certificate.map(|facts| facts.expires_at))),
-        ("upToDate", json!(state.current_service_report(endpoint).is_some())),
-        ("instanceRef", json!(part(&names.instance).map(|instance| Reference::to_urn(&instance.urn)))),
-        ("rollbackReason", json!(rollback_reason)),
-    ];
-    fields
-        .into_iter()
-        .filter(|(_, value)| !value.is_null())
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
+    fields.set_some("url", host.map(|host| format!("{scheme}://{host}/v1")));
+    fields.set_some("address", address);
+    fields.set_some("publicAddress", public_address);
+    fields.set_some("task", file.map(|file| file.task));
+    fields.set_some("reranker", file.and_then(|file| file.reranker.then_some(true)));
+    fields.set_some("certificateExpiresAt", certificate.map(|facts| facts.expires_at));
+    fields.set("upToDate", state.current_service_report(endpoint).is_some());
+    fields.set_some("instanceRef", part(&names.instance).map(|instance| Reference::to_urn(&instance.urn)));
+    fields.set_some("rollbackReason", rollback_reason);
 }
 
 fn url_host(address: IpAddr) -> String {

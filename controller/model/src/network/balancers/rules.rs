@@ -9,11 +9,14 @@ use rempart_api::{ErrorCode, Kind, Urn};
 
 use super::backends::{all_backends, backends};
 use super::members::MAX_TOTAL_MEMBERS;
+use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
-use crate::core::spec::{Link, LinkStrength, Spec, SpecRules, check_count};
+use crate::core::spec::{
+    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, without,
+};
 use crate::core::state::State;
-use crate::core::tx::Tx;
+use crate::core::tx::{ObjectChange, Tx};
 use crate::network::desired::network_of;
 
 const MAX_FRONTENDS: usize = 50;
@@ -24,6 +27,8 @@ const MAX_PROXIES_PER_TENANT: usize = 100;
 const MAX_CERTIFICATES_PER_TENANT: usize = 200;
 
 impl SpecRules for LoadBalancerSpec {
+    without!(secrets, zone, usage);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_count(faults, "/spec/frontends", self.frontends.len(), 1, MAX_FRONTENDS);
         let members: usize =
@@ -67,6 +72,23 @@ impl SpecRules for LoadBalancerSpec {
             }));
         }
         links
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.admit_balancer(&mut object)?;
+        Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        super::status::add_fields(state, object, fields);
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        super::status::explain(state, object)
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        state.balancers_affected_by(change)
     }
 }
 

@@ -5,13 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 
 use rempart_api::load_balancer::{MemberState, MemberStatus};
 use rempart_api::{Kind, Reference, Urn};
-use serde_json::{Map, Value, json};
 
 use super::backends::{DesiredCheck, backends};
 use super::members::{Balancer, MAX_MEMBERS, Member, is_started};
 use crate::core::command::network::{CheckKey, HealthResult};
 use crate::core::explanation::Explanation;
 use crate::core::object::{Detail, Object, ProxyState};
+use crate::core::spec::StatusFields;
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
 use crate::network::certificates;
@@ -118,8 +118,7 @@ impl State {
     }
 }
 
-/// Returns the kind-specific status fields of a balancer.
-pub(crate) fn fields(state: &State, object: &Object, is_operator: bool) -> Map<String, Value> {
+pub(super) fn add_fields(state: &State, object: &Object, fields: &mut StatusFields) {
     let members = state.member_statuses(object);
     let mut in_service: BTreeMap<(&str, usize, Option<usize>), bool> = BTreeMap::new();
     for member in &members {
@@ -130,28 +129,15 @@ pub(crate) fn fields(state: &State, object: &Object, is_operator: bool) -> Map<S
     in_service.into_iter().for_each(|((nic, ..), serves)| *healthy.entry(nic).or_insert(true) &= serves);
     let healthy = healthy.into_iter().filter(|(_, is_healthy)| *is_healthy).take(MAX_MEMBERS);
     let balancer = state.balancer(object);
-    let mut fields = Map::from_iter([
-        (
-            "addresses".to_owned(),
-            json!(balancer.as_ref().map(|balancer| balancer.addresses).unwrap_or_default()),
-        ),
-        ("healthyMembers".to_owned(), healthy.map(|(nic, _)| json!(Reference::new(nic))).collect()),
-        ("members".to_owned(), json!(members)),
-    ]);
+    fields.set("addresses", balancer.as_ref().map(|balancer| balancer.addresses).unwrap_or_default());
+    fields.set("healthyMembers", Vec::from_iter(healthy.map(|(nic, _)| Reference::new(nic))));
+    fields.set("members", &members);
     if let Some(balancer) = balancer.filter(Balancer::needs_front) {
-        let public = &balancer.public_addresses;
-        if !public.is_empty() {
-            fields.insert(
-                "publicAddresses".to_owned(),
-                public.iter().map(|(address, _)| json!(address)).collect(),
-            );
-        }
-        fields.insert("hasStandby".to_owned(), json!(state.has_standby(&balancer)));
-        fields.extend(is_operator.then(|| ("hosts".to_owned(), json!(object.service_hosts()))));
-        let retained = state.retained_in_service(&balancer);
-        fields.extend((!retained.is_empty()).then(|| ("retainedCertificates".to_owned(), json!(retained))));
+        fields.set_list("publicAddresses", balancer.public_addresses.iter().map(|(address, _)| address));
+        fields.set("hasStandby", state.has_standby(&balancer));
+        fields.set_some("hosts", fields.for_operator.then(|| object.service_hosts()));
+        fields.set_list("retainedCertificates", state.retained_in_service(&balancer));
     }
-    fields
 }
 
 /// Explains why the public IPs of a balancer receive no traffic, as far as `State` shows.

@@ -162,11 +162,8 @@ impl Tx {
         Ok(())
     }
 
-    /// Deletes the retained certificates that are no longer needed now that `certificate` is written. Ignores other kinds.
+    /// Deletes the retained certificates that are no longer needed now that `certificate` is written.
     pub(crate) fn release_predecessors(&mut self, certificate: &Object) {
-        if certificate.urn.kind() != Kind::Certificate {
-            return;
-        }
         let users =
             self.state.referrers(&certificate.urn).filter(|user| !user.retained_certificates().is_empty());
         for mut balancer in Vec::from_iter(users.map(|user| Object::clone(user))) {

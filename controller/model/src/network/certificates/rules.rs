@@ -1,16 +1,19 @@
 //! Validates certificates. The service checks an upload's content, because that needs the clear key and the clock.
 
-use std::sync::Arc;
-
+use rempart_api::Urn;
 use rempart_api::certificate::CertificateSpec;
 use rempart_api::inference::PrivateKey;
 
 use super::name_set;
-use crate::core::object::Detail;
+use crate::core::explanation::Explanation;
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::secret::check_stored;
-use crate::core::spec::{Spec, SpecRules, check_count, check_text};
+use crate::core::spec::{
+    Admission, Admitted, Spec, SpecRules, StatusFields, check_count, check_text, without,
+};
 use crate::core::state::State;
+use crate::core::tx::{ObjectChange, Tx};
 
 const MAX_DOMAINS: usize = 100;
 
@@ -18,6 +21,8 @@ const NOT_A_NAME: &str = "must be a DNS name such as www.example.eu, without a s
 const CONTAINS_KEY: &str = "must not contain the private key, because every reader of the workspace sees it; give the key separately";
 
 impl SpecRules for CertificateSpec {
+    without!(links, zone, usage);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_upload(faults, self.certificate.as_deref(), self.private_key.as_ref());
         let Some(domains) = &self.domains else { return };
@@ -42,6 +47,49 @@ impl SpecRules for CertificateSpec {
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.private_key.iter_mut().map(|key| ("privateKey", &mut key.0)).collect()
+    }
+
+    fn redacted(&self) -> Option<Spec> {
+        let mut shown = self.clone();
+        shown.private_key.take().map(|_| shown.into())
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        // Views never show the key, so an update may omit it.
+        if self.certificate.is_some() && self.private_key.is_none() {
+            let missing = FieldError::new("/spec/privateKey", "is required with the first certificate");
+            let mut spec = self.clone();
+            spec.private_key = Some(
+                put.old
+                    .and_then(|old| old.private_key.clone())
+                    .ok_or_else(|| Refusal::invalid(vec![missing]))?,
+            );
+            object.spec = spec.into();
+        }
+        // An update ends the back-off of a failed order.
+        if let (Detail::Certificate(detail), Some(old)) = (&mut object.detail, put.old)
+            && let Some(failure) = &mut detail.failure
+        {
+            failure.count = 0;
+            failure
+                .not_before
+                .take_if(|_| old.domains.as_deref().map(name_set) != self.domains.as_deref().map(name_set));
+        }
+        let certificate = put.activate(tx, object);
+        tx.release_predecessors(&certificate);
+        Ok(certificate)
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        super::status::add_fields(state, object, fields);
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        super::status::explain(state, object)
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        state.certificates_affected_by(change).collect()
     }
 }
 
@@ -95,31 +143,4 @@ pub(crate) fn check_host_name(domain: &str) -> Result<(), &'static str> {
     } else {
         Ok(())
     }
-}
-
-/// Completes the PUT of a certificate: keeps the key that an update omits, and ends the back-off of a failed order.
-pub(crate) fn admit(
-    new: &mut Arc<CertificateSpec>,
-    detail: &mut Detail,
-    old: Option<&Spec>,
-) -> Result<(), Refusal> {
-    if new.certificate.is_some() && new.private_key.is_none() {
-        let kept = if let Some(Spec::Certificate(old)) = old { old.private_key.clone() } else { None };
-        let missing = || {
-            Refusal::invalid(vec![FieldError::new(
-                "/spec/privateKey",
-                "is required with the first certificate",
-            )])
-        };
-        Arc::make_mut(new).private_key = Some(kept.ok_or_else(missing)?);
-    }
-    if let (Detail::Certificate(detail), Some(Spec::Certificate(old))) = (detail, old)
-        && let Some(failure) = &mut detail.failure
-    {
-        failure.count = 0;
-        failure
-            .not_before
-            .take_if(|_| old.domains.as_deref().map(name_set) != new.domains.as_deref().map(name_set));
-    }
-    Ok(())
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use rempart_api::{Kind, Timestamp, Urn};
-use serde_json::{Map, Value, json};
 
 use super::facts::CertificateFacts;
 use super::orders::OrderObstacle;
 use super::{CHALLENGE_PORT, chain};
 use crate::core::explanation::Explanation;
 use crate::core::object::Object;
+use crate::core::spec::StatusFields;
 use crate::core::state::State;
 use crate::core::tx::ObjectChange;
 use crate::network::balancers::backends::backends;
@@ -56,25 +56,16 @@ fn facts(certificate: &Object) -> Option<CertificateFacts> {
     CertificateFacts::read(&certificate.served_certificate()?.chain)
 }
 
-/// Returns the kind-specific status fields of a certificate.
-pub(crate) fn fields(state: &State, certificate: &Object) -> Map<String, Value> {
+pub(super) fn add_fields(state: &State, certificate: &Object, fields: &mut StatusFields) {
     let facts = facts(certificate);
-    let users: BTreeSet<&str> = state.referrers(&certificate.urn).map(|user| user.urn.name()).collect();
-    let fields = [
-        ("expiresAt", json!(facts.as_ref().map(|facts| facts.expires_at))),
-        ("issuer", json!(facts.as_ref().map(|facts| &facts.issuer))),
-        ("validFor", json!(facts.map(|facts| facts.dns_names).unwrap_or_default())),
-        (
-            "nextOrderAt",
-            json!(certificate.order_due_at().filter(|_| state.order_obstacle(certificate).is_none())),
-        ),
-        ("usedBy", json!(users)),
-    ];
-    fields
-        .into_iter()
-        .filter(|(_, value)| !value.is_null())
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
+    fields.set_some("expiresAt", facts.as_ref().map(|facts| facts.expires_at));
+    fields.set_some("issuer", facts.as_ref().map(|facts| &facts.issuer));
+    fields.set("validFor", facts.map(|facts| facts.dns_names).unwrap_or_default());
+    fields.set_some(
+        "nextOrderAt",
+        certificate.order_due_at().filter(|_| state.order_obstacle(certificate).is_none()),
+    );
+    fields.set("usedBy", BTreeSet::from_iter(state.referrers(&certificate.urn).map(|user| user.urn.name())));
 }
 
 /// Explains a certificate that needs attention or is being ordered; `None` if all is well, and for any other object.

@@ -11,7 +11,6 @@ use uuid::Uuid;
 use super::NatGateway;
 use crate::core::command::network::NetworkCommand;
 use crate::core::object::{Detail, NatGatewayDetail, Object};
-use crate::core::spec::zone_of;
 use crate::core::state::State;
 use crate::core::tx::Tx;
 
@@ -55,9 +54,8 @@ impl State {
         let candidates = self
             .hosts_for_services(detail.is_some_and(|host| !host.reachable), now)
             .filter(|host| is_able(host.urn.name()));
-        let best = candidates.min_by_key(|host| {
-            (zone_of(&host.spec) != zone_of(&gateway.object.spec), load.get(host.urn.name()))
-        });
+        let best = candidates
+            .min_by_key(|host| (host.spec.zone() != gateway.object.spec.zone(), load.get(host.urn.name())));
         // The kernel of an unreachable host may still forward.
         best.map(|host| host.urn.name()).or(current)
     }

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use rempart_api::network::Direction;
-use rempart_api::{Kind, Reference, Urn};
-use serde_json::{Map, Value, json};
+use rempart_api::{Kind, Urn};
 
 use super::NatGateway;
 use crate::core::explanation::Explanation;
@@ -41,17 +40,6 @@ impl State {
             .map(|subnet| &subnet.urn)
             .collect()
     }
-}
-
-/// Returns the kind-specific status fields of a gateway.
-pub(crate) fn fields(state: &State, object: &Object) -> Map<String, Value> {
-    let Some(gateway) = state.nat_gateway(object) else { return Map::new() };
-    let subnets: Vec<Reference> = state.subnets_behind(&gateway).into_iter().map(Reference::to_urn).collect();
-    Map::from_iter([
-        ("publicAddress".to_owned(), json!(gateway.public_address)),
-        ("networkRef".to_owned(), json!(Reference::to_urn(&gateway.network))),
-        ("subnetRefs".to_owned(), json!(subnets)),
-    ])
 }
 
 /// Explains why a gateway carries no traffic; `None` if all is well, and for any other object.

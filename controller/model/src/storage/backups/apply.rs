@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use rempart_api::backup::{BackedUpInstance, BackupBucketSpec, BackupSpec, RESTORED_FROM, ScheduleSpec};
+use rempart_api::backup::{BackedUpInstance, BackupSpec, RESTORED_FROM, ScheduleSpec};
 use rempart_api::storage::BlockStorageSpec;
 use rempart_api::{Kind, Phase, Urn, check_name, check_short_name};
 
@@ -366,19 +366,4 @@ impl Tx {
             *detail = Detail::BackupSchedule(ScheduleDetail { shortened_at: self.now });
         }
     }
-}
-
-/// Keeps a bucket's secret if the PUT omits it. Views never show the secret, so clients cannot send it back.
-pub(crate) fn keep_secret(new: &mut BackupBucketSpec, old: Option<&Spec>) -> Result<(), Refusal> {
-    match old {
-        _ if new.secret_access_key.is_some() => {}
-        Some(Spec::BackupBucket(old)) => new.secret_access_key.clone_from(&old.secret_access_key),
-        _ => {
-            return Err(Refusal::invalid(vec![FieldError::new(
-                "/spec/secretAccessKey",
-                "is required for a new bucket",
-            )]));
-        }
-    }
-    Ok(())
 }

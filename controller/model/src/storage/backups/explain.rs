@@ -1,15 +1,13 @@
-//! The status fields of a backup, and the explanations of backups, backup targets and schedules.
+//! The explanations of backups, backup targets and schedules.
 
 use rempart_api::Kind;
-use rempart_api::backup::BackedUpVolume;
-use serde_json::{Value, json};
+use rempart_api::backup::ScheduleSpec;
 
 use super::schedule::{Outlook, overdue_volumes};
 use super::{BackupTask, backup_task};
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::core::object::{BackupDetail, Detail, Object, TargetDetail};
+use crate::core::object::{BackupDetail, Detail, Object};
 use crate::core::refusal::list_names;
-use crate::core::spec::Spec;
 use crate::core::state::State;
 
 const LEAVE_FILES: &str = " To leave the backup's files in place, delete the backup bucket.";
@@ -58,7 +56,8 @@ pub(crate) fn explain(state: &State, object: &Object, backup: &BackupDetail) -> 
 }
 
 /// Explains a target or bucket that is untested, failing, or holds backups without a resource.
-pub(crate) fn explain_target(target: &TargetDetail) -> Option<Explanation> {
+pub(crate) fn explain_target(object: &Object) -> Option<Explanation> {
+    let Detail::BackupTarget(target) = &object.detail else { return None };
     if let Some(failure) = &target.failure {
         let operator = format!("{} {}", failure.message, failure.detail);
         return Some(Explanation::new(&failure.reason, &failure.message, operator.trim_end()));
@@ -79,8 +78,7 @@ pub(crate) fn explain_target(target: &TargetDetail) -> Option<Explanation> {
 
 /// Explains a schedule whose volumes lack a recent backup, or that lists a source that does not exist. The backups show why they are
 /// late, unless none could be created.
-pub(crate) fn explain_schedule(state: &State, object: &Object) -> Option<Explanation> {
-    let Spec::BackupSchedule(spec) = &object.spec else { return None };
+pub(crate) fn explain_schedule(state: &State, object: &Object, spec: &ScheduleSpec) -> Option<Explanation> {
     let behind = overdue_volumes(state, object, spec);
     let Some(first) = behind.first() else {
         return explain_grace_period(state, object).or_else(|| explain_missing_source(state, object));
@@ -114,29 +112,4 @@ fn explain_missing_source(state: &State, schedule: &Object) -> Option<Explanatio
     let message =
         format!("The schedule lists {missing}, which does not exist. Replace or remove that entry.");
     Some(Explanation::new("SourceMissing", message.clone(), message))
-}
-
-pub(crate) fn add_backup_status(backup: &BackupDetail, mut set: impl FnMut(&str, Value)) {
-    if let Some(at) = backup.taken_at {
-        set("takenAt", json!(at));
-    }
-    if let Some(at) = backup.verified_at.filter(|_| !backup.broken) {
-        set("verifiedAt", json!(at));
-    }
-    if let Some(bytes) = backup.stored_bytes {
-        set("storedMB", json!(bytes.div_ceil(1 << 20)));
-    }
-    set("sizeGB", json!(backup.size_gb()));
-    set("skuRef", json!(backup.first.sku));
-    set("target", json!(backup.target));
-    set("volumeUid", json!(backup.first.volume_uid));
-    let volumes = backup.disks().map(|disk| BackedUpVolume {
-        name: disk.volume.name().to_owned(),
-        size_gb: disk.size_gb,
-        sku_ref: disk.sku.clone(),
-    });
-    set("volumes", json!(volumes.collect::<Vec<_>>()));
-    if let Some(instance) = &backup.instance {
-        set("instance", json!(instance));
-    }
 }

@@ -1,17 +1,25 @@
 //! Rules for backups and their destinations: operators' targets and tenants' buckets.
 
-use rempart_api::backup::{BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
-use rempart_api::{Kind, Reference};
+use rempart_api::backup::{BackedUpVolume, BackupBucketSpec, BackupSpec, BackupTargetSpec, ScheduleSpec};
+use rempart_api::tenancy::Countable;
+use rempart_api::{Kind, Reference, Urn};
 
-use crate::core::object::Detail;
-use crate::core::refusal::FieldError;
+use super::{Outlook, explain};
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{Detail, Object};
+use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{
-    Link, LinkStrength, SpecRules, check_count, check_range, check_same, check_text, secret,
+    Admission, Admitted, Link, LinkStrength, Spec, SpecRules, StatusFields, check_count, check_range,
+    check_same, check_text, secret, without,
 };
 use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::{ObjectChange, Tx};
 use crate::storage::snapshots::rules::links_to_source;
 
 impl SpecRules for BackupTargetSpec {
+    without!(links, redacted, zone, usage, status, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_text(faults, "/spec/place", &self.place, 255);
         let is_bucket = self.place.starts_with("s3://");
@@ -62,6 +70,15 @@ impl SpecRules for BackupTargetSpec {
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
     }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        tx.request_probe(&mut object);
+        Ok(put.activate(tx, object))
+    }
+
+    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
+        explain::explain_target(object)
+    }
 }
 
 /// Returns whether `BUCKET/PREFIX` begins with a valid S3 bucket name.
@@ -75,6 +92,8 @@ fn has_valid_bucket(location: &str) -> bool {
 
 /// The address that the endpoint resolves to is checked by hosts, at each connection.
 impl SpecRules for BackupBucketSpec {
+    without!(links, zone, usage, status, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         if !self.place.starts_with("s3://") {
             return faults.push(FieldError::new("/spec/place", "must be s3://BUCKET/PREFIX"));
@@ -92,6 +111,27 @@ impl SpecRules for BackupBucketSpec {
     fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> {
         self.secret_access_key.as_mut().map(|text| ("secretAccessKey", text)).into_iter().collect()
     }
+
+    fn redacted(&self) -> Option<Spec> {
+        // Read access to a workspace must not give write access to its bucket.
+        let mut shown = self.clone();
+        shown.secret_access_key.take().map(|_| shown.into())
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        // Views never show the secret, so an update may omit it.
+        if self.secret_access_key.is_none() {
+            let missing = FieldError::new("/spec/secretAccessKey", "is required for a new bucket");
+            let old = put.old.ok_or_else(|| Refusal::invalid(vec![missing]))?;
+            object.spec = Self { secret_access_key: old.secret_access_key.clone(), ..self.clone() }.into();
+        }
+        tx.request_probe(&mut object);
+        Ok(put.activate(tx, object))
+    }
+
+    fn explain(&self, _state: &State, object: &Object) -> Option<Explanation> {
+        explain::explain_target(object)
+    }
 }
 
 fn check_one_destination(faults: &mut Vec<FieldError>, target: Option<&String>, bucket: Option<&Reference>) {
@@ -105,6 +145,8 @@ fn link_to_bucket(bucket: &Reference) -> Link<'_> {
 }
 
 impl SpecRules for BackupSpec {
+    without!(secrets, zone, status, explain, dependents);
+
     fn check(&self, state: &State, faults: &mut Vec<FieldError>) {
         self.snapshot().check(state, faults);
         check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());
@@ -120,6 +162,52 @@ impl SpecRules for BackupSpec {
         let mut links = links_to_source(self.block_storage_ref.as_ref(), self.instance_ref.as_ref());
         links.extend(self.bucket_ref.as_ref().map(|bucket| link_to_bucket(bucket).fixed()));
         links
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if put.old.is_none() {
+            tx.admit_new_backup(&mut object, self)?;
+            return Ok(tx.write_and_notify_host(object));
+        }
+        // The operation in flight ends this transition, regardless of later PUTs.
+        Ok(if object.is_copy_in_flight() { tx.write(object) } else { put.activate(tx, object) })
+    }
+
+    fn usage(&self, _state: &State, object: &Object, sums: &mut UsageSums) {
+        let Detail::Backup(backup) = &object.detail else { return };
+        let size_gb = match backup.stored_bytes {
+            // A backup in the tenant's own bucket uses no operator storage, but counts as 1 GB to limit their number.
+            _ if backup.bucket.is_some() && backup.is_stored() => 1,
+            Some(bytes) => bytes.div_ceil(1 << 30).max(1),
+            // The size of its increment is not known yet.
+            None => backup.size_gb(),
+        };
+        sums.add(Countable::StorageGb, size_gb);
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Backup(backup) = &object.detail else { return };
+        fields.set_some("takenAt", backup.taken_at);
+        fields.set_some("verifiedAt", backup.verified_at.filter(|_| !backup.broken));
+        if let Some(bytes) = backup.stored_bytes {
+            fields.set("storedMB", bytes.div_ceil(1 << 20));
+        }
+        fields.set("sizeGB", backup.size_gb());
+        fields.set("skuRef", &backup.first.sku);
+        fields.set("target", &backup.target);
+        fields.set("volumeUid", backup.first.volume_uid);
+        let volumes = backup.disks().map(|disk| BackedUpVolume {
+            name: disk.volume.name().to_owned(),
+            size_gb: disk.size_gb,
+            sku_ref: disk.sku.clone(),
+        });
+        fields.set("volumes", volumes.collect::<Vec<_>>());
+        fields.set_some("instance", backup.instance.as_ref());
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        let Detail::Backup(backup) = &object.detail else { return None };
+        explain::explain(state, object, backup)
     }
 }
 
@@ -156,6 +244,8 @@ fn check_calendar(spec: &ScheduleSpec, faults: &mut Vec<FieldError>) {
 }
 
 impl SpecRules for ScheduleSpec {
+    without!(secrets, zone, usage);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         check_one_destination(faults, self.target.as_ref(), self.bucket_ref.as_ref());
         check_range(faults, "/spec/everyHours", self.every_hours.into(), 1, 8760);
@@ -183,5 +273,33 @@ impl SpecRules for ScheduleSpec {
             list.iter().take(64).enumerate().map(link)
         });
         sources.chain(self.bucket_ref.as_ref().map(link_to_bucket)).collect()
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if let Some(old) = put.old {
+            tx.start_grace_period(&mut object.detail, self, old);
+        }
+        Ok(put.activate(tx, object))
+    }
+
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields) {
+        let outlook = Outlook::of(state, object);
+        fields.set_some("nextRunAt", outlook.next_run);
+        if let Some(end) = outlook.grace_end {
+            fields.set("gracePeriodEndsAt", end);
+            fields.set("releasedBackups", Vec::from_iter(outlook.released.iter().map(|urn| urn.name())));
+        }
+    }
+
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation> {
+        explain::explain_schedule(state, object, self)
+    }
+
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn> {
+        let Some(Spec::Backup(backup)) = change.versions().next().map(|object| &object.spec) else {
+            return Vec::new();
+        };
+        let schedule = backup.schedule.iter().map(|name| change.urn.sibling(Kind::BackupSchedule, name));
+        schedule.filter(|schedule| state.get(schedule).is_some()).collect()
     }
 }

@@ -18,8 +18,7 @@ use crate::core::version::ClusterVersion;
 impl Tx {
     /// Schedules a probe of a target that is being saved.
     pub(crate) fn request_probe(&self, object: &mut Object) {
-        let is_target = matches!(object.urn.kind(), Kind::BackupTarget | Kind::BackupBucket);
-        if is_target && self.state.core.version >= ClusterVersion::WITH_BACKUP_GENERATIONS {
+        if self.state.core.version >= ClusterVersion::WITH_BACKUP_GENERATIONS {
             object.detail = Detail::BackupTarget(Box::default());
         }
     }

@@ -1,8 +1,5 @@
 //! The status fields of a snapshot, and the explanation of its pending work.
 
-use rempart_api::Reference;
-use serde_json::{Value, json};
-
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
 use crate::core::object::{Object, SnapshotDetail};
 use crate::core::state::State;
@@ -24,13 +21,4 @@ pub(crate) fn explain(state: &State, object: &Object, snapshot: &SnapshotDetail)
     };
     explain_host_problem(state, host)
         .or_else(|| Some(Explanation::new(reason, message, format!("{message} On host {host}."))))
-}
-
-pub(crate) fn add_snapshot_status(snapshot: &SnapshotDetail, mut set: impl FnMut(&str, Value)) {
-    if let Some(at) = snapshot.taken_at {
-        set("takenAt", json!(at));
-    }
-    let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
-    set("volumes", json!(volumes.collect::<Vec<_>>()));
-    set("sizeGB", json!(snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>()));
 }

@@ -3,12 +3,18 @@
 use rempart_api::snapshot::SnapshotSpec;
 use rempart_api::{Kind, Reference};
 
-use crate::core::object::Detail;
+use crate::core::explanation::{Explanation, FleetCauses};
+use crate::core::object::{Detail, Object};
 use crate::core::refusal::FieldError;
-use crate::core::spec::{Link, LinkStrength, SpecRules, check_same};
+use crate::core::spec::{
+    Admission, Admitted, Link, LinkStrength, SpecRules, StatusFields, check_same, without,
+};
 use crate::core::state::State;
+use crate::core::tx::Tx;
 
 impl SpecRules for SnapshotSpec {
+    without!(secrets, zone, usage, status, explain, dependents);
+
     fn check(&self, _state: &State, faults: &mut Vec<FieldError>) {
         let why = match (&self.block_storage_ref, &self.instance_ref) {
             (None, None) => "must specify a volume (blockStorageRef) or an instance (instanceRef)",
@@ -28,6 +34,28 @@ impl SpecRules for SnapshotSpec {
 
     fn new_detail(&self) -> Detail {
         Detail::Snapshot(Box::default())
+    }
+
+    fn admit(&self, tx: &mut Tx, mut object: Object, put: Admission<'_, Self>) -> Admitted {
+        if put.old.is_none() {
+            tx.admit_new_snapshot(&mut object, self)?;
+            return Ok(tx.write(object));
+        }
+        // The operation in flight ends this transition, regardless of later PUTs.
+        Ok(if object.is_copy_in_flight() { tx.write(object) } else { put.activate(tx, object) })
+    }
+
+    fn own_status(&self, object: &Object, fields: &mut StatusFields) {
+        let Detail::Snapshot(snapshot) = &object.detail else { return };
+        fields.set_some("takenAt", snapshot.taken_at);
+        let volumes = snapshot.volumes.iter().map(|kept| Reference::to_urn(&kept.volume));
+        fields.set("volumes", volumes.collect::<Vec<_>>());
+        fields.set("sizeGB", snapshot.volumes.iter().map(|kept| u64::from(kept.size_gb)).sum::<u64>());
+    }
+
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        let Detail::Snapshot(snapshot) = &object.detail else { return None };
+        super::explain::explain(state, object, snapshot)
     }
 }
 

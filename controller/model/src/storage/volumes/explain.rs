@@ -1,10 +1,7 @@
 //! The status fields of a volume, and the explanation of its pending work.
 
-use rempart_api::storage::BlockStorageSpec;
-use serde_json::{Value, json};
-
 use crate::core::explanation::{Explanation, RETRY_SUFFIX, explain_failure, explain_host_problem};
-use crate::core::object::{HardwareDisk, Object, VolumeDetail};
+use crate::core::object::{Object, VolumeDetail};
 use crate::core::state::State;
 
 pub(crate) fn waiting_for_guest_message(volumes: &str) -> String {
@@ -55,26 +52,4 @@ pub(crate) fn explain_volume(
         let message = "The volume's data is being deleted.";
         Some(Explanation::new("Removing", message, format!("{message} On host {}.", placement.host)))
     })
-}
-
-pub(crate) fn add_volume_status(
-    object: &Object,
-    spec: &BlockStorageSpec,
-    volume: &VolumeDetail,
-    mut set: impl FnMut(&str, Value),
-) {
-    set("sizeGB", json!(volume.realised_size_gb.unwrap_or(spec.size_gb)));
-    set("serial", json!(HardwareDisk { volume: object.uid, slot: 0 }.serial()));
-    if let Some(at) = volume.backed_up_at() {
-        set("backedUpAt", json!(at));
-    }
-    if volume.customer_key.is_some() {
-        set("customerKey", json!(true));
-    }
-    if volume.locked {
-        set("locked", json!(true));
-    }
-    if volume.encrypted {
-        set("encrypted", json!(true));
-    }
 }

@@ -12,7 +12,6 @@ use super::groups::RestoredGroups;
 use crate::core::cidr_block::{address_of, number_of};
 use crate::core::object::{Detail, SavedNic, SavedPublicIp};
 use crate::core::refusal::Refusal;
-use crate::core::spec::zone_of;
 use crate::core::state::claims::ClaimSpace;
 use crate::workflow::Planner;
 use crate::workflow::launch::asks_for_nic;
@@ -153,9 +152,7 @@ impl Planner<'_> {
     fn restore_subnet(&mut self, target: &Target<'_>, saved: &SavedNic) -> Result<Urn, Refusal> {
         let network = target.instance.sibling(Kind::Network, saved.subnet.network());
         let subnet = inside(&network, Kind::Subnet, saved.subnet.name());
-        if self
-            .live(&subnet)
-            .is_some_and(|subnet| zone_of(&subnet.spec).is_none_or(|zone| zone == target.zone))
+        if self.live(&subnet).is_some_and(|subnet| subnet.spec.zone().is_none_or(|zone| zone == target.zone))
         {
             return Ok(subnet);
         }

@@ -1,0 +1,155 @@
+//! The hooks through which a feature supplies the behaviour of its kinds.
+//!
+//! A hook whose omission would go unnoticed has no default. A kind that does not need it says so with [`without!`].
+
+use std::sync::Arc;
+
+use rempart_api::{Phase, Reference, Urn};
+
+use super::{Link, Spec, StatusFields};
+use crate::core::explanation::{Explanation, FleetCauses, explain_deletion};
+use crate::core::object::{Detail, Object};
+use crate::core::ownership::Part;
+use crate::core::refusal::{FieldError, Refusal};
+use crate::core::state::State;
+use crate::core::state::usage::UsageSums;
+use crate::core::tx::{ObjectChange, Tx};
+
+/// The behaviour of a kind. In each hook, `self` is the spec of `object`.
+pub(crate) trait SpecRules {
+    /// Validates the spec's bounds, patterns and enumerations, and its zones against the region.
+    fn check(&self, state: &State, faults: &mut Vec<FieldError>);
+
+    /// Returns every reference in the spec.
+    fn links(&self) -> Vec<Link<'_>>;
+
+    /// Returns the secret fields by name. `State` stores them sealed.
+    fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)>;
+
+    /// Returns the spec without the secrets that even its readers must not see; `None` to show it whole.
+    fn redacted(&self) -> Option<Spec>;
+
+    /// Returns the zone that the resource keeps from being removed.
+    fn zone(&self) -> Option<&str>;
+
+    /// Completes a valid PUT: checks `object` against other resources, assigns its data, and writes it.
+    fn admit(&self, tx: &mut Tx, object: Object, put: Admission<'_, Self>) -> Admitted
+    where
+        Self: Sized;
+
+    /// Adds the amounts that `object` counts for in quotas, besides those that its row declares. They must not change unless
+    /// `object` is written, because they are subtracted again later.
+    fn usage(&self, state: &State, object: &Object, sums: &mut UsageSums);
+
+    /// Adds the kind's status fields. This runs for every read.
+    fn status(&self, state: &State, object: &Object, fields: &mut StatusFields);
+
+    /// Explains a problem of a resource whose work is done; `None` if all is well.
+    fn explain(&self, state: &State, object: &Object) -> Option<Explanation>;
+
+    /// Returns the resources of this kind whose [`status`](Self::status) or explanation can differ after the `change` of another
+    /// resource, so that their watchers are woken. This runs for every change of every kind.
+    fn dependents(state: &State, change: &ObjectChange) -> Vec<Urn>
+    where
+        Self: Sized;
+
+    /// Checks immutable fields against `old`, the current spec.
+    fn check_change(&self, _old: &Self, _detail: &Detail, _faults: &mut Vec<FieldError>)
+    where
+        Self: Sized,
+    {
+    }
+
+    /// Refuses a deletion for reasons other than children and strong references.
+    fn check_deletion(&self, _tx: &Tx, _object: &Object) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    /// Returns the references that hold a literal address or block instead of a resource, with their JSON Pointers.
+    fn literals(&self) -> Vec<(String, &Reference)> {
+        Vec::new()
+    }
+
+    /// Returns the initial internal state of an object of this kind.
+    fn new_detail(&self) -> Detail {
+        Detail::None
+    }
+
+    /// Like [`status`](Self::status), for fields that follow from `object` alone. They are cached with its view.
+    fn own_status(&self, _object: &Object, _fields: &mut StatusFields) {}
+
+    /// Explains unfinished work, which includes a deletion. It takes precedence over [`explain`](Self::explain).
+    fn explain_work(&self, state: &State, object: &Object, _fleet: &dyn FleetCauses) -> Option<Explanation> {
+        explain_deletion(state, object)
+    }
+
+    /// Returns the resources that a composite kind consists of; `None` for other kinds.
+    fn parts(&self, _state: &State, _owner: &Object) -> Option<Vec<Part>> {
+        None
+    }
+
+    /// Gives a new volume of a composite resource its content.
+    fn fill_volume(&self, _state: &State, _owner: &Object, _volume: &mut Object) {}
+}
+
+/// The object that a PUT has written, or its refusal.
+pub(crate) type Admitted = Result<Arc<Object>, Refusal>;
+
+/// The circumstances of a PUT.
+pub(crate) struct Admission<'a, KindSpec> {
+    /// The spec that is replaced; `None` for a new resource.
+    pub(crate) old: Option<&'a KindSpec>,
+    /// The same spec, for code that several kinds share.
+    pub(crate) old_spec: Option<&'a Spec>,
+    /// The host that the leader proposes.
+    pub(crate) host: Option<&'a str>,
+}
+
+impl<KindSpec> Admission<'_, KindSpec> {
+    /// Writes an object that needs no further work, and is therefore active at once.
+    pub(crate) fn activate(self, tx: &mut Tx, mut object: Object) -> Arc<Object> {
+        if self.old.is_none() {
+            object.status.enter(Phase::Creating, tx.now);
+        }
+        object.status.enter(Phase::Active, tx.now);
+        tx.write(object)
+    }
+}
+
+/// Implements the named hooks of [`SpecRules`] for a kind that has no use for them. `secrets` includes `redacted`.
+macro_rules! without {
+    ($($hook:ident),+) => { $(without!(@$hook);)+ };
+    (@check) => { fn check(&self, _: &$crate::core::state::State, _: &mut Vec<$crate::core::refusal::FieldError>) {} };
+    (@links) => { fn links(&self) -> Vec<$crate::core::spec::Link<'_>> { Vec::new() } };
+    (@secrets) => {
+        fn secrets(&mut self) -> Vec<(&'static str, &mut Box<str>)> { Vec::new() }
+        without!(@redacted);
+    };
+    (@redacted) => { fn redacted(&self) -> Option<$crate::core::spec::Spec> { None } };
+    (@zone) => { fn zone(&self) -> Option<&str> { None } };
+    (@admit) => {
+        fn admit(
+            &self, tx: &mut $crate::core::tx::Tx, object: $crate::core::object::Object, put: $crate::core::spec::Admission<'_, Self>,
+        ) -> $crate::core::spec::Admitted {
+            Ok(put.activate(tx, object))
+        }
+    };
+    (@usage) => {
+        fn usage(&self, _: &$crate::core::state::State, _: &$crate::core::object::Object, _: &mut $crate::core::state::usage::UsageSums) {}
+    };
+    (@status) => {
+        fn status(&self, _: &$crate::core::state::State, _: &$crate::core::object::Object, _: &mut $crate::core::spec::StatusFields) {}
+    };
+    (@explain) => {
+        fn explain(
+            &self, _: &$crate::core::state::State, _: &$crate::core::object::Object,
+        ) -> Option<$crate::core::explanation::Explanation> {
+            None
+        }
+    };
+    (@dependents) => {
+        fn dependents(_: &$crate::core::state::State, _: &$crate::core::tx::ObjectChange) -> Vec<rempart_api::Urn> { Vec::new() }
+    };
+}
+
+pub(crate) use without;
