@@ -20,13 +20,13 @@ use uuid::Uuid;
 use crate::core::command::{BatchCommand, BatchOrigin, BatchStep};
 use crate::core::object::Object;
 use crate::core::ownership::{Part, REVISION_ANNOTATION, desired_parts};
+use crate::core::planner::{PlanContext, Planner, Secrets, first_difference};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
 use crate::core::tx::Tx;
 use crate::fleet::orphans::lost_since;
-use crate::workflow::{PlanContext, Planner, Secrets, first_difference};
 pub(crate) use progress::{progress, shown_status};
 
 /// Maximum number of parts that one batch deletes.

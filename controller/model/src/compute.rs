@@ -13,6 +13,7 @@ mod report;
 mod rules;
 pub(crate) mod ssh_keys;
 mod update;
+mod workflows;
 
 use rempart_api::Urn;
 use rempart_api::migration::MigrationCause;

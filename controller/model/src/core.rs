@@ -1,7 +1,7 @@
 //! The stored types, the state with its indexes, and the rules that all features share. It uses no feature.
 //!
 //! The types of all features are defined here, because `Command` and `Object` are closed enumerations with frozen formats. Where the
-//! core needs a feature's behaviour, it declares a trait: `spec::SpecRules` and `tx::Deletion`.
+//! core needs a feature's behaviour, it declares a trait, such as `spec::SpecRules`.
 
 pub(crate) mod agents;
 pub(crate) mod answer;
@@ -14,6 +14,7 @@ pub(crate) mod envelope;
 pub(crate) mod explanation;
 pub(crate) mod object;
 pub(crate) mod ownership;
+pub(crate) mod planner;
 pub(crate) mod planted;
 pub(crate) mod refusal;
 pub(crate) mod spec;

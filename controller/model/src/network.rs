@@ -20,6 +20,7 @@ mod service_hosts;
 mod status;
 pub(crate) mod trace;
 mod vni;
+pub(crate) mod workflows;
 
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! Enforces the order of the model's folders, so that its features form no cycle.
 //!
-//! Imports alone would prove little: features add methods to `State`, `Tx` and `Object`, and calling those needs no import. Such
+//! Imports alone would prove little: features add methods to `State`, `Tx`, `Object` and `Planner`, and calling those needs no import. Such
 //! calls are matched by name, so one goes unnoticed if an earlier folder has a method of the same name.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,8 @@ fn shared_methods<'a>(files: &'a [(&SourceFile, String)]) -> BTreeMap<&'a str, u
         let (layer, mut is_shared) = (layer_of(module_path(file)[0]), false);
         for line in code.lines().filter(|line| !line.is_empty()) {
             if !line.starts_with(' ') {
-                is_shared = ["impl State {", "impl Tx {", "impl Object {"].contains(&line);
+                is_shared =
+                    ["impl State {", "impl Tx {", "impl Object {", "impl Planner<'_> {"].contains(&line);
             } else if let Some(name) =
                 line.split_once(" fn ").and_then(|(_, rest)| rest.split(['(', '<']).next())
             {

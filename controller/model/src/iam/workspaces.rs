@@ -1,11 +1,16 @@
 //! Workspaces: a place for other resources, with no settings of its own.
 
+use std::sync::Arc;
+
+use rempart_api::workflow::Delete;
 use rempart_api::workspace::WorkspaceSpec;
-use rempart_api::{Kind, Urn};
+use rempart_api::{Kind, Provider, Scope, Urn};
 use serde_json::Value;
 
 use crate::core::object::Object;
-use crate::core::refusal::FieldError;
+use crate::core::planner::lookup::inside;
+use crate::core::planner::{Plan, Planner};
+use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::{Admission, Admitted, SpecRules, StatusFields, without};
 use crate::core::state::State;
 use crate::core::tx::{ObjectChange, Tx};
@@ -13,6 +18,9 @@ use crate::core::tx::{ObjectChange, Tx};
 /// Maximum nesting depth of a spec. JSON parsers stop at 128 levels, and log entries and rows add a few. Without this limit, a spec
 /// that the API accepts could be unreadable in the log, and every replica would halt at that entry.
 const MAX_DEPTH: usize = 16;
+
+/// Maximum number of leftover parts that are deleted with a workspace.
+const MAX_LEFTOVERS: usize = 1000;
 
 impl SpecRules for WorkspaceSpec {
     without!(links, secrets, zone, usage, explain);
@@ -63,4 +71,30 @@ fn resource_count(state: &State, workspace: &Urn) -> u64 {
     }
     let networks = Urn::in_workspace(Kind::Network, workspace.tenant(), workspace.name(), "");
     direct + state.collection(&networks).map(|network| state.child_count(&network.urn)).sum::<u64>()
+}
+
+impl Plan<Delete, WorkspaceSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, _request: &Delete) -> Result<(), Refusal> {
+        let workspace = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        let state = self.state().clone();
+        let first = |kind| Urn::in_workspace(kind, urn.tenant(), urn.name(), "");
+        let kinds = |scope| Kind::table().iter().filter(move |row| row.scope == scope).map(|row| row.kind);
+        let direct = kinds(Scope::Workspace).flat_map(|kind| state.collection(&first(kind)));
+        let nested = state.collection(&first(Kind::Network)).flat_map(|network| {
+            kinds(Scope::Network).flat_map(|kind| state.collection(&inside(&network.urn, kind, "")))
+        });
+        let mut contents: Vec<_> =
+            direct.chain(nested).filter(|object| !object.is_deleting()).take(MAX_LEFTOVERS).collect();
+        // Volumes hold data, so they are never deleted along with their workspace.
+        let is_leftover = |object: &&Arc<Object>| {
+            let is_owned = object.owner().is_some_and(|owner| owner.kind() != Kind::Network)
+                && object.manager().is_none();
+            is_owned && object.urn.kind().info().provider == Provider::Network && !object.is_protected()
+        };
+        if contents.iter().all(is_leftover) {
+            contents.sort_by_key(|part| part.urn.kind().deletion_order());
+            contents.into_iter().try_for_each(|part| self.delete(&part.urn))?;
+        }
+        self.delete_unless_deleting(&workspace)
+    }
 }

@@ -13,6 +13,7 @@ mod parts;
 mod rollout;
 mod rules;
 pub(crate) mod status;
+mod workflows;
 
 use std::sync::Arc;
 

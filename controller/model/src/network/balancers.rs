@@ -12,6 +12,7 @@ pub(crate) mod members;
 mod rules;
 pub(crate) mod status;
 mod warnings;
+mod workflows;
 
 #[cfg(test)]
 pub(super) mod tests;

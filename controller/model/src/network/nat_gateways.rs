@@ -5,6 +5,7 @@
 mod hosts;
 mod rules;
 pub(crate) mod status;
+mod workflows;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,6 +1,7 @@
 //! Route tables.
 
 pub(super) mod routers;
+pub(super) mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,6 +1,5 @@
-use serde_json::{Value, json};
-
 use rempart_api::Urn;
+use serde_json::{Value, json};
 
 use super::*;
 use crate::fixture::*;

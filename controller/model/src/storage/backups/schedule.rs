@@ -23,7 +23,7 @@ use crate::core::refusal::{FieldError, Refusal};
 use crate::core::spec::Spec;
 use crate::core::state::State;
 use cadence::Cadence;
-pub(crate) use outlook::{GRACE_DAYS, Outlook};
+pub(crate) use outlook::Outlook;
 pub(crate) use overdue::overdue_volumes;
 pub use overdue::volumes_without_backup;
 use sources::{SeriesIndex, instances, volumes};

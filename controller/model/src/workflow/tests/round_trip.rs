@@ -5,8 +5,8 @@ use rempart_api::fields::inlined_schema;
 use rempart_api::protection::DELETION_PROTECTION;
 
 use super::*;
+use crate::core::planner::first_difference;
 use crate::core::spec::Spec;
-use crate::workflow::first_difference;
 
 /// User data is secret, and the image of a restored volume is in an annotation.
 const NOT_RESTORED: [&str; 2] = ["userData", "sourceImageRef"];

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rempart_api::workflow::{Change, ChangeAction};
 use rempart_api::{Timestamp, Urn};
 
 use super::cadence::Cadence;
@@ -9,6 +10,7 @@ use super::sources::{SeriesIndex, instances, volumes};
 use super::zone::LocalZone;
 use super::{DAY_MS, expired_backups};
 use crate::core::object::{Detail, Object};
+use crate::core::planner::Planner;
 use crate::core::spec::Spec;
 use crate::core::state::State;
 
@@ -52,5 +54,20 @@ impl<'a> Outlook<'a> {
             }
         }
         outlook
+    }
+}
+
+impl Planner<'_> {
+    /// Lists the backups that a schedule keeps now, but not in the state `after` its update.
+    pub(crate) fn note_released_backups(&mut self, schedule: &Urn, after: &State) {
+        let Some((old, new)) = self.state.get(schedule).zip(after.get(schedule)) else { return };
+        let (old, new) = (Outlook::of(&self.state, old), Outlook::of(after, new));
+        let released = new.released.difference(&old.released);
+        let listed = self.changes.len();
+        self.changes
+            .extend(released.map(|backup| Change::new(ChangeAction::Delete, (*backup).clone(), None)));
+        if self.changes.len() > listed && new.grace_end.is_some() {
+            self.warn(format!("the backups that {schedule} releases are deleted in {GRACE_DAYS} days, unless you extend its retention again"));
+        }
     }
 }

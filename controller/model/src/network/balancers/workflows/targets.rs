@@ -7,10 +7,10 @@ use rempart_api::workflow::ConfigureBalancer;
 use rempart_api::{Kind, Reference, Urn};
 
 use super::frontends::{edit_checks, edit_text};
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::{invalid, named};
 use crate::core::refusal::Refusal;
 use crate::network::desired::network_of;
-use crate::workflow::Planner;
-use crate::workflow::lookup::{invalid, named};
 
 impl Planner<'_> {
     /// Edits the targets of the balancer `urn` in `network`: those of the request's route, or else those of the frontends.

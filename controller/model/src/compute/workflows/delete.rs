@@ -1,28 +1,23 @@
-//! The `delete` workflow: an instance, network or workspace with its parts.
+//! The `delete` workflow: an instance with its parts.
 //!
 //! Invariants: a part that is protected, or that another resource uses, is kept; a volume is deleted only if it is attached to the
 //! instance, or was its boot volume.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
+use rempart_api::compute::InstanceSpec;
 use rempart_api::workflow::{ChangeAction, DataVolumes, Delete, KeepReason};
-use rempart_api::{ErrorCode, Kind, Provider, Scope, Urn};
+use rempart_api::{ErrorCode, Kind, Urn};
 use uuid::Uuid;
 
-use super::Planner;
-use super::lookup::{has_serial_of, workspace_of};
-use super::networks::inside;
 use crate::core::object::{Detail, Object};
+use crate::core::planner::lookup::{has_serial_of, workspace_of};
+use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{MAX_LISTED, Refusal, list_names};
 use crate::core::state::permissions::VerbSet;
-use crate::core::version::ClusterVersion;
 
-/// Maximum number of leftover parts that are deleted with a workspace.
-const MAX_LEFTOVERS: usize = 1000;
-
-impl Planner<'_> {
-    pub(super) fn delete_instance(&mut self, urn: &Urn, request: &Delete) -> Result<(), Refusal> {
+impl Plan<Delete, InstanceSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &Delete) -> Result<(), Refusal> {
         let state = self.state().clone();
         let instance = state.get(urn);
         let own = |kind, suffix: &str| {
@@ -106,16 +101,9 @@ impl Planner<'_> {
         }
         Ok(())
     }
+}
 
-    /// Deletes a resource. One that is being deleted already is only listed, so that the caller waits for it.
-    fn delete_unless_deleting(&mut self, object: &Object) -> Result<(), Refusal> {
-        if !object.is_deleting() {
-            return self.delete(&object.urn);
-        }
-        self.note(ChangeAction::Delete, &object.urn);
-        Ok(())
-    }
-
+impl Planner<'_> {
     fn check_no_snapshots(&self, volume: &Urn) -> Result<(), Refusal> {
         self.authorise(volume, VerbSet::DELETE, "delete")?;
         let copies = self.state().snapshots_of(volume).map(|(copy, _)| copy);
@@ -127,75 +115,5 @@ impl Planner<'_> {
         let names = list_names(snapshots.iter().map(|snapshot| snapshot.name().to_owned()));
         let why = format!("{volume} has snapshots ({names}); delete those first, or keep the volume");
         Err(Refusal::conflict(why).with_code(ErrorCode::HasSnapshots, snapshots))
-    }
-
-    /// Deletes those of `parts` that were created for `owner`, unless they are protected or still in use.
-    pub(super) fn release(&mut self, owner: &Object, parts: &[Object]) -> Result<(), Refusal> {
-        for part in parts {
-            match () {
-                () if !part.is_part_of(owner, true) => self.keep(&part.urn, KeepReason::NotOwned),
-                () if part.is_protected() => self.keep(&part.urn, KeepReason::Protected),
-                () if self.state().referrers(&part.urn).next().is_some() => {
-                    self.keep(&part.urn, KeepReason::InUse)
-                }
-                () => self.delete(&part.urn)?,
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn delete_network(&mut self, urn: &Urn) -> Result<(), Refusal> {
-        let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
-        let state = self.state().clone();
-        let has_uids = state.core().version >= ClusterVersion::WITH_OWNER_UIDS;
-        // The CLI of 0.2.0 and older exports still create networks without a record, always with all three parts.
-        let unrecorded = Some(state.unrecorded_parts(urn))
-            .filter(|parts| !has_uids || parts.len() == 3)
-            .unwrap_or_default();
-        for kind in [Kind::Subnet, Kind::RouteTable] {
-            // These cannot outlive their network, so any owner shows that they were created with this one.
-            let is_part = |part: &&Arc<Object>| part.owner().is_some() || unrecorded.contains(&part.as_ref());
-            let mut parts = state.collection(&inside(urn, kind, "")).filter(is_part);
-            parts.try_for_each(|part| self.delete_unless_deleting(part))?;
-        }
-        self.delete_unless_deleting(&network)?;
-        let Some(gateway) = self.live(&urn.sibling(Kind::InternetGateway, urn.name())) else { return Ok(()) };
-        let mut others = state.collection(&urn.with_name("")).filter(|other| other.urn != *urn);
-        // A default or restored network belongs to the workspace, together with its gateway.
-        let is_part = gateway.is_part_of(&network, state.routes_through(urn, &gateway.urn))
-            || network.owner().is_some() && gateway.owner() == network.owner()
-            || unrecorded.contains(&gateway.as_ref());
-        if others.any(|other| state.routes_through(&other.urn, &gateway.urn)) {
-            self.keep(&gateway.urn, KeepReason::InUse);
-        } else if is_part {
-            self.delete(&gateway.urn)?;
-        } else {
-            self.keep(&gateway.urn, KeepReason::NotOwned);
-        }
-        Ok(())
-    }
-
-    pub(super) fn delete_workspace(&mut self, urn: &Urn) -> Result<(), Refusal> {
-        let workspace = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
-        let state = self.state().clone();
-        let first = |kind| Urn::in_workspace(kind, urn.tenant(), urn.name(), "");
-        let kinds = |scope| Kind::table().iter().filter(move |row| row.scope == scope).map(|row| row.kind);
-        let direct = kinds(Scope::Workspace).flat_map(|kind| state.collection(&first(kind)));
-        let nested = state.collection(&first(Kind::Network)).flat_map(|network| {
-            kinds(Scope::Network).flat_map(|kind| state.collection(&inside(&network.urn, kind, "")))
-        });
-        let mut contents: Vec<_> =
-            direct.chain(nested).filter(|object| !object.is_deleting()).take(MAX_LEFTOVERS).collect();
-        // Volumes hold data, so they are never deleted along with their workspace.
-        let is_leftover = |object: &&Arc<Object>| {
-            let is_owned = object.owner().is_some_and(|owner| owner.kind() != Kind::Network)
-                && object.manager().is_none();
-            is_owned && object.urn.kind().info().provider == Provider::Network && !object.is_protected()
-        };
-        if contents.iter().all(is_leftover) {
-            contents.sort_by_key(|part| part.urn.kind().deletion_order());
-            contents.into_iter().try_for_each(|part| self.delete(&part.urn))?;
-        }
-        self.delete_unless_deleting(&workspace)
     }
 }

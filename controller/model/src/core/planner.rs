@@ -3,40 +3,86 @@
 //! Invariants: a step is recorded only if the actor may take it and `apply` accepts it; a refused step leaves the planner unchanged;
 //! the batch is bound to the version of every existing resource that it changes or relies on.
 
+pub(crate) mod lookup;
+mod parts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rempart_api::workflow::{Change, ChangeAction, KeepReason};
-use rempart_api::{ErrorCode, Kind, Urn};
+use rempart_api::{ErrorCode, Timestamp, Urn};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::PlanContext;
-use crate::compute::ssh_keys::check_ssh_keys;
-use crate::core::command::{
-    BatchCommand, BatchOrigin, BatchStep, DeleteCommand, ExpectedVersion, PutCommand,
-};
+use crate::core::command::{BatchCommand, BatchOrigin, BatchStep, DeleteCommand, PutCommand};
 use crate::core::object::{Detail, Object};
 use crate::core::ownership;
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
-use crate::core::spec::{Spec, check_references};
+use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, State};
-use crate::fleet::placement;
-use crate::storage::backups::{GRACE_DAYS, Outlook};
+
+/// The inputs of a plan that are not in the state.
+#[derive(Clone, Copy)]
+pub struct PlanContext<'a> {
+    /// The subject whose permissions apply.
+    pub actor: &'a str,
+    /// The leader's clock.
+    pub now: Timestamp,
+    /// Generates uids.
+    pub mint: &'a dyn Fn() -> Uuid,
+    /// Seals and opens secrets.
+    pub secrets: &'a dyn Secrets,
+}
+
+/// Access to the key that seals the secrets in specs.
+pub trait Secrets {
+    /// Seals the clear secrets of the spec of `urn`.
+    fn seal(&self, urn: &Urn, spec: &mut Spec);
+
+    /// Returns an object's spec with its secrets in the clear.
+    fn open(&self, object: &Object) -> Option<Spec>;
+}
+
+/// A workflow of the kind whose spec is `Subject`. The feature of that kind implements it for [`Planner`].
+pub(crate) trait Plan<Request, Subject> {
+    /// Adds the steps that carry out `request` on the resource `urn`.
+    fn plan(&mut self, urn: &Urn, request: &Request) -> Result<(), Refusal>;
+}
+
+/// The parts of planning that involve every feature, and that the top layer therefore implements.
+pub(crate) trait Rehearsal {
+    /// Applies `step` to the copy of the state, and records it if it is accepted.
+    fn try_step(&mut self, step: BatchStep) -> Result<(), Refusal>;
+
+    /// Returns whether the roles of the actor grant these verbs.
+    fn has_permission(&self, urn: &Urn, verbs: VerbSet) -> bool;
+
+    /// Runs the checks that a single PUT gets before it enters the log.
+    fn check_request(&self, put: &PutCommand) -> Result<(), Refusal>;
+
+    /// Refuses an instance whose SKU and image are for different CPUs.
+    fn check_architecture(&self, put: &PutCommand) -> Result<(), Refusal>;
+
+    /// Checks that the leader could create the parts of a composite resource.
+    fn check_parts(&self, owner: &Object) -> Result<(), Refusal>;
+
+    /// Warns if no host could take a new instance. That is no refusal, because capacity changes and the instance waits for it.
+    fn warn_if_unplaceable(&mut self, urn: &Urn);
+}
 
 /// A batch under construction.
 #[derive(Clone)]
 pub struct Planner<'a> {
-    context: PlanContext<'a>,
-    origin: BatchOrigin,
-    before: &'a State,
+    pub(crate) context: PlanContext<'a>,
+    pub(crate) origin: BatchOrigin,
+    pub(crate) before: &'a State,
     /// `before` with the steps applied.
-    state: State,
-    steps: Vec<BatchStep>,
-    expected: BTreeMap<Uuid, u64>,
-    changes: Vec<Change>,
-    warnings: Vec<String>,
+    pub(crate) state: State,
+    pub(crate) steps: Vec<BatchStep>,
+    pub(crate) expected: BTreeMap<Uuid, u64>,
+    pub(crate) changes: Vec<Change>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The result of planning.
@@ -74,73 +120,16 @@ impl<'a> Planner<'a> {
     ///
     /// # Errors
     /// The refusal that the step gets.
-    pub fn push(&mut self, mut step: BatchStep) -> Result<(), Refusal> {
-        let run = |step: &BatchStep| {
-            self.state.after_step(&self.origin, step, self.context.actor, self.context.now)
-        };
-        let mut after = run(&step)?;
-        let urn = step.urn().clone();
-        let existed = self.state.get(&urn).is_some();
-        if let BatchStep::Put(put) | BatchStep::Create { put, .. } = &mut step {
-            placement::check_architecture(&self.state, put)?;
-            if let Some(new) = after.get(&urn).filter(|_| !existed && urn.kind() == Kind::Instance) {
-                put.host = placement::choose(&self.state, new);
-                after = run(&step)?;
-            }
-        }
-        let action = match &step {
-            BatchStep::Delete(_) => ChangeAction::Delete,
-            BatchStep::Start(_) => ChangeAction::Start,
-            _ if existed => ChangeAction::Update,
-            _ => ChangeAction::Create,
-        };
-        self.note(action, &urn);
-        if urn.kind() == Kind::BackupSchedule {
-            self.note_released_backups(&urn, &after);
-        }
-        self.state = after;
-        self.steps.push(step);
-        Ok(())
+    pub fn push(&mut self, step: BatchStep) -> Result<(), Refusal> {
+        self.try_step(step)
     }
 
-    /// Lists the backups that a schedule keeps now, but not in the state `after` its update.
-    fn note_released_backups(&mut self, schedule: &Urn, after: &State) {
-        let Some((old, new)) = self.state.get(schedule).zip(after.get(schedule)) else { return };
-        let (old, new) = (Outlook::of(&self.state, old), Outlook::of(after, new));
-        let released = new.released.difference(&old.released);
-        let listed = self.changes.len();
-        self.changes
-            .extend(released.map(|backup| Change::new(ChangeAction::Delete, (*backup).clone(), None)));
-        if self.changes.len() > listed && new.grace_end.is_some() {
-            self.warn(format!("the backups that {schedule} releases are deleted in {GRACE_DAYS} days, unless you extend its retention again"));
-        }
-    }
-
-    /// Completes the batch.
-    ///
-    /// # Errors
-    /// If it exceeds a quota, or needs more of an outdated agent.
-    pub fn finish(mut self) -> Result<Planned, Refusal> {
-        self.check_quotas()?;
-        self.state.check_agents(self.before, self.steps.iter().map(BatchStep::urn))?;
-        self.warnings.extend(self.state.balancer_warnings(
-            self.before,
-            self.steps.iter().map(BatchStep::urn),
-            self.context.actor,
-        ));
-        let Planner { origin, steps, expected, changes, warnings, .. } = self;
-        let expected =
-            expected.into_iter().map(|(uid, resource_version)| ExpectedVersion { uid, resource_version });
-        let batch = (!steps.is_empty()).then(|| BatchCommand { origin, expected: expected.collect(), steps });
-        Ok(Planned { batch, changes, warnings })
-    }
-
-    pub(super) fn check_quotas(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_quotas(&self) -> Result<(), Refusal> {
         self.state.check_quotas(&self.before.sums_of_steps(&self.steps))
     }
 
     /// Runs `steps`, and takes all of them back if it fails.
-    pub(super) fn attempt<T>(
+    pub(crate) fn attempt<T>(
         &mut self,
         steps: impl FnOnce(&mut Self) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
@@ -150,14 +139,14 @@ impl<'a> Planner<'a> {
         Ok(result)
     }
 
-    pub(super) fn may(&self, urn: &Urn, verbs: VerbSet) -> bool {
+    pub(crate) fn may(&self, urn: &Urn, verbs: VerbSet) -> bool {
         // Only an operator gets as far as planning in the shared tenant, and everyone may read its images.
         matches!(self.origin, BatchOrigin::Composite(_))
             || urn.tenant() == SHARED_TENANT
-            || self.state.is_allowed(self.context.actor, urn, verbs)
+            || self.has_permission(urn, verbs)
     }
 
-    pub(super) fn authorise(&self, urn: &Urn, verbs: VerbSet, verb: &str) -> Result<(), Refusal> {
+    pub(crate) fn authorise(&self, urn: &Urn, verbs: VerbSet, verb: &str) -> Result<(), Refusal> {
         if self.may(urn, verbs) { Ok(()) } else { Err(Refusal::no_permission(verb, urn)) }
     }
 
@@ -169,7 +158,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Adds a step on an existing resource, in the actor's name.
-    pub(super) fn change(&mut self, step: BatchStep, verbs: VerbSet, verb: &str) -> Result<(), Refusal> {
+    pub(crate) fn change(&mut self, step: BatchStep, verbs: VerbSet, verb: &str) -> Result<(), Refusal> {
         self.authorise(step.urn(), verbs, verb)?;
         let target = self.state.get(step.urn()).cloned();
         self.push(step)?;
@@ -183,7 +172,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the command that writes the spec and metadata of `object` to `urn`. Its secrets stay sealed.
-    pub(super) fn put_like(&self, object: &Object, urn: &Urn) -> PutCommand {
+    pub(crate) fn put_like(&self, object: &Object, urn: &Urn) -> PutCommand {
         PutCommand {
             labels: (*object.labels).clone(),
             annotations: (*object.annotations).clone(),
@@ -193,7 +182,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Like [`Planner::put_spec`], from the spec as a client would write it.
-    pub(super) fn put(&self, urn: &Urn, spec: &Value) -> Result<PutCommand, Refusal> {
+    pub(crate) fn put(&self, urn: &Urn, spec: &Value) -> Result<PutCommand, Refusal> {
         let spec = Spec::parse(urn.kind(), spec).map_err(|error| {
             Refusal::invalid(vec![FieldError::new(error.pointer, error.message)]).about(urn)
         })?;
@@ -201,7 +190,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Checks and seals the clear secrets of a spec.
-    pub(super) fn seal(&self, urn: &Urn, spec: &mut Spec) -> Result<(), Refusal> {
+    pub(crate) fn seal(&self, urn: &Urn, spec: &mut Spec) -> Result<(), Refusal> {
         spec.check_clear_secrets()?;
         self.context.secrets.seal(urn, spec);
         Ok(())
@@ -227,7 +216,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Like [`Planner::create`], but reuses an existing resource that has the same spec and source, and the requested labels.
-    pub(super) fn create_or_reuse(&mut self, put: PutCommand, owner: Option<&Urn>) -> Result<(), Refusal> {
+    pub(crate) fn create_or_reuse(&mut self, put: PutCommand, owner: Option<&Urn>) -> Result<(), Refusal> {
         let Some(existing) = self.live(&put.urn) else { return self.create(put, owner) };
         self.authorise(&put.urn, VerbSet::GET, "read")?;
         let spec = self.context.secrets.open(&existing).unwrap_or_else(|| existing.spec.clone());
@@ -248,12 +237,12 @@ impl<'a> Planner<'a> {
     }
 
     /// Lists an existing resource as used.
-    pub(super) fn reuse(&mut self, object: &Object) {
+    pub(crate) fn reuse(&mut self, object: &Object) {
         self.depend_on(object);
         self.note(ChangeAction::Reuse, &object.urn);
     }
 
-    pub(super) fn check_free(&self, urn: &Urn) -> Result<(), Refusal> {
+    pub(crate) fn check_free(&self, urn: &Urn) -> Result<(), Refusal> {
         let Some(existing) = self.state.get(urn) else { return Ok(()) };
         let (code, why) = match existing.is_deleting() {
             true => {
@@ -262,10 +251,6 @@ impl<'a> Planner<'a> {
             false => (ErrorCode::AlreadyExists, "already exists and was not changed; choose another name"),
         };
         Err(Refusal::new(RefusalClass::Conflict, format!("{urn} {why}")).with_code(code, [urn.clone()]))
-    }
-
-    fn check_request(&self, put: &PutCommand) -> Result<(), Refusal> {
-        check_references(&self.state, put).and_then(|()| check_ssh_keys(&self.state, put))
     }
 
     /// Changes an existing resource. Its secrets stay sealed.
@@ -297,12 +282,12 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns a resource that exists and is not being deleted.
-    pub(super) fn live(&self, urn: &Urn) -> Option<Arc<Object>> {
+    pub(crate) fn live(&self, urn: &Urn) -> Option<Arc<Object>> {
         self.state.get(urn).filter(|object| !object.is_deleting()).cloned()
     }
 
     /// Adds an item to the list of changes, unless the list already implies it.
-    pub(super) fn note(&mut self, action: ChangeAction, urn: &Urn) {
+    pub(crate) fn note(&mut self, action: ChangeAction, urn: &Urn) {
         let implies = |listed: ChangeAction| {
             listed == action
                 || listed == ChangeAction::Create
@@ -313,11 +298,11 @@ impl<'a> Planner<'a> {
         }
     }
 
-    pub(super) fn keep(&mut self, urn: &Urn, reason: KeepReason) {
+    pub(crate) fn keep(&mut self, urn: &Urn, reason: KeepReason) {
         self.changes.push(Change::new(ChangeAction::Keep, urn.clone(), Some(reason)));
     }
 
-    pub(super) fn warn(&mut self, warning: String) {
+    pub(crate) fn warn(&mut self, warning: String) {
         self.warnings.push(warning);
     }
 }

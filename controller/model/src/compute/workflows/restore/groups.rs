@@ -11,11 +11,11 @@ use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
 use crate::core::object::SavedGroup;
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::workspace_of;
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::state::permissions::VerbSet;
 use crate::network::security_groups::MAX_RULES;
-use crate::workflow::Planner;
-use crate::workflow::lookup::workspace_of;
 
 /// The groups that stand for the saved ones in the new instance's workspace.
 pub(super) struct RestoredGroups<'a> {

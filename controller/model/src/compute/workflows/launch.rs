@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rempart_api::backup::RESTORED_FROM;
+use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::SERIAL;
 use rempart_api::protection::{DELETION_PROTECTION, ON};
 use rempart_api::snapshot::COPIED_FROM;
@@ -11,15 +12,13 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn, login};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::Planner;
-use super::lookup::{absolute, invalid, named, relative, workspace_of};
 use crate::core::command::PutCommand;
 use crate::core::object::{BackupDetail, Detail, HardwareDisk, Object};
+use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::fleet::migration::{GatherStep, gather_step};
-use crate::fleet::placement;
 
 /// A volume in a snapshot or backup.
 pub(super) struct SourceVolume {
@@ -116,8 +115,8 @@ struct BootSource {
     login_name: Option<String>,
 }
 
-impl Planner<'_> {
-    pub(super) fn launch(&mut self, instance: &Urn, request: &Launch) -> Result<(), Refusal> {
+impl Plan<Box<Launch>, InstanceSpec> for Planner<'_> {
+    fn plan(&mut self, instance: &Urn, request: &Box<Launch>) -> Result<(), Refusal> {
         let asks_for_nic = asks_for_nic(&request.network)? || request.allow_web;
         if request.allow_web && request.network.none {
             return Err(invalid("/allowWeb", "requires a network"));
@@ -175,26 +174,9 @@ impl Planner<'_> {
         self.warn_if_unplaceable(instance);
         if request.stopped { Ok(()) } else { self.start(instance) }
     }
+}
 
-    /// Warns if no host could take a new instance. That is no refusal, because capacity changes and the instance waits for it.
-    pub(super) fn warn_if_unplaceable(&mut self, urn: &Urn) {
-        let Some(instance) = self.live(urn).filter(|instance| instance.placement().is_none()) else { return };
-        let warning = match gather_step(self.state(), &instance) {
-            None if placement::choose(self.state(), &instance).is_some() => return,
-            Some(GatherStep::Move { .. } | GatherStep::Wait(_)) => return,
-            None if !self.state().wanted_features(&instance).is_empty() => {
-                format!("no host can currently run {urn}, so it waits for one; its status gives the reason")
-            }
-            None => format!(
-                "no host can currently run {urn}, so it waits for one; a smaller SKU or another zone may be available"
-            ),
-            Some(_) => format!(
-                "no host can currently run {urn} with its volumes, so it waits for one; its status gives the reason"
-            ),
-        };
-        self.warn(warning);
-    }
-
+impl Planner<'_> {
     /// Creates the instance or one of its parts, or reuses it if the request allows that.
     fn add(&mut self, mut put: PutCommand, owner: Option<&Urn>, request: &Launch) -> Result<(), Refusal> {
         let urn = put.urn.clone();
@@ -370,4 +352,32 @@ impl Planner<'_> {
 
 pub(super) fn login_name_of(image: &Object) -> String {
     login::of_image(image.urn.name(), &image.annotations).to_owned()
+}
+
+impl Planner<'_> {
+    /// Returns the given keys and the named stored ones, without duplicates.
+    pub(super) fn ssh_keys(
+        &self,
+        from: &Urn,
+        keys: &[String],
+        names: &[String],
+    ) -> Result<Vec<String>, Refusal> {
+        if keys.len() + names.len() > 32 {
+            return Err(invalid(
+                "/sshKeys",
+                format!("must have at most 32 keys; got {}", keys.len() + names.len()),
+            ));
+        }
+        let mut all = keys.to_vec();
+        for (position, name) in names.iter().enumerate() {
+            let urn = named(from, Kind::SshKey, &format!("/sshKeyNames/{position}"), name)?;
+            self.authorise(&urn, VerbSet::GET, "read")?;
+            let stored = self.live(&urn).ok_or_else(|| self.not_offered(&urn))?;
+            if let Spec::SshKey(key) = &stored.spec {
+                let key = key.line().to_owned();
+                all.extend(Some(key).filter(|key| !keys.contains(key) && !names[..position].contains(name)));
+            }
+        }
+        Ok(all)
+    }
 }

@@ -7,9 +7,9 @@ use rempart_api::load_balancer::{Frontend, LoadBalancerSpec};
 use rempart_api::workflow::ConfigureBalancer;
 use rempart_api::{Kind, Reference, Urn};
 
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::{invalid, named};
 use crate::core::refusal::Refusal;
-use crate::workflow::Planner;
-use crate::workflow::lookup::{invalid, named};
 
 impl Planner<'_> {
     /// Gives the HTTPS ports of the balancer `urn` the certificates of the request.

@@ -7,10 +7,9 @@ use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::Planner;
 use crate::core::object::{HardwareDisk, Object};
+use crate::core::planner::Planner;
 use crate::core::refusal::{FieldError, Refusal, RefusalClass};
-use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 
@@ -18,12 +17,12 @@ use crate::core::state::{SHARED_TENANT, canonical_tenant, is_shared};
 const MAX_SUGGESTIONS: usize = 12;
 
 /// Refuses the field at `pointer` of the request.
-pub(super) fn invalid(pointer: &str, why: impl Into<String>) -> Refusal {
+pub(crate) fn invalid(pointer: &str, why: impl Into<String>) -> Refusal {
     Refusal::invalid(vec![FieldError::new(pointer, why)])
 }
 
 /// Returns the URN of the resource called `name` beside `from`. `pointer` is the field of the request that holds the name.
-pub(super) fn named(from: &Urn, kind: Kind, pointer: &str, name: &str) -> Result<Urn, Refusal> {
+pub(crate) fn named(from: &Urn, kind: Kind, pointer: &str, name: &str) -> Result<Urn, Refusal> {
     let is_sku = kind.info().catalogue;
     let checked =
         if is_sku { rempart_api::check_name(&name.to_lowercase()) } else { rempart_api::check_name(name) };
@@ -31,28 +30,27 @@ pub(super) fn named(from: &Urn, kind: Kind, pointer: &str, name: &str) -> Result
     Ok(from.sibling(kind, name))
 }
 
-/// Returns a reference to a resource of the same workspace, or to a SKU.
-pub(super) fn relative(urn: &Urn) -> Value {
-    json!(Reference::new(format!("{}/{}", urn.kind().info().collection, urn.name())))
+pub(crate) fn relative(urn: &Urn) -> Value {
+    json!(reference_to(urn))
 }
 
-pub(super) fn absolute(urn: &Urn) -> Value {
+pub(crate) fn absolute(urn: &Urn) -> Value {
     json!(Reference::to_urn(urn))
 }
 
-pub(super) fn workspace_of(urn: &Urn) -> Urn {
+pub(crate) fn workspace_of(urn: &Urn) -> Urn {
     Urn::in_tenant(Kind::Workspace, urn.tenant(), urn.workspace())
 }
 
 /// Returns whether `volume` has the disk serial of the volume with the uid `original`, as a restored copy does.
-pub(super) fn has_serial_of(volume: &Object, original: Uuid) -> bool {
+pub(crate) fn has_serial_of(volume: &Object, original: Uuid) -> bool {
     let serial = |volume| HardwareDisk { volume, slot: 0 }.serial();
     serial(volume.uid) == serial(original)
 }
 
 impl Planner<'_> {
     /// Returns a resource that the workflow needs.
-    pub(super) fn existing(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+    pub(crate) fn existing(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
         match self.state().get(urn) {
             None => Err(Refusal::not_found(urn)),
             Some(object) if object.is_deleting() => Err(Refusal::conflict(format!("{urn} is being deleted"))
@@ -62,20 +60,20 @@ impl Planner<'_> {
     }
 
     /// Like [`Planner::existing`], for a resource whose content the workflow uses.
-    pub(super) fn read(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
+    pub(crate) fn read(&self, urn: &Urn) -> Result<Arc<Object>, Refusal> {
         self.authorise(urn, VerbSet::GET, "read")?;
         self.existing(urn)
     }
 
     /// Returns `NAME`, or `NAME-2`, `NAME-3` and so on if it is taken.
-    pub(super) fn free_name(&self, urn: &Urn) -> Urn {
+    pub(crate) fn free_name(&self, urn: &Urn) -> Urn {
         let numbered = (2_u32..).map(|number| urn.with_name(&format!("{}-{number}", urn.name())));
         let mut candidates = std::iter::once(urn.clone()).chain(numbered);
         candidates.find(|candidate| self.state().get(candidate).is_none()).unwrap_or_else(|| urn.clone())
     }
 
     /// Finds an image: the tenant's own, or else a shared one.
-    pub(super) fn image(&self, from: &Urn, text: &str) -> Result<Arc<Object>, Refusal> {
+    pub(crate) fn image(&self, from: &Urn, text: &str) -> Result<Arc<Object>, Refusal> {
         let (tenant, name) = text.split_once('/').map_or((None, text), |(tenant, name)| (Some(tenant), name));
         let own = named(from, Kind::Image, "/image", name)?;
         let shared = own.with_tenant(SHARED_TENANT);
@@ -97,7 +95,7 @@ impl Planner<'_> {
     }
 
     /// Returns the named SKU, or the tenant's default one.
-    pub(super) fn sku(
+    pub(crate) fn sku(
         &self,
         from: &Urn,
         kind: Kind,
@@ -113,11 +111,11 @@ impl Planner<'_> {
             });
         };
         let urn = named(from, kind, pointer, name)?;
-        self.state().get_visible(&urn).map(|_| urn.clone()).ok_or_else(|| self.not_offered(&urn))
+        self.state().find_sku(&urn).map(|_| urn.clone()).ok_or_else(|| self.not_offered(&urn))
     }
 
     /// Refuses an unknown image, SKU or SSH key, and names the available ones.
-    fn not_offered(&self, urn: &Urn) -> Refusal {
+    pub(crate) fn not_offered(&self, urn: &Urn) -> Refusal {
         let kind = urn.kind();
         let may_list = kind.info().catalogue || self.may(&urn.with_name(""), VerbSet::LIST);
         let tenants =
@@ -129,34 +127,8 @@ impl Planner<'_> {
             .with_code(ErrorCode::NotFound, [urn.clone()])
     }
 
-    /// Returns the given keys and the named stored ones, without duplicates.
-    pub(super) fn ssh_keys(
-        &self,
-        from: &Urn,
-        keys: &[String],
-        names: &[String],
-    ) -> Result<Vec<String>, Refusal> {
-        if keys.len() + names.len() > 32 {
-            return Err(invalid(
-                "/sshKeys",
-                format!("must have at most 32 keys; got {}", keys.len() + names.len()),
-            ));
-        }
-        let mut all = keys.to_vec();
-        for (position, name) in names.iter().enumerate() {
-            let urn = named(from, Kind::SshKey, &format!("/sshKeyNames/{position}"), name)?;
-            self.authorise(&urn, VerbSet::GET, "read")?;
-            let stored = self.live(&urn).ok_or_else(|| self.not_offered(&urn))?;
-            if let Spec::SshKey(key) = &stored.spec {
-                let key = key.line().to_owned();
-                all.extend(Some(key).filter(|key| !keys.contains(key) && !names[..position].contains(name)));
-            }
-        }
-        Ok(all)
-    }
-
     /// Returns the zone of the first of these volumes that is on a host, or else the region's first zone.
-    pub(super) fn default_zone(&self, volumes: &[Urn]) -> String {
+    pub(crate) fn default_zone(&self, volumes: &[Urn]) -> String {
         let state = self.state();
         let of_volume = |volume| {
             let host = state.get(&Urn::global(Kind::Host, &state.get(volume)?.placement()?.host))?;
@@ -164,4 +136,14 @@ impl Planner<'_> {
         };
         volumes.iter().find_map(of_volume).or_else(|| state.zones().first().cloned()).unwrap_or_default()
     }
+}
+
+/// Returns the URN of a subnet or route table of `network`.
+pub(crate) fn inside(network: &Urn, kind: Kind, name: &str) -> Urn {
+    Urn::in_network(kind, network.tenant(), network.workspace(), network.name(), name)
+}
+
+/// Returns a reference to a resource of the same workspace, or to a SKU.
+pub(crate) fn reference_to(target: &Urn) -> Reference {
+    Reference::new(format!("{}/{}", target.kind().info().collection, target.name()))
 }

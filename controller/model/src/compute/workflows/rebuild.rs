@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
+use rempart_api::compute::InstanceSpec;
 use rempart_api::settings::is_creation_only;
 use rempart_api::workflow::{
     ChangeAction, KeepReason, ORIGINAL_IMAGE_ANNOTATION, REPLACES_ANNOTATION, Rebuild, Resize, predecessors,
 };
 use rempart_api::{Kind, Reference, Urn, login};
 
-use super::Planner;
 use super::launch::login_name_of;
-use super::lookup::invalid;
 use crate::core::capacity::requirements;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::{Activity, Decision, Operation};
 use crate::core::object::instance::is_on;
 use crate::core::object::{Detail, Object};
+use crate::core::planner::lookup::invalid;
+use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
-use crate::fleet::placement;
 
 /// Number of names that always fit into an annotation.
 const MAX_PREDECESSORS: usize = 7;
 
-impl Planner<'_> {
-    pub(super) fn resize(&mut self, urn: &Urn, request: &Resize) -> Result<(), Refusal> {
+impl Plan<Resize, InstanceSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &Resize) -> Result<(), Refusal> {
         let instance = self.existing(urn)?;
         let sku = self.sku(urn, Kind::InstanceSku, "/sku", Some(&request.sku))?;
         let state = self.state();
@@ -45,8 +45,10 @@ impl Planner<'_> {
         let sku_ref = Reference::new(format!("skus/{}", sku.name()));
         self.change_offline(&instance, BatchStep::Resize { urn: urn.clone(), sku_ref })
     }
+}
 
-    pub(super) fn rebuild(&mut self, urn: &Urn, request: &Rebuild) -> Result<(), Refusal> {
+impl Plan<Rebuild, InstanceSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &Rebuild) -> Result<(), Refusal> {
         let instance = self.existing(urn)?;
         instance.check_not_protected()?;
         self.check_volumes_not_replaced(Operation::Rebuild, &instance)?;
@@ -85,7 +87,9 @@ impl Planner<'_> {
         self.replaced_earlier(&instance).iter().for_each(|earlier| self.note(ChangeAction::Delete, earlier));
         Ok(())
     }
+}
 
+impl Planner<'_> {
     /// Refuses to plan for volumes that are about to be replaced. Other conflicts are reported by the last step, after any invalid input.
     pub(super) fn check_volumes_not_replaced(
         &self,
@@ -196,7 +200,7 @@ impl Planner<'_> {
         if let Spec::Instance(spec) = &mut rebuilt.spec {
             Arc::make_mut(spec).boot_volume.device_ref = Reference::to_urn(&urn);
         }
-        placement::check_architecture(self.state(), &rebuilt)?;
+        self.check_architecture(&rebuilt)?;
         Ok(urn)
     }
 

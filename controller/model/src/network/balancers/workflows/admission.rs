@@ -10,11 +10,11 @@ use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
 use crate::core::object::Object;
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::invalid;
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::network::balancers::backends::backends;
-use crate::workflow::Planner;
-use crate::workflow::lookup::invalid;
 
 /// The most combinations of groups and ports that one request looks at.
 const MAX_VERDICTS: usize = 200;

@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rempart_api::nat_gateway::NatGatewaySpec;
 use rempart_api::network::{IpVersion, Route, RouteTableSpec};
-use rempart_api::workflow::{CreateNatGateway, DEFAULT_NETWORK};
+use rempart_api::workflow::{CreateNatGateway, DEFAULT_NETWORK, Delete};
 use rempart_api::{Kind, Reference, Urn};
 use serde_json::json;
 
-use super::Planner;
-use super::lookup::{absolute, invalid, named, workspace_of};
-use super::networks::inside;
-use super::routes::{MAX_ITEMS, position_of, reference_to};
 use crate::core::cidr_block::{CidrBlock, VERSIONS, number_of};
 use crate::core::object::Object;
+use crate::core::planner::lookup::{absolute, inside, invalid, named, reference_to, workspace_of};
+use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::state::permissions::VerbSet;
 use crate::network::routes::routes_of;
+use crate::network::routes::workflows::{MAX_ITEMS, position_of};
 
 /// Returns the annotation in which a route table keeps the internet gateway that its default route had before a NAT gateway. It is empty
 /// if the table had no default route.
@@ -27,12 +27,8 @@ fn former_target_key(version: IpVersion) -> &'static str {
     }
 }
 
-impl Planner<'_> {
-    pub(super) fn create_nat_gateway(
-        &mut self,
-        urn: &Urn,
-        request: &CreateNatGateway,
-    ) -> Result<(), Refusal> {
+impl Plan<CreateNatGateway, NatGatewaySpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &CreateNatGateway) -> Result<(), Refusal> {
         self.authorise(urn, VerbSet::PUT, "create")?;
         self.existing(&workspace_of(urn))?;
         self.check_free(urn)?;
@@ -64,7 +60,43 @@ impl Planner<'_> {
         self.create(self.put(urn, &spec)?, None)?;
         self.route_subnets(urn, &subnets)
     }
+}
 
+impl Plan<Delete, NatGatewaySpec> for Planner<'_> {
+    /// Deletes a gateway with the NIC and the public IP that were created for it, and restores the default routes that it has taken.
+    fn plan(&mut self, urn: &Urn, _request: &Delete) -> Result<(), Refusal> {
+        self.authorise(urn, VerbSet::DELETE, "delete")?;
+        let (state, object) = (self.state().clone(), self.existing(urn)?);
+        let gateway = state.nat_gateway(&object).ok_or_else(|| Refusal::not_found(urn))?;
+        for table in state.collection(&inside(&gateway.network, Kind::RouteTable, "")) {
+            VERSIONS
+                .into_iter()
+                .try_for_each(|version| self.restore_default_route(&table.urn, urn, version))?;
+        }
+        let left: Vec<String> = self
+            .state()
+            .subnets_behind(&gateway)
+            .into_iter()
+            .map(|subnet| subnet.name().to_owned())
+            .collect();
+        if !left.is_empty() {
+            self.warn(format!(
+                "these subnets keep routes to the deleted NAT gateway, which drop their packets: {}; replace or remove those routes",
+                list_names(left.into_iter())
+            ));
+        }
+        self.delete(urn)?;
+        let parts = [Kind::Nic, Kind::PublicIp].into_iter().flat_map(|kind| state.linked(&object, kind));
+        // The address that was created for the gateway may have been replaced since.
+        let replaced = state
+            .parts_of(urn)
+            .map(|part| &**part)
+            .filter(|part| part.is_part_of(&object, false) && state.referrers(&part.urn).next().is_none());
+        self.release(&object, &Vec::from_iter(parts.chain(replaced).cloned()))
+    }
+}
+
+impl Planner<'_> {
     fn subnets_to_route(
         &self,
         network: &Urn,
@@ -158,38 +190,6 @@ impl Planner<'_> {
                 )));
             }
         })
-    }
-
-    /// Deletes a gateway with the NIC and the public IP that were created for it, and restores the default routes that it has taken.
-    pub(super) fn delete_nat_gateway(&mut self, urn: &Urn) -> Result<(), Refusal> {
-        self.authorise(urn, VerbSet::DELETE, "delete")?;
-        let (state, object) = (self.state().clone(), self.existing(urn)?);
-        let gateway = state.nat_gateway(&object).ok_or_else(|| Refusal::not_found(urn))?;
-        for table in state.collection(&inside(&gateway.network, Kind::RouteTable, "")) {
-            VERSIONS
-                .into_iter()
-                .try_for_each(|version| self.restore_default_route(&table.urn, urn, version))?;
-        }
-        let left: Vec<String> = self
-            .state()
-            .subnets_behind(&gateway)
-            .into_iter()
-            .map(|subnet| subnet.name().to_owned())
-            .collect();
-        if !left.is_empty() {
-            self.warn(format!(
-                "these subnets keep routes to the deleted NAT gateway, which drop their packets: {}; replace or remove those routes",
-                list_names(left.into_iter())
-            ));
-        }
-        self.delete(urn)?;
-        let parts = [Kind::Nic, Kind::PublicIp].into_iter().flat_map(|kind| state.linked(&object, kind));
-        // The address that was created for the gateway may have been replaced since.
-        let replaced = state
-            .parts_of(urn)
-            .map(|part| &**part)
-            .filter(|part| part.is_part_of(&object, false) && state.referrers(&part.urn).next().is_none());
-        self.release(&object, &Vec::from_iter(parts.chain(replaced).cloned()))
     }
 
     fn restore_default_route(

@@ -6,9 +6,9 @@ use rempart_api::load_balancer::{
 };
 use rempart_api::workflow::{ConfigureBalancer, HealthCheckChange, PortMapping};
 
+use crate::core::planner::lookup::invalid;
 use crate::core::refusal::Refusal;
 use crate::network::certificates::CHALLENGE_PORT;
-use crate::workflow::lookup::invalid;
 
 /// The default target port of an HTTPS port whose members get plain HTTP.
 const HTTP_PORT: u32 = 80;

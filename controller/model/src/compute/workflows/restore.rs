@@ -7,16 +7,17 @@ mod groups;
 mod in_place;
 mod nics;
 
+use rempart_api::compute::InstanceSpec;
 use rempart_api::portability::INSTANCE_ID;
 use rempart_api::workflow::Restore;
 use rempart_api::{Kind, Urn};
 use serde_json::json;
 
-use super::Planner;
 use super::launch::{CopySource, asks_for_nic, protect, spec_with_volumes};
-use super::lookup::{absolute, invalid, named, relative, workspace_of};
 use crate::core::command::PutCommand;
 use crate::core::object::{Detail, SavedMetadata};
+use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::Refusal;
 use crate::core::state::permissions::VerbSet;
 use groups::RestoredGroups;
@@ -30,8 +31,8 @@ fn apply_metadata(put: &mut PutCommand, saved: &SavedMetadata) {
     }
 }
 
-impl Planner<'_> {
-    pub(super) fn restore(&mut self, instance: &Urn, request: &Restore) -> Result<(), Refusal> {
+impl Plan<Box<Restore>, InstanceSpec> for Planner<'_> {
+    fn plan(&mut self, instance: &Urn, request: &Box<Restore>) -> Result<(), Refusal> {
         let asks_for_nic = asks_for_nic(&request.network)?;
         self.existing(&workspace_of(instance))?;
         let backup = self.read(&self.backup_urn(instance, request)?)?;
@@ -129,7 +130,9 @@ impl Planner<'_> {
         self.warn_if_unplaceable(instance);
         if request.start { self.start(instance) } else { Ok(()) }
     }
+}
 
+impl Planner<'_> {
     fn backup_urn(&self, instance: &Urn, request: &Restore) -> Result<Urn, Refusal> {
         let own = named(instance, Kind::Backup, "/backup", &request.backup)?;
         let Some(workspace) =

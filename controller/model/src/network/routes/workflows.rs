@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rempart_api::network::{Route, RouteTableSpec};
+use rempart_api::network::{NetworkSpec, Route, RouteTableSpec};
 use rempart_api::workflow::EditRoutes;
 use rempart_api::{Kind, Reference, Urn};
 
-use super::Planner;
-use super::lookup::{invalid, named};
-use super::networks::inside;
 use crate::core::cidr_block::{CidrBlock, parse_address};
 use crate::core::object::Object;
+use crate::core::planner::lookup::{inside, invalid, named, reference_to};
+use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, list_names};
 use crate::core::spec::ReferenceTarget;
 use crate::core::state::permissions::VerbSet;
@@ -19,15 +18,10 @@ use crate::network::desired::groups::single_address;
 use crate::network::routes::{PublicNics, TARGETS, routes_of, target_of};
 
 /// The most routes or subnets in each list of a request.
-pub(super) const MAX_ITEMS: usize = 100;
+pub(in crate::network) const MAX_ITEMS: usize = 100;
 
-pub(super) fn position_of(routes: &[Route], destination: CidrBlock) -> Option<usize> {
+pub(in crate::network) fn position_of(routes: &[Route], destination: CidrBlock) -> Option<usize> {
     routes.iter().position(|route| CidrBlock::parse_any(&route.destination_cidr_block) == Ok(destination))
-}
-
-/// Returns the reference by which a route names a target in its own workspace.
-pub(super) fn reference_to(target: &Urn) -> Reference {
-    Reference::new(format!("{}/{}", target.kind().info().collection, target.name()))
 }
 
 fn parse_destination(pointer: &str, text: &str) -> Result<CidrBlock, Refusal> {
@@ -37,8 +31,8 @@ fn parse_destination(pointer: &str, text: &str) -> Result<CidrBlock, Refusal> {
         .map_err(|why| invalid(pointer, why))
 }
 
-impl Planner<'_> {
-    pub(super) fn edit_routes(&mut self, network: &Urn, request: &EditRoutes) -> Result<(), Refusal> {
+impl Plan<EditRoutes, NetworkSpec> for Planner<'_> {
+    fn plan(&mut self, network: &Urn, request: &EditRoutes) -> Result<(), Refusal> {
         for (pointer, count) in [("/add", request.add.len()), ("/remove", request.remove.len())] {
             if count > MAX_ITEMS {
                 return Err(invalid(pointer, format!("must have at most {MAX_ITEMS} items; got {count}")));
@@ -99,9 +93,11 @@ impl Planner<'_> {
         }
         Ok(())
     }
+}
 
+impl Planner<'_> {
     /// Returns the subnet or route table called `name`, or else the network's only one.
-    pub(super) fn part_of(
+    pub(in crate::network) fn part_of(
         &self,
         network: &Urn,
         kind: Kind,
@@ -130,7 +126,7 @@ impl Planner<'_> {
     }
 
     /// Returns the resource that a route of `table` names, unless it names an address.
-    pub(super) fn resolve_route(&self, table: &Urn, route: &Route) -> Option<Urn> {
+    pub(in crate::network) fn resolve_route(&self, table: &Urn, route: &Route) -> Option<Urn> {
         self.state().resolve(&route.target_ref, target_of(route).ok()?.kind()?, table).ok()
     }
 
@@ -158,7 +154,7 @@ impl Planner<'_> {
     }
 
     /// Lists the NICs that have lost a public address since `before`, if any.
-    pub(super) fn closed_since(&self, network: &Urn, before: &PublicNics) -> Option<String> {
+    pub(in crate::network) fn closed_since(&self, network: &Urn, before: &PublicNics) -> Option<String> {
         let closed: BTreeSet<String> = before
             .difference(&self.state().reachable_public_nics(network))
             .map(|(nic, _)| nic.name().to_owned())

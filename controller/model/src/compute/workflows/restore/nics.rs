@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 
 use super::apply_metadata;
 use super::groups::RestoredGroups;
+use crate::compute::workflows::launch::asks_for_nic;
 use crate::core::cidr_block::{address_of, number_of};
 use crate::core::object::{Detail, SavedNic, SavedPublicIp};
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::{absolute, inside, workspace_of};
 use crate::core::refusal::Refusal;
 use crate::core::state::claims::ClaimSpace;
-use crate::workflow::Planner;
-use crate::workflow::launch::asks_for_nic;
-use crate::workflow::lookup::{absolute, workspace_of};
-use crate::workflow::networks::{NOWHERE, NetworkLayout, inside};
+use crate::network::workflows::{NOWHERE, NetworkLayout};
 
 /// The instance that the NICs are for.
 pub(super) struct Target<'a> {

@@ -11,18 +11,18 @@ use rempart_api::workflow::{
 use rempart_api::{Kind, Urn};
 
 use super::apply_metadata;
+use crate::compute::workflows::launch::CopySource;
 use crate::core::command::{BatchStep, PutCommand};
 use crate::core::conflicts::Operation;
 use crate::core::object::{
     BackupDetail, Detail, Object, PendingBootVolume, PendingDataVolume, SnapshotGuest,
 };
+use crate::core::planner::Planner;
+use crate::core::planner::lookup::{has_serial_of, invalid};
 use crate::core::refusal::Refusal;
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
 use crate::core::version::ClusterVersion;
-use crate::workflow::Planner;
-use crate::workflow::launch::CopySource;
-use crate::workflow::lookup::{has_serial_of, invalid};
 
 /// The boot volume and 64 data volumes.
 const MAX_VOLUMES: usize = 65;

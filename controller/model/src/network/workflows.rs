@@ -1,18 +1,23 @@
-//! Creates networks with their parts, and the default network and security group of a workspace.
+//! Creates and deletes networks with their parts, and creates the default network and security group of a workspace.
 
-use rempart_api::network::Cidr;
-use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK};
+mod public_ips;
+
+use std::sync::Arc;
+
+use rempart_api::network::{Cidr, NetworkSpec};
+use rempart_api::workflow::{CreateNetwork, DEFAULT_NETWORK, Delete, KeepReason};
 use rempart_api::{ErrorCode, Kind, Urn};
 use serde_json::json;
 
-use super::Planner;
-use super::lookup::{invalid, named, relative, workspace_of};
 use crate::core::cidr_block::CidrBlock;
-use crate::core::object::InternetAccess;
+use crate::core::object::{InternetAccess, Object};
+use crate::core::planner::lookup::{inside, invalid, named, relative, workspace_of};
+use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, RefusalClass};
+use crate::core::version::ClusterVersion;
 
 /// The destination of an isolated network's only route, since a route table needs one. The block is reserved for documentation.
-pub(super) const NOWHERE: &str = "192.0.2.0/32";
+pub(crate) const NOWHERE: &str = "192.0.2.0/32";
 
 /// The name of the security group that opens the ports of a web server.
 const WEB_GROUP: &str = "allow-web";
@@ -22,17 +27,17 @@ const ANY_BLOCK: &str = "0.0.0.0/16";
 
 /// The layout of a new network, which has one subnet for all zones.
 #[derive(Clone)]
-pub(super) struct NetworkLayout {
-    pub(super) cidr: Cidr,
-    pub(super) subnet: String,
-    pub(super) subnet_cidr: Cidr,
-    pub(super) internet: InternetAccess,
-    pub(super) sku: Option<String>,
+pub(crate) struct NetworkLayout {
+    pub(crate) cidr: Cidr,
+    pub(crate) subnet: String,
+    pub(crate) subnet_cidr: Cidr,
+    pub(crate) internet: InternetAccess,
+    pub(crate) sku: Option<String>,
 }
 
 impl NetworkLayout {
     /// Returns a layout whose blocks the server chooses, and whose subnet has the network's name.
-    pub(super) fn automatic(network: &Urn) -> NetworkLayout {
+    pub(crate) fn automatic(network: &Urn) -> NetworkLayout {
         let cidr = |ipv4: &str, ipv6: &str| Cidr { ipv4: Some(ipv4.to_owned()), ipv6: Some(ipv6.to_owned()) };
         NetworkLayout {
             cidr: cidr(ANY_BLOCK, "::/56"),
@@ -47,13 +52,8 @@ impl NetworkLayout {
     }
 }
 
-/// Returns the URN of a subnet or route table of `network`.
-pub(super) fn inside(network: &Urn, kind: Kind, name: &str) -> Urn {
-    Urn::in_network(kind, network.tenant(), network.workspace(), network.name(), name)
-}
-
-impl Planner<'_> {
-    pub(super) fn create_network(&mut self, network: &Urn, request: &CreateNetwork) -> Result<(), Refusal> {
+impl Plan<CreateNetwork, NetworkSpec> for Planner<'_> {
+    fn plan(&mut self, network: &Urn, request: &CreateNetwork) -> Result<(), Refusal> {
         let mut layout = NetworkLayout { sku: request.sku.clone(), ..NetworkLayout::automatic(network) };
         if let Some(cidr) = &request.cidr {
             let prefix = cidr.split_once('/').and_then(|(_, prefix)| prefix.parse::<u8>().ok());
@@ -69,9 +69,44 @@ impl Planner<'_> {
         self.check_free(&network.sibling(Kind::InternetGateway, network.name()))?;
         self.complete_network(network, &layout, None).map(drop)
     }
+}
 
+impl Plan<Delete, NetworkSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, _request: &Delete) -> Result<(), Refusal> {
+        let network = self.state().get(urn).cloned().ok_or_else(|| Refusal::not_found(urn))?;
+        let state = self.state().clone();
+        let has_uids = state.core().version >= ClusterVersion::WITH_OWNER_UIDS;
+        // The CLI of 0.2.0 and older exports still create networks without a record, always with all three parts.
+        let unrecorded = Some(state.unrecorded_parts(urn))
+            .filter(|parts| !has_uids || parts.len() == 3)
+            .unwrap_or_default();
+        for kind in [Kind::Subnet, Kind::RouteTable] {
+            // These cannot outlive their network, so any owner shows that they were created with this one.
+            let is_part = |part: &&Arc<Object>| part.owner().is_some() || unrecorded.contains(&part.as_ref());
+            let mut parts = state.collection(&inside(urn, kind, "")).filter(is_part);
+            parts.try_for_each(|part| self.delete_unless_deleting(part))?;
+        }
+        self.delete_unless_deleting(&network)?;
+        let Some(gateway) = self.live(&urn.sibling(Kind::InternetGateway, urn.name())) else { return Ok(()) };
+        let mut others = state.collection(&urn.with_name("")).filter(|other| other.urn != *urn);
+        // A default or restored network belongs to the workspace, together with its gateway.
+        let is_part = gateway.is_part_of(&network, state.routes_through(urn, &gateway.urn))
+            || network.owner().is_some() && gateway.owner() == network.owner()
+            || unrecorded.contains(&gateway.as_ref());
+        if others.any(|other| state.routes_through(&other.urn, &gateway.urn)) {
+            self.keep(&gateway.urn, KeepReason::InUse);
+        } else if is_part {
+            self.delete(&gateway.urn)?;
+        } else {
+            self.keep(&gateway.urn, KeepReason::NotOwned);
+        }
+        Ok(())
+    }
+}
+
+impl Planner<'_> {
     /// Creates the missing parts of a network, and returns its subnet. With a `workspace`, all of them belong to it.
-    pub(super) fn complete_network(
+    pub(crate) fn complete_network(
         &mut self,
         network: &Urn,
         layout: &NetworkLayout,
@@ -118,7 +153,7 @@ impl Planner<'_> {
     }
 
     /// Returns the first subnet of `network` that serves `zone`.
-    pub(super) fn subnet_in(&self, network: &Urn, zone: &str) -> Option<Urn> {
+    pub(crate) fn subnet_in(&self, network: &Urn, zone: &str) -> Option<Urn> {
         let mut subnets = self.state().collection(&inside(network, Kind::Subnet, ""));
         let found =
             subnets.find(|subnet| !subnet.is_deleting() && subnet.spec.zone().is_none_or(|own| own == zone));
@@ -126,7 +161,7 @@ impl Planner<'_> {
     }
 
     /// Returns a subnet for an instance in the named network, or in the default one, which is created if necessary.
-    pub(super) fn subnet_for(
+    pub(crate) fn subnet_for(
         &mut self,
         instance: &Urn,
         name: Option<&str>,
@@ -150,7 +185,7 @@ impl Planner<'_> {
     }
 
     /// Returns the named security groups, or `default` if there are none. That one is created if necessary.
-    pub(super) fn security_groups(&mut self, instance: &Urn, names: &[String]) -> Result<Vec<Urn>, Refusal> {
+    pub(crate) fn security_groups(&mut self, instance: &Urn, names: &[String]) -> Result<Vec<Urn>, Refusal> {
         if names.len() > 16 {
             return Err(invalid(
                 "/network/securityGroups",
@@ -174,7 +209,7 @@ impl Planner<'_> {
     }
 
     /// Returns the group that allows inbound HTTP and HTTPS, and creates it if necessary.
-    pub(super) fn web_group(&mut self, instance: &Urn) -> Result<Urn, Refusal> {
+    pub(crate) fn web_group(&mut self, instance: &Urn) -> Result<Urn, Refusal> {
         let group = instance.sibling(Kind::SecurityGroup, WEB_GROUP);
         let rules = [80, 443]
             .map(|port| json!({ "direction": "ingress", "protocol": "tcp", "ports": { "from": port } }));
@@ -193,7 +228,7 @@ impl Planner<'_> {
     }
 
     /// Creates the group that allows inbound SSH, ping and traffic from its members, and all outbound traffic.
-    pub(super) fn create_default_group(&mut self, group: &Urn) -> Result<(), Refusal> {
+    pub(crate) fn create_default_group(&mut self, group: &Urn) -> Result<(), Refusal> {
         let spec = json!({ "rules": [
             { "direction": "ingress", "protocol": "tcp", "ports": { "from": 22 } },
             { "direction": "ingress", "protocol": "icmp" },

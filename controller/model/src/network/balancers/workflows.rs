@@ -8,13 +8,13 @@ mod targets;
 use std::collections::BTreeSet;
 
 use rempart_api::load_balancer::LoadBalancerSpec;
-use rempart_api::workflow::ConfigureBalancer;
+use rempart_api::workflow::{ConfigureBalancer, Delete};
 use rempart_api::{ErrorCode, Kind, Reference, Urn};
 use serde_json::json;
 
-use super::Planner;
-use super::lookup::{absolute, invalid, named, workspace_of};
 use crate::core::object::{Detail, Object};
+use crate::core::planner::lookup::{absolute, invalid, named, workspace_of};
+use crate::core::planner::{Plan, Planner};
 use crate::core::refusal::{Refusal, RefusalClass};
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
@@ -22,12 +22,8 @@ use crate::network::balancers::backends::backends;
 use crate::network::desired::network_of;
 use frontends::{edit_ports, edit_proxy};
 
-impl Planner<'_> {
-    pub(super) fn configure_balancer(
-        &mut self,
-        urn: &Urn,
-        request: &ConfigureBalancer,
-    ) -> Result<(), Refusal> {
+impl Plan<Box<ConfigureBalancer>, LoadBalancerSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &Box<ConfigureBalancer>) -> Result<(), Refusal> {
         for (pointer, count, max) in [
             ("/addPorts", request.add_ports.len(), 50),
             ("/removePorts", request.remove_ports.len(), 50),
@@ -59,7 +55,27 @@ impl Planner<'_> {
         self.edit_admission(urn, request.admit)?;
         self.check_removed(urn, request)
     }
+}
 
+impl Plan<Delete, LoadBalancerSpec> for Planner<'_> {
+    /// Deletes a balancer, with the NIC, the public IPs, the certificate and the security group rule that were created for it.
+    fn plan(&mut self, urn: &Urn, _request: &Delete) -> Result<(), Refusal> {
+        let balancer = self.existing(urn)?;
+        let state = self.state().clone();
+        let nic = state.balancer_nic(&balancer).map(|nic| &**nic);
+        let addresses = nic.into_iter().flat_map(|nic| state.linked(nic, Kind::PublicIp));
+        let certificates =
+            state.parts_of(urn).filter(|part| part.urn.kind() == Kind::Certificate).map(|part| &**part);
+        self.withdraw_admission(&balancer)?;
+        self.delete(urn)?;
+        self.release(
+            &balancer,
+            &Vec::from_iter(nic.into_iter().chain(addresses).chain(certificates).cloned()),
+        )
+    }
+}
+
+impl Planner<'_> {
     fn create_balancer(&mut self, urn: &Urn, request: &ConfigureBalancer) -> Result<(), Refusal> {
         self.existing(&workspace_of(urn))?;
         self.check_free(urn)?;
@@ -175,7 +191,7 @@ impl Planner<'_> {
     }
 
     /// Warns if the labels of a restored instance make it a member, because clients would then be served its older data.
-    pub(super) fn warn_of_membership(&mut self, urn: &Urn) {
+    pub(crate) fn warn_of_membership(&mut self, urn: &Urn) {
         let state = self.state().clone();
         let Some(instance) = state.get(urn) else { return };
         let networks: BTreeSet<Urn> = state.linked(instance, Kind::Nic).filter_map(network_of).collect();
@@ -188,21 +204,5 @@ impl Planner<'_> {
                 ));
             }
         }
-    }
-
-    /// Deletes a balancer, with the NIC, the public IPs, the certificate and the security group rule that were created for it.
-    pub(super) fn delete_balancer(&mut self, urn: &Urn) -> Result<(), Refusal> {
-        let balancer = self.existing(urn)?;
-        let state = self.state().clone();
-        let nic = state.balancer_nic(&balancer).map(|nic| &**nic);
-        let addresses = nic.into_iter().flat_map(|nic| state.linked(nic, Kind::PublicIp));
-        let certificates =
-            state.parts_of(urn).filter(|part| part.urn.kind() == Kind::Certificate).map(|part| &**part);
-        self.withdraw_admission(&balancer)?;
-        self.delete(urn)?;
-        self.release(
-            &balancer,
-            &Vec::from_iter(nic.into_iter().chain(addresses).chain(certificates).cloned()),
-        )
     }
 }

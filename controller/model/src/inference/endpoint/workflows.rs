@@ -8,10 +8,9 @@ use rempart_api::workflow::{ChangeAction, RevokeKey, Serve};
 use rempart_api::{ErrorCode, Kind, Phase, Reference, Urn};
 use serde_json::{Value, json};
 
-use super::Planner;
-use super::lookup::{absolute, invalid, named, relative, workspace_of};
-use crate::composite::check_feasible;
 use crate::core::object::Object;
+use crate::core::planner::lookup::{absolute, invalid, named, relative, workspace_of};
+use crate::core::planner::{Plan, Planner, Rehearsal as _};
 use crate::core::refusal::{Refusal, RefusalClass, list_names};
 use crate::core::spec::Spec;
 use crate::core::state::permissions::VerbSet;
@@ -28,8 +27,8 @@ fn is_default_image(image: &Urn, has_gpus: bool) -> bool {
         && image.name().starts_with(DEFAULT_GPU_IMAGE) == has_gpus
 }
 
-impl Planner<'_> {
-    pub(super) fn serve(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
+impl Plan<Box<Serve>, ModelEndpointSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &Box<Serve>) -> Result<(), Refusal> {
         let workspace = workspace_of(urn);
         if request.create_workspace && self.live(&workspace).is_none() {
             self.create(self.put(&workspace, &json!({}))?, None)?;
@@ -57,9 +56,33 @@ impl Planner<'_> {
             self.warn(format!("the model supports only {trained} tokens of context; a longer context takes memory, but is not used"));
         }
         // The leader creates the parts later, so a quota or a name that is taken would otherwise show only in the status.
-        check_feasible(self.state(), &endpoint)
+        self.check_parts(&endpoint)
     }
+}
 
+impl Plan<ApiKey, ModelEndpointSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, key: &ApiKey) -> Result<(), Refusal> {
+        self.update_keys(urn, |keys| keys.push(key.clone()))
+    }
+}
+
+impl Plan<RevokeKey, ModelEndpointSpec> for Planner<'_> {
+    fn plan(&mut self, urn: &Urn, request: &RevokeKey) -> Result<(), Refusal> {
+        let mut names = Vec::new();
+        self.update_keys(urn, |keys| {
+            names.extend(keys.iter().map(|key| key.name.clone()));
+            keys.retain(|key| key.name != request.name);
+        })?;
+        if names.contains(&request.name) {
+            return Ok(());
+        }
+        let names = if names.is_empty() { "none".to_owned() } else { list_names(names.into_iter()) };
+        let why = format!("endpoint {} has no key of that name; its keys: {names}", urn.name());
+        Err(Refusal::new(RefusalClass::NotFound, why))
+    }
+}
+
+impl Planner<'_> {
     fn create_endpoint(&mut self, urn: &Urn, request: &Serve) -> Result<(), Refusal> {
         self.check_free(urn)?;
         let model =
@@ -214,24 +237,6 @@ impl Planner<'_> {
             ))
         })?;
         Ok(json!(Reference::new(image.urn.path())))
-    }
-
-    pub(super) fn add_key(&mut self, urn: &Urn, key: &ApiKey) -> Result<(), Refusal> {
-        self.update_keys(urn, |keys| keys.push(key.clone()))
-    }
-
-    pub(super) fn revoke_key(&mut self, urn: &Urn, request: &RevokeKey) -> Result<(), Refusal> {
-        let mut names = Vec::new();
-        self.update_keys(urn, |keys| {
-            names.extend(keys.iter().map(|key| key.name.clone()));
-            keys.retain(|key| key.name != request.name);
-        })?;
-        if names.contains(&request.name) {
-            return Ok(());
-        }
-        let names = if names.is_empty() { "none".to_owned() } else { list_names(names.into_iter()) };
-        let why = format!("endpoint {} has no key of that name; its keys: {names}", urn.name());
-        Err(Refusal::new(RefusalClass::NotFound, why))
     }
 
     fn update_keys(&mut self, urn: &Urn, edit: impl FnOnce(&mut Vec<ApiKey>)) -> Result<(), Refusal> {
