@@ -7,9 +7,9 @@ pub(crate) mod suggestions;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::{
-    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
-    export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
-    public_ip, rebuild, resize, security_group, snapshot, sovereignty, ssh, ssh_key, volume, web,
+    apply, audit, change, cluster, console, context, create, dependence, export, failover, fleet, host,
+    image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, resize,
+    security_group, sovereignty, ssh, ssh_key, volume, web,
 };
 use crate::plumbing::argument;
 use crate::plumbing::kinds::KindName;
@@ -64,7 +64,7 @@ pub(crate) struct Args {
 impl Args {
     /// Returns the complete command tree, for parsing, help and completion.
     pub(crate) fn command() -> clap::Command {
-        help::with_groups(nouns::with_help(CommandLine::command()))
+        help::with_groups(nouns::with_help(nouns::derived::add_to(CommandLine::command())))
     }
 
     /// Parses a command line whose first word is the program's name.
@@ -73,11 +73,15 @@ impl Args {
     ) -> Result<Args, clap::Error> {
         let mut command = Args::command();
         let matches = command.try_get_matches_from_mut(line)?;
-        let line = CommandLine::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+        let line = match nouns::derived::parse(&matches) {
+            Some(derived) => derived.and_then(|derived| Ok((Global::from_arg_matches(&matches)?, derived))),
+            None => CommandLine::from_arg_matches(&matches).map(|line| (line.global, line.invocation.into())),
+        };
+        let (global, resolved) = line.map_err(|error| error.format(&mut command))?;
         let names = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
         let syntax =
             names.fold(&command, |outer, (name, _)| outer.find_subcommand(name).unwrap_or(outer)).clone();
-        Ok(Args { global: line.global, command: line.invocation.into(), syntax })
+        Ok(Args { global, command: resolved, syntax })
     }
 }
 
@@ -114,7 +118,7 @@ impl Global {
     }
 }
 
-/// The commands that the program implements. Variants marked `skip` are parsed under their noun, in [`Invocation`].
+/// The commands that the program implements. Variants marked `skip` are parsed under their noun, in [`nouns`].
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Manage contexts: server addresses and credentials
@@ -205,7 +209,7 @@ restarted automatically, whatever its priority.")]
     #[command(subcommand)]
     Net(net::Command),
     #[command(skip)]
-    Nic(nic::Command),
+    Own(nouns::derived::OwnVerb),
     #[command(skip)]
     PublicIp(public_ip::Command),
     #[command(skip)]
@@ -215,25 +219,9 @@ restarted automatically, whatever its priority.")]
     #[command(skip)]
     Model(model::Command),
     #[command(skip)]
-    User(crate::commands::user::Command),
-    #[command(skip)]
-    Endpoint(endpoint::Command),
-    #[command(skip)]
-    LoadBalancer(crate::commands::load_balancer::Command),
-    #[command(skip)]
-    NatGateway(crate::commands::nat_gateway::Command),
-    #[command(skip)]
     Routes(crate::commands::routes::Command),
     #[command(skip)]
-    Certificate(crate::commands::certificate::Command),
-    #[command(skip)]
-    BackupSchedule(backup_schedule::Command),
-    #[command(skip)]
     Volume(volume::Command),
-    #[command(skip)]
-    Snapshot(snapshot::Command),
-    #[command(skip)]
-    Backup(backup::Command),
     #[command(skip)]
     Image(image::Command),
     /// Export all resources of the tenant in open formats

@@ -13,10 +13,9 @@ use rempart_api::action::InstanceAction;
 
 use args::{Args, Command, List, suggestions};
 use commands::{
-    apply, audit, backup, backup_schedule, change, cluster, console, context, create, dependence, endpoint,
-    export, failover, fleet, host, image, import, launch, mcp, migration, model, net, nic, power, protection,
-    public_ip, rebuild, resize, resources, security_group, snapshot, sovereignty, ssh, ssh_key, status, top,
-    usage, user, volume, watch, web,
+    apply, audit, change, cluster, console, context, create, dependence, endpoint, export, failover, fleet,
+    host, image, import, launch, mcp, migration, model, net, power, protection, public_ip, rebuild, resize,
+    resources, security_group, sovereignty, ssh, ssh_key, status, top, usage, volume, watch, web,
 };
 use plumbing::config::Config;
 use plumbing::failure::{Exit, Failure, Result};
@@ -149,7 +148,6 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
         }
         Command::Logs(logs) => console::logs(&open()?, format, logs).await,
         Command::Top(arguments) => top::run(&open()?, format, arguments).await,
-        Command::User(command) => user::run(&open()?, format, command).await,
         Command::Login(login) => {
             commands::login::login(login, &args.global.overrides(), format, &config::path(env)?, screen).await
         }
@@ -184,7 +182,6 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             ssh::run(&open()?, ssh, &config::state_directory(env)?).await
         }
         Command::Net(command) => net::run(&open()?, format, command).await,
-        Command::Nic(command) => nic::run(&open()?, format, command).await,
         Command::PublicIp(command) => public_ip::run(&open()?, format, command).await,
         Command::SecurityGroup(command) => security_group::run(&open()?, format, command).await,
         Command::SshKey(ssh_key::Command::Add(add)) => {
@@ -192,18 +189,12 @@ async fn run(args: &Args, screen: &Screen) -> Result<()> {
             ssh_key::add(&open()?, format, add, file).await
         }
         Command::Model(model::Command::Serve(serve)) => endpoint::serve(&open()?, format, serve).await,
-        Command::LoadBalancer(command) => commands::load_balancer::run(&open()?, format, command).await,
-        Command::NatGateway(command) => commands::nat_gateway::run(&open()?, format, command).await,
+        Command::Own(verb) => verb.run(&open()?, format).await,
         Command::Routes(command) => commands::routes::run(&open()?, format, command).await,
-        Command::Certificate(command) => commands::certificate::run(&open()?, format, command).await,
-        Command::Endpoint(command) => endpoint::run(&open()?, format, command).await,
         Command::Model(model::Command::Suggest) => model::suggestions::print(screen, format),
         Command::Model(model::Command::Pull(pull)) => model::pull(&open()?, format, pull).await,
         Command::Model(model::Command::Upload(upload)) => model::upload(&open()?, format, upload).await,
-        Command::BackupSchedule(command) => backup_schedule::run(&open()?, format, command).await,
         Command::Volume(command) => volume::run(&open()?, format, command).await,
-        Command::Backup(command) => backup::run(&open()?, format, command).await,
-        Command::Snapshot(command) => snapshot::run(&open()?, format, command).await,
         Command::Image(image::Command::Upload(upload)) => {
             let disk = image::open(screen, upload)?;
             image::run(&open()?, format, upload, &disk).await

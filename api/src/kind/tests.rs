@@ -52,3 +52,28 @@ fn operator_managed_kinds_do_not_shadow_collections() {
     assert_eq!(Kind::kept_under(Provider::Region, "regions"), None);
     assert_eq!(Kind::kept_under(Provider::Catalogue, "address-pools"), None);
 }
+
+#[test]
+fn every_column_points_to_a_field_of_its_kind() {
+    let settings = schemars::generate::SchemaSettings::default().with(|own| own.inline_subschemas = true);
+    let generator = &mut settings.into_generator();
+    for kind in Kind::table().iter().map(|row| row.kind) {
+        let status = match kind {
+            Kind::Host => Some(generator.subschema_for::<crate::fleet::HostStatus>()),
+            _ => kind.status_schema(generator),
+        };
+        let resource =
+            serde_json::json!({"properties": {"spec": kind.spec_schema(generator), "status": status}});
+        // Clients fill in the addresses of an instance from its NICs.
+        for column in
+            kind.columns().iter().filter(|column| (kind, **column) != (Kind::Instance, Column::ADDRESSES))
+        {
+            let field = column.pointer.split('/').skip(1).try_fold(&resource, |schema, name| {
+                crate::fields::alternatives(schema)
+                    .into_iter()
+                    .find_map(|own| own["properties"].get(name).or(own.get("items")))
+            });
+            assert!(field.is_some(), "{kind} has no {}", column.pointer);
+        }
+    }
+}

@@ -3,6 +3,7 @@
 //! A noun-verb command is another spelling of a [`Command`]: it takes the same argument struct and converts to that command after
 //! parsing. The same words mean the same in either order, so `instance delete` keeps the volumes, like `delete instance`.
 
+pub(crate) mod derived;
 mod help;
 
 use clap::Subcommand;
@@ -12,16 +13,16 @@ use crate::args::{Command, Delete, DeleteArgs, Explain, ExplainArgs, Get, GetArg
 use crate::commands::change::{Edit, EditArgs, Grow, Label, LabelArgs};
 use crate::commands::protection::{Protection, ProtectionArgs};
 use crate::commands::{
-    backup, backup_schedule, certificate, cluster, console, create, endpoint, failover, host, image, launch,
-    load_balancer, migration, model, nat_gateway, net, nic, power, public_ip, rebuild, resize, routes,
-    security_group, snapshot, ssh, ssh_key, user, volume,
+    cluster, console, create, failover, host, image, launch, migration, model, net, power, public_ip,
+    rebuild, resize, routes, security_group, ssh, ssh_key, volume,
 };
 use crate::plumbing::kinds::KindName;
+
 #[cfg(test)]
 pub(crate) use help::equivalent;
 pub(crate) use help::with_help;
 
-/// A top-level command as typed: a [`Command`], or a noun followed by a verb.
+/// A top-level command as typed: a [`Command`], or a verb of a noun that is too irregular to be [`derived`].
 #[derive(Debug, Subcommand)]
 pub(crate) enum Invocation {
     #[command(flatten)]
@@ -32,54 +33,24 @@ pub(crate) enum Invocation {
     /// Manage volumes
     #[command(subcommand)]
     Volume(VolumeVerb),
-    /// Manage snapshots
-    #[command(subcommand)]
-    Snapshot(WithOwn<snapshot::Command>),
-    /// Manage backups
-    #[command(subcommand)]
-    Backup(WithOwn<backup::Command>),
-    /// Manage backup schedules
-    #[command(subcommand)]
-    BackupSchedule(WithOwn<backup_schedule::Command>),
     /// Manage images
     #[command(subcommand)]
     Image(WithOwn<image::Command>),
     /// Manage networks
     #[command(subcommand)]
     Network(NetworkVerb),
-    /// Manage subnets
-    #[command(subcommand)]
-    Subnet(ResourceVerb),
-    /// Manage network interfaces
-    #[command(subcommand)]
-    Nic(WithOwn<nic::Command>),
     /// Manage public IP addresses
     #[command(subcommand, visible_alias = "ip")]
     PublicIp(PublicIpVerb),
     /// Manage security groups
     #[command(subcommand, visible_alias = "sg")]
     SecurityGroup(SecurityGroupVerb),
-    /// Manage NAT gateways
-    #[command(subcommand, visible_alias = "nat")]
-    NatGateway(WithOwn<nat_gateway::Command>),
-    /// Manage load balancers
-    #[command(subcommand, visible_alias = "lb")]
-    LoadBalancer(WithOwn<load_balancer::Command>),
-    /// Manage the TLS certificates of load balancers
-    #[command(subcommand, visible_alias = "cert")]
-    Certificate(WithOwn<certificate::Command>),
     /// Manage SSH keys
     #[command(subcommand)]
     SshKey(WithOwn<ssh_key::Command>),
     /// List, add and serve language models
     #[command(subcommand)]
     Model(WithOwn<model::Command>),
-    /// Invite and manage users who sign in with passkeys
-    #[command(subcommand)]
-    User(WithOwn<user::Command>),
-    /// Manage model endpoints and their API keys
-    #[command(subcommand)]
-    Endpoint(WithOwn<endpoint::Command>),
     /// Manage workspaces
     #[command(subcommand, visible_alias = "ws")]
     Workspace(WithCreate<create::NewWorkspace>),
@@ -248,18 +219,12 @@ impl From<Invocation> for Command {
             Invocation::Volume(VolumeVerb::Grow(grow)) => Command::Grow(grow),
             Invocation::Volume(VolumeVerb::Own(own)) => Command::Volume(own),
             Invocation::Volume(VolumeVerb::Protection(verb)) => verb.resolve(Kind::BlockStorage),
-            Invocation::Snapshot(verb) => verb.resolve(Kind::Snapshot, Command::Snapshot),
-            Invocation::Backup(verb) => verb.resolve(Kind::Backup, Command::Backup),
-            Invocation::BackupSchedule(verb) => verb.resolve(Kind::BackupSchedule, Command::BackupSchedule),
             Invocation::Image(verb) => verb.resolve(Kind::Image, Command::Image),
             Invocation::Network(NetworkVerb::Basic(verb)) => {
                 verb.resolve(Kind::Network, |new| Command::Create(Create::Network(new)))
             }
             Invocation::Network(NetworkVerb::Net(net)) => Command::Net(net),
             Invocation::Network(NetworkVerb::Routes(routes)) => Command::Routes(routes),
-            Invocation::NatGateway(verb) => verb.resolve(Kind::NatGateway, Command::NatGateway),
-            Invocation::Subnet(verb) => verb.resolve(Kind::Subnet),
-            Invocation::Nic(verb) => verb.resolve(Kind::Nic, Command::Nic),
             Invocation::PublicIp(PublicIpVerb::Basic(verb)) => {
                 verb.resolve(Kind::PublicIp, |new| Command::Create(Create::PublicIp(new)))
             }
@@ -269,12 +234,8 @@ impl From<Invocation> for Command {
                 verb.resolve(Kind::SecurityGroup, |new| Command::Create(Create::SecurityGroup(new)))
             }
             Invocation::SecurityGroup(SecurityGroupVerb::Own(own)) => Command::SecurityGroup(own),
-            Invocation::LoadBalancer(verb) => verb.resolve(Kind::LoadBalancer, Command::LoadBalancer),
-            Invocation::Certificate(verb) => verb.resolve(Kind::Certificate, Command::Certificate),
             Invocation::SshKey(verb) => verb.resolve(Kind::SshKey, Command::SshKey),
             Invocation::Model(verb) => verb.resolve(Kind::Model, Command::Model),
-            Invocation::User(verb) => verb.resolve(Kind::User, Command::User),
-            Invocation::Endpoint(verb) => verb.resolve(Kind::ModelEndpoint, Command::Endpoint),
             Invocation::Workspace(verb) => {
                 verb.resolve(Kind::Workspace, |new| Command::Create(Create::Workspace(new)))
             }

@@ -156,10 +156,15 @@ fn create_suggestion(kind: Kind, name: Option<&str>) -> String {
         Kind::Model => format!("model pull {name} REPOSITORY --hub URL"),
         Kind::ModelEndpoint => format!("model serve {name} --model MODEL"),
         Kind::LoadBalancer => format!("load-balancer create {name} --port PORT --member INSTANCE"),
-        Kind::NatGateway => format!("nat-gateway create {name}"),
         Kind::Certificate => format!("certificate request {name} --domain DOMAIN"),
         Kind::Migration => "migrate NAME --to HOST".to_owned(),
         Kind::Nic => format!("nic attach INSTANCE {name}"),
+        _ if super::Args::command()
+            .find_subcommand(kinds::word(kind))
+            .is_some_and(|noun| noun.find_subcommand("create").is_some()) =>
+        {
+            format!("{} create {name}", kinds::word(kind))
+        }
         _ => {
             return format!(
                 "The kind {:?} is created from a file: rempart apply -f FILE. See the API reference (/docs) for its fields",

@@ -2,7 +2,7 @@
 
 use clap::{Arg, Command};
 
-use super::{GROUPS, HELP, summary};
+use super::{HELP, groups, summary};
 use crate::args::Args;
 use crate::args::nouns::equivalent;
 
@@ -26,7 +26,7 @@ fn page() -> String {
     page += &options(root.get_arguments().filter(|arg| arg.is_global_set()));
     page += "\n## Names, environment and exit codes\n";
     page += &notes(&root);
-    for (heading, names) in GROUPS {
+    for (heading, names) in groups() {
         page += &format!("\n## {heading}\n");
         let commands =
             names.iter().filter(|name| **name != HELP).filter_map(|name| root.find_subcommand(name));

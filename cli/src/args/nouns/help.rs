@@ -1,48 +1,25 @@
 //! Derives the help of each noun-verb command from the command that it is equivalent to.
 
-use clap::Command;
+use clap::{Command, Subcommand as _};
 use rempart_api::{Kind, Scope};
 
+use crate::commands::create;
 use crate::plumbing::kinds;
 
-/// Top-level commands that have noun-verb forms.
-pub(super) const NOUNS: [&str; 23] = [
-    "instance",
-    "volume",
-    "snapshot",
-    "backup",
-    "backup-schedule",
-    "image",
-    "network",
-    "subnet",
-    "nic",
-    "public-ip",
-    "security-group",
-    "nat-gateway",
-    "load-balancer",
-    "certificate",
-    "ssh-key",
-    "model",
-    "endpoint",
-    "workspace",
-    "tenant",
-    "user",
-    "host",
-    "migration",
-    "controller",
-];
+/// Returns the top-level commands that have noun-verb forms.
+pub(super) fn nouns() -> impl Iterator<Item = &'static str> {
+    super::derived::kinds_with_noun().into_iter().map(kinds::word).chain(["controller"])
+}
 
 /// Returns the command that `rempart NOUN VERB` is equivalent to, or `None` if it has no other spelling.
 pub(crate) fn equivalent(noun: &str, verb: &str) -> Option<String> {
-    if !NOUNS.contains(&noun) {
-        return None;
-    }
+    nouns().find(|known| *known == noun)?;
     Some(match (noun, verb) {
         ("controller", "list") => "cluster status".to_owned(),
         ("controller", _) => format!("cluster {verb}"),
         ("network", "trace") => "net trace".to_owned(),
         ("instance", "create") => "run".to_owned(),
-        ("snapshot" | "backup" | "load-balancer" | "nat-gateway", "create") => return None,
+        (_, "create") if !create::Command::has_subcommand(noun) => return None,
         (_, "show") => format!("get {noun}"),
         (_, "create" | "list" | "explain" | "edit" | "label" | "delete" | "protect" | "unprotect") => {
             format!("{verb} {noun}")
@@ -93,7 +70,10 @@ fn describe(verb: Command, noun: &str, equivalent: &str, root: &Command) -> Comm
 /// Returns the summary and example arguments of a verb that applies to any kind.
 fn generic_help(verb: &str, kind: Kind) -> Option<(String, String)> {
     let noun = kinds::noun(kind);
-    let one = format!("{} {noun}", if noun.starts_with('i') || kind == Kind::SshKey { "an" } else { "a" });
+    let one = format!(
+        "{} {noun}",
+        if noun.starts_with(['a', 'e', 'i', 'o']) || kind == Kind::SshKey { "an" } else { "a" }
+    );
     let (about, arguments) = match verb {
         "list" => (format!("List {noun}s"), "--sort age"),
         "show" => (format!("Show {noun}s by name"), "NAME -o yaml"),

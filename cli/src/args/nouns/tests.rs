@@ -1,4 +1,4 @@
-use super::help::{NOUNS, equivalent};
+use super::help::{equivalent, nouns};
 use crate::args::Args;
 
 /// Returns the parsed command line in its debug form, which includes every argument.
@@ -17,7 +17,7 @@ fn help(line: &str) -> String {
 fn every_noun_verb_example_parses_to_its_equivalent() {
     let root = Args::command();
     let mut count = 0;
-    for noun in NOUNS {
+    for noun in nouns() {
         for verb in root.find_subcommand(noun).expect(noun).get_subcommands() {
             let Some(equivalent) = equivalent(noun, verb.get_name()) else { continue };
             let spelling = format!("{noun} {}", verb.get_name());
@@ -60,7 +60,7 @@ fn every_command_that_is_named_after_a_kind_is_a_noun() {
     let root = Args::command();
     for command in root.get_subcommands().filter(|command| command.find_subcommand("show").is_some()) {
         let name = command.get_name();
-        assert!(name == "context" || NOUNS.contains(&name), "{name} is missing from NOUNS");
+        assert!(name == "context" || nouns().any(|noun| noun == name), "the row of {name} has no command");
     }
 }
 

@@ -1,3 +1,5 @@
+use rempart_api::Urn;
+use rempart_api::failover::FAILOVER;
 use serde_json::json;
 
 use super::*;
@@ -123,11 +125,13 @@ fn host_row() {
 }
 
 #[test]
-fn every_kind_has_one_cell_per_heading_even_without_data() {
-    for info in Kind::table() {
-        let row = row(info.kind, &view(json!({}), Value::Null), NOW_MS);
-        assert_eq!(row.len(), headings(info.kind).len());
-        assert!(row.iter().all(|cell| !cell.text.is_empty()), "{:?}", info.kind);
+fn every_declared_column_has_a_format_even_without_data() {
+    let row = Row { view: &view(json!({}), Value::Null), now_ms: NOW_MS };
+    for kind in Kind::stored() {
+        for column in kind.columns() {
+            let has_text = row.cell(kind, column).is_some_and(|cell| !cell.text.is_empty());
+            assert!(has_text, "add {} of {kind} to computed.rs", column.heading);
+        }
     }
 }
 
