@@ -6,6 +6,7 @@
 //! | file | rules |
 //! |---|---|
 //! | `dependencies.rs` | dependencies between crates and between controller modules; libraries confined to adapters |
+//! | `model_layers.rs`, `kinds.rs` | the order of the model's folders; the modules that may name a kind |
 //! | `purity.rs` | APIs that the model must not use |
 //! | `structure.rs` | sizes and names of files, module docs, `unsafe` |
 //! | `forbidden.rs` | registries, developers' paths, sleeps in tests, killing by name |
@@ -26,6 +27,7 @@ mod dependencies;
 mod external;
 mod forbidden;
 mod guarantees;
+mod kinds;
 mod links;
 mod manifests;
 mod migrations;
@@ -117,6 +119,11 @@ fn libraries_stay_behind_their_adapters() {
 #[test]
 fn model_features_form_no_cycle() {
     enforce(model_layers::rule);
+}
+
+#[test]
+fn kinds_are_named_only_by_their_features() {
+    enforce(kinds::rule);
 }
 
 #[test]
