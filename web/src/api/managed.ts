@@ -14,9 +14,3 @@ export function managedReason(view: { status?: unknown }): string | undefined {
   const manager = managerOf(view);
   return manager && t.errors.managed(nameOf(manager));
 }
-
-/** Returns the URL of the page of the endpoint `ref`. */
-export function endpointUrl(ref: string): string {
-  const { tenant, workspace, name } = metadataOf(ref);
-  return `/t/${tenant}/w/${workspace}/endpoints/${name}`;
-}

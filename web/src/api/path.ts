@@ -1,7 +1,7 @@
 // Resource paths. A `ref` (`seca.compute/v1/tenants/acme/workspaces/demo/instances/web-1`) identifies a resource in API paths, events
 // and references.
 
-import { KINDS, type Kind } from "rempart-api";
+import { KINDS, type Kind, type MenuKind } from "rempart-api";
 import type { Manifest, Reference } from "./resource";
 
 /** The last path segment of a collection. Each kind has its own, except for SKUs. */
@@ -20,6 +20,10 @@ export function collection(kind: Collection, { tenant, workspace }: Scope): stri
   const inside = workspace === undefined ? "" : `/workspaces/${workspace}`;
   return `${providerOf(kind)}/tenants/${tenant}${inside}/${kind}`;
 }
+
+/** Returns the collection of a kind that has a page. A global kind needs no scope. */
+export const collectionOfKind = (kind: MenuKind, scope?: Scope) =>
+  scope?.tenant ? collection(KINDS[kind].collection, scope) : `${KINDS[kind].provider}/${KINDS[kind].collection}`;
 
 /** Returns the SKU collection for instances, volumes or networks. */
 export const skusOf = (of: "instances" | "block-storages" | "networks", { tenant }: Scope) =>

@@ -4,23 +4,7 @@ import { Problem, call, type Request } from "./call";
 import type * as api from "./resource";
 
 /** The request body of each workflow. */
-interface Bodies {
-  launch: api.Launch;
-  restore: api.Restore;
-  resize: api.ResizeWorkflow;
-  rebuild: api.Rebuild;
-  delete: api.DeleteWorkflow;
-  "create-network": api.CreateNetwork;
-  "attach-nic": api.AttachNic;
-  "detach-nic": api.DetachNic;
-  move: api.MoveAddress;
-  serve: api.Serve;
-  "add-key": api.ApiKey;
-  "revoke-key": api.RevokeKey;
-  configure: api.ConfigureBalancer;
-  "create-nat-gateway": api.CreateNatGateway;
-  "edit-routes": api.EditRoutes;
-}
+type Bodies = { [W in api.DeclaredWorkflow as W["name"]]: W["body"] };
 
 /** The name of the network and security group that a launch uses, and creates if necessary, unless the request names others. */
 export const DEFAULT_NETWORK = "default";

@@ -34,7 +34,7 @@ export const LoginHint = () => (
 );
 
 export const scopeFlags = ({ tenant, workspace }: { tenant?: string; workspace?: string | undefined }) =>
-  ["-t", tenant, "-w", workspace] as const;
+  [tenant && "-t", tenant, workspace && "-w", workspace] as const;
 
 /** Returns a `rempart apply` command, for kinds that have no dedicated command. */
 export function applyCommand(kind: string, ref: string, body: Body): string {

@@ -1,6 +1,7 @@
 // The short message that confirms an action. Its text follows from the request, so no form has to provide one.
 
 import { useEffect, useState } from "preact/hooks";
+import { CREATION_WORKFLOWS } from "rempart-api";
 import type { Request } from "../api/call";
 import { t } from "../locales";
 import { describeRef } from "../messages/present";
@@ -8,9 +9,6 @@ import { describeRef } from "../messages/present";
 const SHOWN_MS = 6000;
 
 type Verb = keyof typeof t.confirmations;
-
-/** The actions and workflows that share the wording of another verb. */
-const SYNONYMS: Record<string, Verb> = { launch: "create", "create-network": "create", "create-nat-gateway": "create" };
 
 function describe({ method, path, headers, body }: Request): string {
   const [address = ""] = path.replace("/providers/", "").split("?");
@@ -24,7 +22,7 @@ function describe({ method, path, headers, body }: Request): string {
   if (segments.length < 4) return t.requestAccepted;
   // `configure` creates or changes, as its body says. So does `serve`, which has an API key only for a new endpoint.
   const { create, apiKey } = (body ?? {}) as { create?: boolean; apiKey?: unknown };
-  const verb = create || apiKey ? "create" : (SYNONYMS[action] ?? (action as Verb));
+  const verb = create || apiKey || CREATION_WORKFLOWS.includes(action) ? "create" : (action as Verb);
   const wording = t.confirmations[verb] ?? t.confirmations.change;
   return wording(describeRef(segments.join("/")));
 }

@@ -28,9 +28,11 @@ const PATHS = {
 };
 
 export type IconName = keyof typeof PATHS;
+/** The SVG path of an icon that only one kind uses. */
+export type IconPath = `M${string}`;
 
-export const Icon = ({ name }: { name: IconName }) => (
+export const Icon = ({ name }: { name: IconName | IconPath }) => (
   <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
-    <path d={PATHS[name]} />
+    <path d={PATHS[name as IconName] ?? name} />
   </svg>
 );

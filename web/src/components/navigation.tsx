@@ -1,87 +1,53 @@
 // The main menu: the pages of a tenant or of the region, in groups.
 
 import { useEffect, useRef, useState } from "preact/hooks";
+import { KINDS, MENU, type MenuKind } from "rempart-api";
+import type { Scope } from "../api/path";
 import { t } from "../locales";
-import { kindTitle } from "../locales/kinds";
-import { Icon, type IconName } from "./icon";
+import { kindEntry, kindTitle } from "../locales/kinds";
+import { Icon, type IconName, type IconPath } from "./icon";
+import { MENU_KINDS, listUrl } from "./page-link";
 
-type Entry = readonly [address: string, label: string, icon: IconName];
+type Entry = readonly [address: string, label: string, icon: IconName | IconPath];
 
 /** The first group has no title. */
 export type Menu = readonly { title?: string; entries: readonly Entry[] }[];
 
-export function tenantMenu(tenant: string, workspace: string): Menu {
-  const at = `/t/${tenant}`;
-  const inside = `${at}/w/${workspace}`;
-  return [
-    { entries: [[at, t.nav.overview, "overview"]] },
-    {
-      title: t.navGroups.compute,
-      entries: [
-        [`${inside}/instances`, t.nav.instances, "instance"],
-        [`${inside}/endpoints`, t.nav.modelEndpoints, "model"],
-        [`${at}/images`, t.nav.images, "image"],
-      ],
-    },
-    {
-      title: t.navGroups.storage,
-      entries: [
-        [`${inside}/volumes`, t.nav.volumes, "volume"],
-        [`${inside}/snapshots`, t.nav.snapshots, "snapshot"],
-        [`${inside}/backups`, t.nav.backups, "backup"],
-      ],
-    },
-    {
-      title: t.navGroups.networking,
-      entries: [
-        [`${inside}/networks`, t.nav.networks, "network"],
-        [`${inside}/groups`, t.nav.securityGroups, "shield"],
-        [`${inside}/addresses`, t.nav.publicIps, "globe"],
-        [`${inside}/nat-gateways`, kindTitle("internet-nat-gateway-instance"), "exit"],
-        [`${inside}/load-balancers`, t.nav.loadBalancers, "balancer"],
-        [`${inside}/certificates`, kindTitle("certificate"), "lock"],
-      ],
-    },
-    {
-      title: t.navGroups.administration,
-      entries: [
-        [`${at}/ssh-keys`, t.sshKeys, "key"],
-        [`${at}/members`, t.nav.members, "people"],
-        [`${at}/activity`, t.nav.activity, "clock"],
-        [`${inside}/resources`, t.nav.resources, "code"],
-      ],
-    },
-  ];
+type Group = keyof typeof t.navGroups;
+type Entries = Partial<Record<Group, Entry[]>>;
+
+/** Builds the menu of a tenant, or without `scope` that of the region. Each group has its kinds between `before` and `after`. */
+function buildMenu(scope: Scope | undefined, home: Entry, after: Entries, before: Entries = {}): Menu {
+  const kinds = MENU_KINDS.filter((kind) => (KINDS[kind].scope === "global") === !scope);
+  const groupOf = (kind: MenuKind): Group => MENU[kind].group;
+  const entryOf = (kind: MenuKind): Entry => [listUrl(kind, scope ?? {}), kindTitle(kind), kindEntry(kind)!.icon!];
+  const groups = (Object.keys(t.navGroups) as Group[]).map((group) => ({
+    title: t.navGroups[group],
+    entries: [...(before[group] ?? []), ...kinds.filter((kind) => groupOf(kind) === group).map(entryOf), ...(after[group] ?? [])],
+  }));
+  return [{ entries: [home] }, ...groups.filter(({ entries }) => entries.length)];
 }
 
-export const operatorMenu = (): Menu => [
-  { entries: [["/region", t.nav.status, "pulse"]] },
-  {
-    title: t.navGroups.infrastructure,
-    entries: [
-      ["/region/hosts", t.nav.hosts, "instance"],
-      ["/region/migrations", t.nav.migrations, "move"],
-      ["/region/controllers", t.nav.controllers, "chip"],
+export const tenantMenu = (tenant: string, workspace: string) =>
+  buildMenu({ tenant, workspace }, [`/t/${tenant}`, t.nav.overview, "overview"], {
+    administration: [
+      [`/t/${tenant}/members`, t.nav.members, "people"],
+      [`/t/${tenant}/activity`, t.nav.activity, "clock"],
+      [`/t/${tenant}/w/${workspace}/resources`, t.nav.resources, "code"],
     ],
-  },
-  {
-    title: t.navGroups.services,
-    entries: [
-      ["/region/catalogue", t.nav.catalogue, "tag"],
-      ["/region/pools", t.nav.addressPools, "globe"],
-      ["/region/backups", t.nav.backupTargets, "backup"],
-    ],
-  },
-  {
-    title: t.navGroups.administration,
-    entries: [
-      ["/region/tenants", t.nav.tenants, "people"],
-      ["/region/users", t.nav.users, "key"],
+  });
+
+export function operatorMenu(): Menu {
+  const before: Entries = { services: [["/region/catalogue", t.nav.catalogue, "tag"]] };
+  const after: Entries = {
+    infrastructure: [["/region/controllers", t.nav.controllers, "chip"]],
+    administration: [
       ["/region/audit", t.nav.audit, "clock"],
       ["/region/resources", t.nav.resources, "code"],
     ],
-  },
-];
+  };
+  return buildMenu(undefined, ["/region", t.nav.status, "pulse"], after, before);
+}
 
 export const pagesOf = (menu: Menu) => menu.flatMap(({ entries }) => entries.map(([address, label]) => [address, label] as const));
 

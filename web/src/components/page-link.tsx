@@ -1,20 +1,24 @@
-// Links to the page of a resource that is known only by its `ref`.
+// The URLs of the pages of kinds, and links to a resource that is known only by its `ref`.
 
-import { metadataOf, nameOf } from "../api/path";
+import { KINDS, MENU, type MenuKind } from "rempart-api";
+import { metadataOf, nameOf, type Scope } from "../api/path";
 import { kindLabel } from "../locales/kinds";
+import { OVERRIDES } from "../pages/overrides";
 
-/** The part of a page's URL between the workspace and the name, by kind. */
-const PAGES: Record<string, string> = {
-  instance: "instances/",
-  network: "networks/",
-  "internet-nat-gateway-instance": "nat-gateways/",
-  "security-group": "groups?search=",
-};
+export const MENU_KINDS = Object.keys(MENU) as MenuKind[];
+
+export function listUrl(kind: MenuKind, { tenant, workspace }: Partial<Scope>): string {
+  const parent = { global: "/region", tenant: `/t/${tenant}`, workspace: `/t/${tenant}/w/${workspace}` }[KINDS[kind].scope];
+  return `${parent}/${OVERRIDES[kind]?.path ?? MENU[kind].plural}`;
+}
 
 /** Returns the URL of a resource's page, or else of its YAML editor. */
 export function pageUrl(ref: string): string {
-  const { kind, tenant, workspace, name } = metadataOf(ref);
-  return PAGES[kind] ? `/t/${tenant}/w/${workspace}/${PAGES[kind]}${name}` : `/document?ref=${encodeURIComponent(ref)}`;
+  const metadata = metadataOf(ref);
+  const kind = MENU_KINDS.find((other) => other === metadata.kind);
+  if (kind === "security-group") return `${listUrl(kind, metadata)}?search=${metadata.name}`;
+  if (kind && OVERRIDES[kind]?.detail !== null) return `${listUrl(kind, metadata)}/${metadata.name}`;
+  return `/document?ref=${encodeURIComponent(ref)}`;
 }
 
 export const PageLink = ({ to }: { to: string | undefined }) => (to ? <a href={pageUrl(to)}>{nameOf(to)}</a> : <>–</>);

@@ -8,7 +8,7 @@ import { isProtected } from "../api/protection";
 import type { Resource } from "../api/resource";
 import { t } from "../locales";
 import { DialogButton } from "./dialog";
-import { command, terraformDestroy } from "./commands";
+import { command, scopeFlags, terraformDestroy } from "./commands";
 
 interface ResourceLinkProps {
   view: { metadata: Pick<Resource["metadata"], "name" | "ref"> };
@@ -35,8 +35,7 @@ interface DeleteButton extends Partial<Pick<ComponentProps<typeof DialogButton>,
 }
 
 export function DeleteButton({ view, kind, blocked, isProminent, children, ...props }: DeleteButton) {
-  const { name, ref, tenant, workspace } = view.metadata;
-  const scope = [tenant && ["-t", tenant], workspace && ["-w", workspace]].flatMap((item) => item || []);
+  const { name, ref } = view.metadata;
   return (
     <DialogButton
       label={t.delete}
@@ -46,7 +45,7 @@ export function DeleteButton({ view, kind, blocked, isProminent, children, ...pr
       title={t.deleteTitle(name)}
       confirm={t.delete}
       snippets={{
-        rempart: command("rempart", "delete", kind, name, ...scope),
+        rempart: command("rempart", "delete", kind, name, ...scopeFlags(view.metadata)),
         requests: [{ method: "DELETE", path: apiPath(ref) }],
         // Terraform has no resources for these kinds.
         ...(!/sku$|^region$|^user$/.test(view.metadata.kind) && { terraform: terraformDestroy(view.metadata) }),

@@ -1,5 +1,6 @@
 // The YAML view of a form.
 
+import "../pages/routes"; // Keeps the first page in one chunk.
 import { useState } from "preact/hooks";
 import type { Manifest } from "../api/resource";
 import { t } from "../locales";

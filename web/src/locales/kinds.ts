@@ -1,67 +1,75 @@
-// The labels of the resource kinds in every language. A kind in the API that is missing here fails the type check.
+// What the web console adds to each kind's declaration in the API. A missing kind, or a missing part of one, fails the type check.
 
 import type { Kind } from "../api/resource";
-import { language, type languages } from ".";
-
-type Language = (typeof languages)[number][0];
+import { language } from ".";
+import type { AnyKindEntry, KindEntry } from "./kind-entry";
 
 /** In the order in which the Resources page offers the kinds. */
-const LABELS: Record<Kind, Record<Language, readonly [noun: string, title: string]>> = {
-  instance: { en: ["instance", "Instances"], fr: ["instance", "Instances"] },
-  "block-storage": { en: ["volume", "Volumes"], fr: ["volume", "Volumes"] },
-  snapshot: { en: ["snapshot", "Snapshots"], fr: ["instantané", "Instantanés"] },
-  backup: { en: ["backup", "Backups"], fr: ["sauvegarde", "Sauvegardes"] },
+const ENTRIES: { [K in Kind]: KindEntry<K> } = {
+  instance: { en: ["instance", "Instances"], fr: ["instance", "Instances", "f"], icon: "instance" },
+  "block-storage": { en: ["volume", "Volumes"], fr: ["volume", "Volumes", "m"], icon: "volume" },
+  snapshot: { en: ["snapshot", "Snapshots"], fr: ["instantané", "Instantanés", "m"], icon: "snapshot" },
+  backup: { en: ["backup", "Backups"], fr: ["sauvegarde", "Sauvegardes", "f"], icon: "backup" },
   "backup-schedule": {
     en: ["backup schedule", "Backup schedules"],
-    fr: ["planification de sauvegarde", "Planifications de sauvegarde"],
+    fr: ["planification de sauvegarde", "Planifications de sauvegarde", "f"],
   },
-  "backup-bucket": { en: ["backup bucket", "Backup buckets"], fr: ["bucket de sauvegarde", "Buckets de sauvegarde"] },
-  network: { en: ["network", "Networks"], fr: ["réseau", "Réseaux"] },
-  nic: { en: ["network interface", "Network interfaces"], fr: ["interface réseau", "Interfaces réseau"] },
-  "public-ip": { en: ["public IP", "Public IPs"], fr: ["IP publique", "IP publiques"] },
+  "backup-bucket": { en: ["backup bucket", "Backup buckets"], fr: ["bucket de sauvegarde", "Buckets de sauvegarde", "m"] },
+  network: { en: ["network", "Networks"], fr: ["réseau", "Réseaux", "m"], icon: "network" },
+  nic: { en: ["network interface", "Network interfaces"], fr: ["interface réseau", "Interfaces réseau", "f"] },
+  "public-ip": { en: ["public IP", "Public IPs"], fr: ["IP publique", "IP publiques", "f"], icon: "globe" },
   "network-load-balancer": {
     en: ["load balancer", "Load balancers"],
-    fr: ["répartiteur de charge", "Répartiteurs de charge"],
+    fr: ["répartiteur de charge", "Répartiteurs de charge", "m"],
+    icon: "balancer",
   },
-  certificate: { en: ["certificate", "Certificates"], fr: ["certificat", "Certificats"] },
-  "internet-gateway": { en: ["internet gateway", "Internet gateways"], fr: ["passerelle Internet", "Passerelles Internet"] },
-  "internet-nat-gateway-instance": { en: ["NAT gateway", "NAT gateways"], fr: ["passerelle NAT", "Passerelles NAT"] },
-  "security-group": { en: ["security group", "Security groups"], fr: ["groupe de sécurité", "Groupes de sécurité"] },
+  certificate: { en: ["certificate", "Certificates"], fr: ["certificat", "Certificats", "m"], icon: "lock" },
+  "internet-gateway": { en: ["internet gateway", "Internet gateways"], fr: ["passerelle Internet", "Passerelles Internet", "f"] },
+  "internet-nat-gateway-instance": { en: ["NAT gateway", "NAT gateways"], fr: ["passerelle NAT", "Passerelles NAT", "f"], icon: "exit" },
+  "security-group": { en: ["security group", "Security groups"], fr: ["groupe de sécurité", "Groupes de sécurité", "m"], icon: "shield" },
   "security-group-rule": {
     en: ["shared rule", "Shared security group rules"],
-    fr: ["règle partagée", "Règles de sécurité partagées"],
+    fr: ["règle partagée", "Règles de sécurité partagées", "f"],
   },
-  subnet: { en: ["subnet", "Subnets"], fr: ["sous-réseau", "Sous-réseaux"] },
-  "routing-table": { en: ["route table", "Route tables"], fr: ["table de routage", "Tables de routage"] },
-  workspace: { en: ["workspace", "Workspaces"], fr: ["espace de travail", "Espaces de travail"] },
+  subnet: { en: ["subnet", "Subnets"], fr: ["sous-réseau", "Sous-réseaux", "m"] },
+  "routing-table": { en: ["route table", "Route tables"], fr: ["table de routage", "Tables de routage", "f"] },
+  workspace: { en: ["workspace", "Workspaces"], fr: ["espace de travail", "Espaces de travail", "m"] },
   "workspace-quota": {
     en: ["workspace quota", "Workspace quotas"],
-    fr: ["quota d’espace de travail", "Quotas des espaces de travail"],
+    fr: ["quota d’espace de travail", "Quotas des espaces de travail", "m"],
   },
-  image: { en: ["image", "Images"], fr: ["image", "Images"] },
-  "ssh-key": { en: ["SSH key", "SSH keys"], fr: ["clé SSH", "Clés SSH"] },
-  role: { en: ["role", "Roles"], fr: ["rôle", "Rôles"] },
-  "role-assignment": { en: ["role assignment", "Role assignments"], fr: ["attribution de rôle", "Attributions de rôles"] },
-  "service-account": { en: ["service account", "Service accounts"], fr: ["compte de service", "Comptes de service"] },
-  tenant: { en: ["tenant", "Tenants"], fr: ["organisation", "Organisations"] },
-  host: { en: ["host", "Hosts"], fr: ["hôte", "Hôtes"] },
-  migration: { en: ["migration", "Migrations"], fr: ["migration", "Migrations"] },
-  region: { en: ["region", "Region"], fr: ["région", "Région"] },
-  "address-pool": { en: ["address pool", "Address pools"], fr: ["pool d’adresses", "Pools d’adresses"] },
-  model: { en: ["model", "Models"], fr: ["modèle", "Modèles"] },
-  "model-endpoint": { en: ["model endpoint", "Model endpoints"], fr: ["endpoint d’inférence", "Endpoints d’inférence"] },
-  "backup-target": { en: ["backup target", "Backup targets"], fr: ["cible de sauvegarde", "Cibles de sauvegarde"] },
-  user: { en: ["user", "Users"], fr: ["utilisateur", "Utilisateurs"] },
-  "token-revocation": { en: ["token revocation", "Token revocations"], fr: ["révocation de jeton", "Révocations de jetons"] },
-  "instance-sku": { en: ["instance size", "Instance sizes"], fr: ["taille d’instance", "Tailles d’instance"] },
-  "storage-sku": { en: ["storage class", "Storage classes"], fr: ["classe de stockage", "Classes de stockage"] },
-  "network-sku": { en: ["network class", "Network classes"], fr: ["classe de réseau", "Classes de réseau"] },
+  image: { en: ["image", "Images"], fr: ["image", "Images", "f"], icon: "image" },
+  "ssh-key": { en: ["SSH key", "SSH keys"], fr: ["clé SSH", "Clés SSH", "f"], icon: "key" },
+  role: { en: ["role", "Roles"], fr: ["rôle", "Rôles", "m"] },
+  "role-assignment": { en: ["role assignment", "Role assignments"], fr: ["attribution de rôle", "Attributions de rôles", "f"] },
+  "service-account": { en: ["service account", "Service accounts"], fr: ["compte de service", "Comptes de service", "m"] },
+  tenant: { en: ["tenant", "Tenants"], fr: ["organisation", "Organisations", "f"], icon: "people" },
+  host: { en: ["host", "Hosts"], fr: ["hôte", "Hôtes", "m"], icon: "instance" },
+  migration: { en: ["migration", "Migrations"], fr: ["migration", "Migrations", "f"], icon: "move" },
+  region: { en: ["region", "Region"], fr: ["région", "Région", "f"] },
+  "address-pool": { en: ["address pool", "Address pools"], fr: ["pool d’adresses", "Pools d’adresses", "m"], icon: "globe" },
+  model: { en: ["model", "Models"], fr: ["modèle", "Modèles", "m"] },
+  "model-endpoint": {
+    en: ["model endpoint", "Model endpoints"],
+    fr: ["endpoint d’inférence", "Endpoints d’inférence", "m"],
+    icon: "model",
+  },
+  "backup-target": { en: ["backup target", "Backup targets"], fr: ["cible de sauvegarde", "Cibles de sauvegarde", "f"], icon: "backup" },
+  user: { en: ["user", "Users"], fr: ["utilisateur", "Utilisateurs", "m"], icon: "key" },
+  "token-revocation": { en: ["token revocation", "Token revocations"], fr: ["révocation de jeton", "Révocations de jetons", "f"] },
+  "instance-sku": { en: ["instance size", "Instance sizes"], fr: ["taille d’instance", "Tailles d’instance", "f"] },
+  "storage-sku": { en: ["storage class", "Storage classes"], fr: ["classe de stockage", "Classes de stockage", "f"] },
+  "network-sku": { en: ["network class", "Network classes"], fr: ["classe de réseau", "Classes de réseau", "f"] },
 };
 
-export const LABELLED_KINDS = Object.keys(LABELS) as Kind[];
+export const LABELLED_KINDS = Object.keys(ENTRIES) as Kind[];
+
+export const kindEntry = (kind: string): AnyKindEntry | undefined => ENTRIES[kind as Kind];
 
 /** Returns the singular noun for a kind, for use inside a sentence. */
-export const kindLabel = (kind: string) => LABELS[kind as Kind]?.[language as Language][0] ?? kind;
+export const kindLabel = (kind: string) => kindEntry(kind)?.[language][0] ?? kind;
 
 /** Returns the heading for a list of a kind. */
-export const kindTitle = (kind: Kind) => LABELS[kind][language as Language][1];
+export const kindTitle = (kind: Kind) => ENTRIES[kind][language][1];
+
+export const isFeminine = (frenchNoun: string) => Object.values(ENTRIES).some(({ fr }) => fr[0] === frenchNoun && fr[2] === "f");

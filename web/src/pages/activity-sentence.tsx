@@ -2,17 +2,20 @@
 
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
+import { CREATION_WORKFLOWS } from "rempart-api";
 import { metadataOf } from "../api/path";
 import type { AuditChange, AuditEntry, TenantMember } from "../api/resource";
+import { language } from "../locales";
 import { t } from "../locales/activity";
-import { kindLabel } from "../locales/kinds";
+import type { VerbForms } from "../locales/kind-entry";
+import { kindEntry, kindLabel } from "../locales/kinds";
 import { describeRef, forPeople } from "../messages/present";
 
 /** The members whose display names the sentences show. */
 export const KnownMembers = createContext<readonly TenantMember[]>([]);
 
 /** The workflows whose effect is a creation. */
-const CREATIONS = ["launch", "create-network", "create-nat-gateway", "serve"];
+const CREATIONS = [...CREATION_WORKFLOWS, "serve"];
 
 /** The actions whose subject is an id, which means nothing to people. */
 const WITHOUT_OBJECT = ["found", "sign-in", "approve-login", "sign-out"];
@@ -43,7 +46,9 @@ function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; 
     return name ? `${name} (${subject})` : subject;
   };
   const purpose = ["redeem", "sign-out"].includes(action) ? entry.subject.split(": ")[0]! : "";
-  const forms = t.verbs[purpose] ?? t.verbs[CREATIONS.includes(action) ? "create" : action];
+  const ref = refOf(entry);
+  const verbs: Partial<Record<string, VerbForms>> = { ...t.verbs, ...(ref && kindEntry(metadataOf(ref).kind)?.verbs?.[language]) };
+  const forms = verbs[purpose] ?? verbs[CREATIONS.includes(action) ? "create" : action];
   const actor = ["system", "enrolment"].includes(entry.actor) ? "Rempart" : person(entry.actor);
   if (!forms) return <div>{t.labelled(actor, `${action} ${forPeople(entry.subject)}`)}</div>;
   const start = `${actor} ${entry.accepted ? t.did(forms[0]) : t.triedTo(forms[1])}`;
@@ -53,7 +58,6 @@ function Sentence({ entry, change: { action, resource } }: { entry: AuditEntry; 
         {start} <b>{person(entry.subject.replace(REF, ""))}</b>
       </div>
     );
-  const ref = refOf(entry);
   const withObject = (object: string) => named(t.contract(`${start} ${t.theKind(nounOf(object))}`), object);
   // Sign-ins and plans are recorded against the region.
   const hasNoObject = WITHOUT_OBJECT.includes(action) || Boolean(purpose && ref?.startsWith("seca.region/"));

@@ -14,6 +14,7 @@ import { ResourcePicker } from "../components/resource-picker";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
+import { kindTitle } from "../locales/kinds";
 import { t } from "../locales/tenant";
 import { useNewVolume } from "./attach";
 import { Bucket, Quiesce, optionsOf } from "./backup-options";
@@ -72,7 +73,7 @@ export function Backups({ params }: { params: Params }) {
   const scope = { tenant, workspace };
   return (
     <>
-      <h1>{t.nav.backups}</h1>
+      <h1>{kindTitle("backup")}</h1>
       <p>{t.backupsIntro}</p>
       <Schedules scope={scope} />
       <h2>{t.backupList}</h2>

@@ -1,6 +1,7 @@
 // The YAML editor for any resource. It preserves fields that no form covers, shows errors at their line, and shows concurrent changes
 // before overwriting them.
 
+import "./routes"; // Keeps the first page in one chunk.
 import { useEffect, useState } from "preact/hooks";
 import { Problem, create, createRequest, get, put } from "../api/call";
 import { checkFields } from "../api/dry-run";

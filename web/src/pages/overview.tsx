@@ -1,9 +1,11 @@
 // The tenant overview: running instances, quota usage and resources that need attention.
 
 import { useEffect, useState } from "preact/hooks";
+import { QUOTA_ITEMS } from "rempart-api";
 import { find } from "../api/call";
 import { collection, nameOf, tenantRef } from "../api/path";
-import type { Countable, Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
+import { MINOR_ITEMS, quotaLabel, usageOf } from "../api/quota";
+import type { Instance, Resource, Status, Tenant, Workspace } from "../api/resource";
 import { useTick } from "../api/tick";
 import { useWatch } from "../api/watch";
 import { Link, ErrorNotice } from "../components/button";
@@ -167,22 +169,20 @@ export function urlOf({ metadata: { kind, tenant, workspace, name } }: Resource<
   return kind.startsWith("backup") ? `${inside}/backups` : `${inside}/volumes?search=${name}`;
 }
 
-const SHOWN: Countable[] = ["instances", "vCPU", "ramGB", "volumes", "storageGB", "publicIps"];
-/** The items that usage lists only if they are used or limited. */
-const OPTIONAL: Countable[] = ["gpus", "loadBalancers", "natGateways"];
-
 /** Shows quota usage. It has no events, so it is refetched periodically and when other resources change. */
 function QuotaUsage({ tenant, changed }: { tenant: string; changed: number }) {
   const [view, setView] = useState<Tenant>();
   const tick = useTick();
   useEffect(() => void find<Tenant>(tenantRef(tenant)).then(setView, () => {}), [tenant, changed, tick]);
-  const usage = view?.status?.usage;
-  if (!usage) return null;
+  if (!view?.status?.usage) return null;
+  const usage = usageOf(view);
+  // The usage lists the items of later cluster versions only if they are used or limited.
+  const shown = QUOTA_ITEMS.filter(({ name, since }) => !MINOR_ITEMS.includes(name) && (since === 1 || usage[name]));
   return (
     <section class="meters" aria-label={t.usage}>
       {view.spec.suspended && <p class="notice bad">{t.tenantSuspended}</p>}
-      {SHOWN.concat(OPTIONAL.filter((what) => usage[what])).map((what) => (
-        <Meter key={what} label={t.quotas[what]} used={usage[what]?.used ?? 0} limit={usage[what]?.limit} />
+      {shown.map(({ name: what }) => (
+        <Meter key={what} label={quotaLabel(what)} used={usage[what]?.used ?? 0} limit={usage[what]?.limit} />
       ))}
     </section>
   );

@@ -3,6 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { find } from "../api/call";
 import { tenantRef } from "../api/path";
+import { quotaLabel, usageOf } from "../api/quota";
 import type { Countable, Tenant, Usage, Usages } from "../api/resource";
 import { number } from "../components/format";
 import { t } from "../locales";
@@ -17,7 +18,7 @@ const counted = (wanted: Amounts) => Object.keys(wanted) as Countable[];
 /** Returns the label of the first quota that `wanted` would exceed. */
 export function exceededQuota(usage: Usages, wanted: Amounts): string | undefined {
   const what = counted(wanted).find((what) => remaining(usage[what]) < wanted[what]!);
-  return what && t.quotas[what];
+  return what && quotaLabel(what);
 }
 
 /** Returns the tenant's usage, which is empty if the user may not read the tenant. */
@@ -25,7 +26,7 @@ export function useUsage(tenant: string): Usages {
   const [usage, setUsage] = useState<Usages>({});
   useEffect(() => {
     void find<Tenant>(tenantRef(tenant)).then(
-      (view) => setUsage(view?.status?.usage ?? {}),
+      (view) => setUsage(usageOf(view)),
       () => {},
     );
   }, [tenant]);
@@ -45,7 +46,7 @@ export function QuotaNote({ usage, wanted }: { usage: Usages; wanted: Amounts })
   return (
     <p class={exceeded ? "notice bad" : "note"} aria-live="polite">
       {exceeded && `${t.errors.quotaExceeded(exceeded)} `}
-      {t.remainingQuota(limited.map((what) => `${t.quotas[what]} ${number(remaining(usage[what]))}`).join(", "))}
+      {t.remainingQuota(limited.map((what) => `${quotaLabel(what)} ${number(remaining(usage[what]))}`).join(", "))}
     </p>
   );
 }

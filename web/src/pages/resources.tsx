@@ -78,13 +78,13 @@ export function Resources({ params }: { params: Params }) {
         />
       </div>
       <Listing<Any> key={chosen} collection={chosen} caption={title} columns={columns()} empty={<p>{t.noResources}</p>}>
-        <New inside={chosen} kind={title} />
+        <CreateFromYaml inside={chosen} kind={title} />
       </Listing>
     </>
   );
 }
 
-function New({ inside, kind }: { inside: string; kind: string }) {
+export function CreateFromYaml({ inside, kind }: { inside: string; kind: string }) {
   const [name, setName] = useState("");
   return (
     <DialogButton

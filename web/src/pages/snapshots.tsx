@@ -11,7 +11,8 @@ import { CreateButton } from "../components/create-button";
 import { asTarget } from "../components/draft";
 import { Select, NameField } from "../components/field";
 import { ago, gigabytes } from "../components/format";
-import { Listing, type Column } from "../components/listing";
+import { ListFrame } from "../components/list-frame";
+import type { Column } from "../components/listing";
 import type { Params } from "../components/router";
 import { State } from "../components/state";
 import { DeleteButton, ResourceLink } from "../components/resource";
@@ -39,18 +40,7 @@ export function Snapshots({ params }: { params: Params }) {
       ),
     },
   ];
-  return (
-    <>
-      <h1>{t.nav.snapshots}</h1>
-      <p>{t.snapshotsIntro}</p>
-      <Listing<Snapshot>
-        collection={collection("snapshots", { tenant, workspace })}
-        caption={t.nav.snapshots}
-        columns={columns}
-        empty={<p>{t.noSnapshots}</p>}
-      />
-    </>
-  );
+  return <ListFrame kind="snapshot" scope={{ tenant, workspace }} intro={t.snapshotsIntro} columns={columns} empty={t.noSnapshots} />;
 }
 
 /** Returns the current time as a suffix for default names. */

@@ -8,7 +8,8 @@ import { CreateButton } from "../components/create-button";
 import { asText } from "../components/draft";
 import { NameField, TextArea } from "../components/field";
 import { ago } from "../components/format";
-import { Listing, type Column } from "../components/listing";
+import { ListFrame } from "../components/list-frame";
+import type { Column } from "../components/listing";
 import { DeleteButton, ResourceLink } from "../components/resource";
 import type { Params } from "../components/router";
 import { t } from "../locales/tenant";
@@ -29,14 +30,10 @@ const columns: () => Column<SshKey>[] = () => [
 ];
 
 export function SshKeys({ params: { tenant = "" } }: { params: Params }) {
-  const keys = collection("ssh-keys", { tenant });
   return (
-    <>
-      <h1>{t.sshKeys}</h1>
-      <Listing<SshKey> collection={keys} caption={t.sshKeys} columns={columns()} empty={<p>{t.noSshKeys}</p>}>
-        <AddKey keys={keys} />
-      </Listing>
-    </>
+    <ListFrame kind="ssh-key" scope={{ tenant }} columns={columns()} empty={t.noSshKeys}>
+      <AddKey keys={collection("ssh-keys", { tenant })} />
+    </ListFrame>
   );
 }
 

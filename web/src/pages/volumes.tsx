@@ -9,7 +9,8 @@ import { command } from "../components/commands";
 import { asTarget, asText } from "../components/draft";
 import { NameField, TextField } from "../components/field";
 import { gigabytes } from "../components/format";
-import { Listing, type Column } from "../components/listing";
+import { ListFrame } from "../components/list-frame";
+import type { Column } from "../components/listing";
 import { RowActions } from "../components/managed";
 import { ResourcePicker } from "../components/resource-picker";
 import type { Params } from "../components/router";
@@ -55,17 +56,9 @@ export function Volumes({ params }: { params: Params }) {
     },
   ];
   return (
-    <>
-      <h1>{t.nav.volumes}</h1>
-      <Listing<Volume>
-        collection={collection("block-storages", { tenant, workspace })}
-        caption={t.nav.volumes}
-        columns={columns}
-        empty={<p>{t.noVolumes}</p>}
-      >
-        <NewVolume tenant={tenant} workspace={workspace} />
-      </Listing>
-    </>
+    <ListFrame kind="block-storage" scope={{ tenant, workspace }} columns={columns} empty={t.noVolumes}>
+      <NewVolume tenant={tenant} workspace={workspace} />
+    </ListFrame>
   );
 }
 

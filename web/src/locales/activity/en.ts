@@ -1,7 +1,7 @@
 // English sentences for audit entries.
 
 /** The past tense and the infinitive of each action. Other actions are shown under their API names. */
-const verbs: Record<string, readonly [done: string, tried: string]> = {
+const verbs = {
   put: ["changed", "change"],
   create: ["created", "create"],
   delete: ["deleted", "delete"],
@@ -68,7 +68,7 @@ const verbs: Record<string, readonly [done: string, tried: string]> = {
   cancel: ["cancelled", "cancel"],
   revoke: ["revoked", "revoke"],
   "fail-over": ["failed over", "fail over"],
-};
+} satisfies Record<string, [done: string, tried: string]>;
 
 export const activity = {
   verbs,

@@ -1,5 +1,6 @@
 // French sentences for audit entries.
 
+import { isFeminine } from "../kinds";
 import type { activity as en } from "./en";
 
 const verbs: typeof en.verbs = {
@@ -72,9 +73,8 @@ const verbs: typeof en.verbs = {
 };
 
 const VOWEL = /^(?:[aeiouéô]|hô)/i;
-const FEMININE = /^(?:sauvegarde|planification|passerelle|règle|table|clé|migration|région|cible|révocation|taille|classe)/;
 
-const theKind = (noun: string) => (VOWEL.test(noun) ? "l’" : FEMININE.test(noun) ? "la " : "le ") + noun;
+const theKind = (noun: string) => (VOWEL.test(noun) ? "l’" : isFeminine(noun) ? "la " : "le ") + noun;
 
 export const activity: typeof en = {
   verbs,

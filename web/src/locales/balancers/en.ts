@@ -179,7 +179,6 @@ export const balancers = {
   // Certificates
   retainedCertificates: "Retained certificates",
   retainedCertificatesHint: "Served until their successors are issued or uploaded.",
-  certificates: "Certificates",
   certificate: "Certificate",
   certificatesIntro: "Load balancers and model endpoints serve HTTPS with these TLS certificates.",
   noCertificates: "No certificates yet. Request one that is renewed automatically, or upload your own.",

@@ -194,7 +194,6 @@ export const balancers: typeof en = {
   // Certificates
   retainedCertificates: "Certificats maintenus",
   retainedCertificatesHint: "Présentés jusqu’à l’émission ou l’import de leurs remplaçants.",
-  certificates: "Certificats",
   certificate: "Certificat",
   certificatesIntro: "Ces certificats TLS permettent aux répartiteurs de charge et aux endpoints d’inférence de répondre en HTTPS.",
   noCertificates: "Aucun certificat pour le moment. Demandez un certificat renouvelé automatiquement, ou importez le vôtre.",

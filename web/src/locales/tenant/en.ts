@@ -381,4 +381,10 @@ export const tenant = {
   keysNeedTls: "Generating a key in the browser requires HTTPS. Open the console over HTTPS, or use openssl.",
   addressAttached: "The IP address is attached to an instance. Detach it first.",
   noInstanceWithNic: "No instance has a network interface.",
+
+  // Derived pages
+  yes: "yes",
+  no: "no",
+  noResourcesYet: "No resources of this type yet.",
+  resourceNotFound: (name: string) => `The resource ${name} does not exist or has been deleted.`,
 };

@@ -403,4 +403,10 @@ export const tenant: typeof en = {
   keysNeedTls: "La génération d’une clé dans le navigateur nécessite HTTPS. Ouvrez la console en HTTPS ou utilisez openssl.",
   addressAttached: "Cette adresse IP est attachée à une instance. Détachez-la d’abord.",
   noInstanceWithNic: "Aucune instance ne dispose d’une interface réseau.",
+
+  // Derived pages
+  yes: "oui",
+  no: "non",
+  noResourcesYet: "Aucune ressource de ce type pour le moment.",
+  resourceNotFound: (name) => `La ressource ${name} n’existe pas ou a été supprimée.`,
 };

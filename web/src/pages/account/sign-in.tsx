@@ -1,5 +1,6 @@
 // The passkey parts of the sign-in page: signing in, accepting an invitation, and using a recovery code.
 
+import "../routes"; // Keeps the first page in one chunk.
 import { useEffect, useState } from "preact/hooks";
 import { get } from "../../api/call";
 import { CEREMONIES } from "../../api/passkeys";

@@ -8,7 +8,7 @@ import type { SignInLink, User } from "../../api/resource";
 import { command } from "../../components/commands";
 import { DialogButton } from "../../components/dialog";
 import { Checkbox, NameField, TextField } from "../../components/field";
-import { Listing } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
 import { DeleteButton } from "../../components/resource";
 import { Badge } from "../../components/state";
 import { t } from "../../locales/account";
@@ -108,24 +108,20 @@ export function Users() {
     );
   };
   return (
-    <>
-      <h1>{t.nav.users}</h1>
-      <p>{t.usersIntro}</p>
-      <Listing<User>
-        collection={USERS}
-        caption={t.nav.users}
-        empty={<p>{t.noUsers}</p>}
-        columns={[
-          { title: t.subject, cell: ({ status }) => <code>{status.subject}</code> },
-          { title: t.fullName, cell: ({ spec }) => spec.displayName },
-          { title: t.invitedBy, cell: ({ status: { invitedBy } }) => invitedBy && <a href={`/region/tenants/${invitedBy}`}>{invitedBy}</a> },
-          { title: t.state, cell: (user) => <UserState {...user} /> },
-          { title: t.passkeys, cell: ({ status }) => status.passkeys.length, number: true, wide: true },
-          { title: "", cell: actions },
-        ]}
-      >
-        <InviteUser />
-      </Listing>
-    </>
+    <ListFrame<User>
+      kind="user"
+      intro={t.usersIntro}
+      empty={t.noUsers}
+      columns={[
+        { title: t.subject, cell: ({ status }) => <code>{status.subject}</code> },
+        { title: t.fullName, cell: ({ spec }) => spec.displayName },
+        { title: t.invitedBy, cell: ({ status: { invitedBy } }) => invitedBy && <a href={`/region/tenants/${invitedBy}`}>{invitedBy}</a> },
+        { title: t.state, cell: (user) => <UserState {...user} /> },
+        { title: t.passkeys, cell: ({ status }) => status.passkeys.length, number: true, wide: true },
+        { title: "", cell: actions },
+      ]}
+    >
+      <InviteUser />
+    </ListFrame>
   );
 }

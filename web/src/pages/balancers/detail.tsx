@@ -1,18 +1,13 @@
 // The page of a load balancer: its addresses, ports, routes, members and settings.
 
-import { deletePermission } from "../../api/dry-run";
-import { collection, metadataOf, nameOf, resolve, type Scope } from "../../api/path";
+import { metadataOf, nameOf, resolve, type Scope } from "../../api/path";
 import type { NetworkLoadBalancer, Nic } from "../../api/resource";
-import { useResource, useWatch } from "../../api/watch";
-import { workflowRequest } from "../../api/workflow";
-import { AbsentResource } from "../../components/absent";
-import { CopyButton, command, scopeFlags } from "../../components/commands";
+import { useWatch } from "../../api/watch";
+import { CopyButton } from "../../components/commands";
+import { DeleteAction, DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
-import { ResourceLink, deletionBlocker } from "../../components/resource";
-import { navigate, type Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
-import { WorkflowButton } from "../../components/workflow";
+import { ResourceLink } from "../../components/resource";
 import { t } from "../../locales/balancers";
 import { AdmitButton } from "./admission";
 import { HealthyCount, Members } from "./members";
@@ -22,47 +17,12 @@ import { PublicAddresses, ReleaseNotice } from "./public";
 import { Routes } from "./routes";
 import { MemberLabels, SecurityGroup } from "./settings";
 
-export function BalancerDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
-  const scope = { tenant, workspace };
-  const ref = `${collection("network-load-balancers", scope)}/${name}`;
-  const { view, gone, problem } = useResource<NetworkLoadBalancer>(ref);
-  const list = `/t/${tenant}/w/${workspace}/load-balancers`;
-  if (!view) {
-    return (
-      <AbsentResource name={name} gone={gone} problem={problem}>
-        <p>{t.balancerNotFound(name)}</p>
-        <p>
-          <a href={list}>{t.nav.loadBalancers}</a>
-        </p>
-      </AbsentResource>
-    );
-  }
+export const BalancerDetail = detailPage("network-load-balancer", Content, (name) => t.balancerNotFound(name));
+
+function Content({ view, scope }: DetailProps<NetworkLoadBalancer>) {
   const hasProxy = proxiedPorts(view).includes(true);
   return (
-    <>
-      <div class="row title">
-        <h1>{name}</h1>
-        <State view={view} />
-        <span class="end">
-          <WorkflowButton
-            label={t.delete}
-            kind="danger"
-            danger
-            blocked={deletionBlocker(view)}
-            title={t.deleteTitle(name)}
-            confirm={t.delete}
-            typed={name}
-            requires={deletePermission(ref)}
-            request={workflowRequest(ref, "delete", {})}
-            equivalents={() => ({ rempart: command("rempart", "delete", "load-balancer", name, ...scopeFlags(scope)) })}
-            onDone={() => navigate(list)}
-          >
-            <p>{t.deleteBalancerHint}</p>
-            <ReleaseNotice view={view} />
-          </WorkflowButton>
-        </span>
-      </div>
-      <Explanation view={view} />
+    <DetailFrame view={view} actions={<DeleteAction view={view} hint={t.deleteBalancerHint} notice={<ReleaseNotice view={view} />} />}>
       {view.status.conditions?.[0]?.reason === "MemberClosed" && <AdmitButton view={view} />}
       {view.status.hasStandby === false && (
         <div class="notice busy" role="status">
@@ -75,10 +35,7 @@ export function BalancerDetail({ params: { tenant = "", workspace = "", name = "
       <Routes view={view} scope={scope} />
       <Members view={view} scope={scope} />
       <p class="note">{sourceNote(proxiedPorts(view))}</p>
-      <p>
-        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-      </p>
-    </>
+    </DetailFrame>
   );
 }
 

@@ -1,8 +1,9 @@
 // The load balancers of a workspace.
 
-import { collection } from "../../api/path";
 import type { NetworkLoadBalancer } from "../../api/resource";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
+import { PageLink, listUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/balancers";
@@ -12,9 +13,8 @@ import { describePort } from "./ports";
 
 export function Balancers({ params: { tenant = "", workspace } }: { params: Params }) {
   const scope = { tenant, workspace };
-  const urlOf = (name: string) => `/t/${tenant}/w/${workspace}/load-balancers/${name}`;
   const columns: Column<NetworkLoadBalancer>[] = [
-    { title: t.name, cell: ({ metadata }) => <a href={urlOf(metadata.name)}>{metadata.name}</a> },
+    { title: t.name, cell: ({ metadata }) => <PageLink to={metadata.ref} /> },
     {
       title: t.state,
       cell: (view) => (
@@ -29,17 +29,8 @@ export function Balancers({ params: { tenant = "", workspace } }: { params: Para
     { title: t.healthyMembers, cell: (view) => <HealthyCount view={view} /> },
   ];
   return (
-    <>
-      <h1>{t.nav.loadBalancers}</h1>
-      <p>{t.balancersIntro}</p>
-      <Listing<NetworkLoadBalancer>
-        collection={collection("network-load-balancers", scope)}
-        caption={t.nav.loadBalancers}
-        columns={columns}
-        empty={<p>{t.noBalancers}</p>}
-      >
-        <CreateBalancer scope={scope} onCreated={(name) => navigate(urlOf(name))} />
-      </Listing>
-    </>
+    <ListFrame kind="network-load-balancer" scope={scope} intro={t.balancersIntro} columns={columns} empty={t.noBalancers}>
+      <CreateBalancer scope={scope} onCreated={(name) => navigate(`${listUrl("network-load-balancer", scope)}/${name}`)} />
+    </ListFrame>
   );
 }

@@ -1,15 +1,13 @@
 // The page of a certificate: its domains, its validity and the load balancers that use it.
 
 import { managedReason } from "../../api/managed";
-import { collection } from "../../api/path";
 import type { Certificate } from "../../api/resource";
-import { useResource } from "../../api/watch";
-import { AbsentResource } from "../../components/absent";
+import { DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, formatList } from "../../components/format";
-import { DeleteButton, ResourceLink } from "../../components/resource";
-import { navigate, type Params } from "../../components/router";
-import { Explanation } from "../../components/state";
+import { listUrl } from "../../components/page-link";
+import { DeleteButton } from "../../components/resource";
+import { navigate } from "../../components/router";
 import { t } from "../../locales/balancers";
 import { CertificateState, UsedBy, describeType } from "./parts";
 import { EditDomains, RetryOrder } from "./request";
@@ -18,45 +16,22 @@ import { UploadCertificate } from "./upload";
 const domainLines = (domains: readonly string[] = []) =>
   domains.length > 0 && domains.map((domain) => <code key={domain}>{domain}</code>);
 
-export function CertificateDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
-  const scope = { tenant, workspace };
-  const { view, gone, problem } = useResource<Certificate>(`${collection("certificates", scope)}/${name}`);
-  const list = `/t/${tenant}/w/${workspace}/certificates`;
-  if (!view) {
-    return (
-      <AbsentResource name={name} gone={gone} problem={problem}>
-        <p>{t.certificateNotFound(name)}</p>
-        <p>
-          <a href={list}>{t.certificates}</a>
-        </p>
-      </AbsentResource>
-    );
-  }
+export const CertificateDetail = detailPage("certificate", Content, (name) => t.certificateNotFound(name));
+
+function Content({ view, scope }: DetailProps<Certificate>) {
   const { metadata, spec, status } = view;
-  const managed = managedReason(view);
-  return (
+  const inUse = status.usedBy?.length ? t.certificateInUse(formatList(status.usedBy)) : undefined;
+  const actions = (
     <>
-      <div class="row title">
-        <h1>{name}</h1>
-        <CertificateState view={view} />
-        {!managed && (
-          <span class="end row">
-            <RetryOrder view={view} />
-            {spec.domains ? <EditDomains view={view} /> : <UploadCertificate scope={scope} view={view} />}
-            <DeleteButton
-              view={view}
-              kind="certificate"
-              isProminent
-              blocked={status.usedBy?.length ? t.certificateInUse(formatList(status.usedBy)) : undefined}
-              onDone={() => navigate(list)}
-            >
-              {t.deleteCertificateHint}
-            </DeleteButton>
-          </span>
-        )}
-      </div>
-      {managed && <p class="notice">{managed}</p>}
-      <Explanation view={view} />
+      <RetryOrder view={view} />
+      {spec.domains ? <EditDomains view={view} /> : <UploadCertificate scope={scope} view={view} />}
+      <DeleteButton view={view} kind="certificate" isProminent blocked={inUse} onDone={() => navigate(listUrl("certificate", scope))}>
+        {t.deleteCertificateHint}
+      </DeleteButton>
+    </>
+  );
+  return (
+    <DetailFrame view={view} state={<CertificateState view={view} />} actions={actions} readOnlyReason={managedReason(view)}>
       <dl class="facts">
         <Fact term={t.kind}>{describeType(view)}</Fact>
         <Fact term={t.domains}>{domainLines(spec.domains)}</Fact>
@@ -69,11 +44,6 @@ export function CertificateDetail({ params: { tenant = "", workspace = "", name 
         </Fact>
         <Fact term={t.created}>{ago(metadata.createdAt)}</Fact>
       </dl>
-      {!managed && (
-        <p>
-          <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-        </p>
-      )}
-    </>
+    </DetailFrame>
   );
 }

@@ -1,9 +1,9 @@
 // The certificates of a workspace.
 
-import { collection } from "../../api/path";
 import type { Certificate } from "../../api/resource";
 import { ago } from "../../components/format";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { t } from "../../locales/balancers";
 import { CertificateState, UsedBy, certificateUrl, describeType } from "./parts";
@@ -29,18 +29,9 @@ export function Certificates({ params: { tenant = "", workspace } }: { params: P
     { title: t.usedBy, cell: (view) => <UsedBy view={view} />, wide: true },
   ];
   return (
-    <>
-      <h1>{t.certificates}</h1>
-      <p>{t.certificatesIntro}</p>
-      <Listing<Certificate>
-        collection={collection("certificates", scope)}
-        caption={t.certificates}
-        columns={columns}
-        empty={<p>{t.noCertificates}</p>}
-      >
-        <UploadCertificate scope={scope} />
-        <RequestCertificate scope={scope} />
-      </Listing>
-    </>
+    <ListFrame kind="certificate" scope={scope} intro={t.certificatesIntro} columns={columns} empty={t.noCertificates}>
+      <UploadCertificate scope={scope} />
+      <RequestCertificate scope={scope} />
+    </ListFrame>
   );
 }

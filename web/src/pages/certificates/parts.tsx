@@ -1,8 +1,9 @@
 // The values that the pages for certificates and for load balancers share.
 
-import { endpointUrl, managerOf } from "../../api/managed";
+import { managerOf } from "../../api/managed";
 import { nameOf, type Scope } from "../../api/path";
 import type { Certificate } from "../../api/resource";
+import { pageUrl } from "../../components/page-link";
 import { Badge, State, isSettled } from "../../components/state";
 import { t } from "../../locales/balancers";
 
@@ -25,7 +26,7 @@ export function CertificateState({ view }: { view: Certificate }) {
 /** Links to the load balancers that use a certificate, or to the model endpoint that manages it. */
 export function UsedBy({ view: { metadata, status } }: { view: Certificate }) {
   const manager = managerOf({ status });
-  if (manager) return <a href={endpointUrl(manager)}>{t.namedEndpoint(nameOf(manager))}</a>;
+  if (manager) return <a href={pageUrl(manager)}>{t.namedEndpoint(nameOf(manager))}</a>;
   const links = status.usedBy?.map((name) => (
     <div key={name}>
       <a href={`/t/${metadata.tenant}/w/${metadata.workspace}/load-balancers/${name}`}>{name}</a>

@@ -1,16 +1,12 @@
 // The page of a model endpoint: state, chat, client settings and API keys.
 
-import { collection, metadataOf, nameOf, resolve } from "../../api/path";
+import { metadataOf, nameOf, resolve } from "../../api/path";
 import type { Model, ModelEndpoint } from "../../api/resource";
-import { useResource } from "../../api/watch";
-import { AbsentResource } from "../../components/absent";
 import { Link } from "../../components/button";
 import { CopyButton } from "../../components/commands";
+import { DeleteAction, DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago, dateTime, number } from "../../components/format";
-import { DeleteButton, ResourceLink } from "../../components/resource";
-import { navigate, type Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
 import { t } from "../../locales/endpoints";
 import { ApiMessage } from "../../messages";
 import { Access } from "./access";
@@ -22,35 +18,14 @@ import { instanceOf } from "./gateway";
 import { ApiKeys, NewKeys, useKeyring } from "./keys";
 import { LIMITS, Settings } from "./settings";
 
-export function EndpointDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
-  const ref = `${collection("model-endpoints", { tenant, workspace })}/${name}`;
-  const { view, gone, problem } = useResource<ModelEndpoint>(ref);
-  const keyring = useKeyring(ref, view);
+export const EndpointDetail = detailPage("model-endpoint", Content, (name) => t.endpointNotFound(name));
+
+function Content({ view }: DetailProps<ModelEndpoint>) {
+  const keyring = useKeyring(view.metadata.ref, view);
   const models = useModels();
-  const list = `/t/${tenant}/w/${workspace}/endpoints`;
-  if (!view) {
-    return (
-      <AbsentResource name={name} gone={gone} problem={problem}>
-        <p>{t.endpointNotFound(name)}</p>
-        <p>
-          <a href={list}>{t.nav.modelEndpoints}</a>
-        </p>
-      </AbsentResource>
-    );
-  }
+  const actions = [<Settings view={view} models={models} />, <DeleteAction view={view} hint={t.deleteEndpointHint} />];
   return (
-    <>
-      <div class="row title">
-        <h1>{name}</h1>
-        <State view={view} />
-        <span class="end row">
-          <Settings view={view} models={models} />
-          <DeleteButton view={view} kind="model-endpoint" typed={name} isProminent onDone={() => navigate(list)}>
-            {t.deleteEndpointHint}
-          </DeleteButton>
-        </span>
-      </div>
-      {awaitsCertificate(view) ? <CertificateOrder view={view} /> : <Explanation view={view} />}
+    <DetailFrame view={view} actions={actions} explanation={awaitsCertificate(view) && <CertificateOrder view={view} />}>
       {view.status.state === "active" && view.status.rollbackReason && (
         <div class="notice bad" role="status">
           <p>{t.rolledBack}</p>
@@ -64,10 +39,7 @@ export function EndpointDetail({ params: { tenant = "", workspace = "", name = "
       {view.status.task !== "embeddings" && <Chat view={view} keyring={keyring} />}
       <ClientSettings view={view} />
       <ApiKeys view={view} keyring={keyring} />
-      <p>
-        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-      </p>
-    </>
+    </DetailFrame>
   );
 }
 

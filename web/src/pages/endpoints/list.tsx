@@ -2,7 +2,6 @@
 
 import { useState } from "preact/hooks";
 import { createPermission } from "../../api/dry-run";
-import { endpointUrl } from "../../api/managed";
 import { collection, metadataOf, nameOf, type Scope } from "../../api/path";
 import type { ApiKey, Model, ModelEndpoint, Plan } from "../../api/resource";
 import { workflowRequest } from "../../api/workflow";
@@ -11,7 +10,9 @@ import { command, scopeFlags } from "../../components/commands";
 import { NameField } from "../../components/field";
 import { ago } from "../../components/format";
 import { useSession } from "../../components/frame";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
+import { pageUrl } from "../../components/page-link";
 import { navigate, type Params } from "../../components/router";
 import { State } from "../../components/state";
 import { WorkflowButton } from "../../components/workflow";
@@ -24,7 +25,7 @@ import { exampleRecord, generateSecret, recordOf, rememberKey } from "./secrets"
 const FIRST_KEY = "default";
 
 const columns = (): Column<ModelEndpoint>[] => [
-  { title: t.name, cell: ({ metadata }) => <a href={endpointUrl(metadata.ref)}>{metadata.name}</a> },
+  { title: t.name, cell: ({ metadata }) => <a href={pageUrl(metadata.ref)}>{metadata.name}</a> },
   { title: t.state, cell: (view) => <State view={view} /> },
   { title: t.model, cell: ({ spec }) => nameOf(spec.modelRef.resource) },
   { title: t.baseUrl, cell: ({ status }) => <code>{status.url}</code>, wide: true },
@@ -36,18 +37,15 @@ export function Endpoints({ params: { tenant = "", workspace } }: { params: Para
   const scope = { tenant, workspace };
   const models = useModels();
   return (
-    <>
-      <h1>{t.nav.modelEndpoints}</h1>
-      <p>{t.endpointsIntro}</p>
-      <Listing<ModelEndpoint>
-        collection={collection("model-endpoints", scope)}
-        caption={t.nav.modelEndpoints}
-        columns={columns()}
-        empty={<NextStep hasModels={models?.length !== 0} />}
-      >
-        <CreateEndpoint scope={scope} models={models} />
-      </Listing>
-    </>
+    <ListFrame<ModelEndpoint>
+      kind="model-endpoint"
+      scope={scope}
+      intro={t.endpointsIntro}
+      columns={columns()}
+      empty={<NextStep hasModels={models?.length !== 0} />}
+    >
+      <CreateEndpoint scope={scope} models={models} />
+    </ListFrame>
   );
 }
 
@@ -100,7 +98,7 @@ function CreateEndpoint({ scope, models }: { scope: Scope; models: readonly Mode
       shownRequest={request(exampleRecord(FIRST_KEY))}
       equivalents={equivalents}
       onOpen={() => (setName(""), setSecret(generateSecret()))}
-      onDone={() => (rememberKey(ref, FIRST_KEY, secret, true), navigate(endpointUrl(ref)))}
+      onDone={() => (rememberKey(ref, FIRST_KEY, secret, true), navigate(pageUrl(ref)))}
     >
       <NameField maxLength={64} label={t.name} value={name} onValue={setName} placeholder="chat" hint={t.endpointNameHint} />
       <ModelSelect models={models} value={model} onValue={setModel} />

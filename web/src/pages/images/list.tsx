@@ -8,6 +8,7 @@ import { DeleteButton, ResourceLink } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { State } from "../../components/state";
 import { t } from "../../locales/images";
+import { kindTitle } from "../../locales/kinds";
 import { osOf } from "./card";
 import { Pull, Refresh } from "./pull";
 import { Upload } from "./upload";
@@ -51,7 +52,7 @@ export function OwnImages({ tenant, caption }: { tenant: string; caption: string
 export function Images({ params }: { params: Params }) {
   return (
     <>
-      <h1>{t.nav.images}</h1>
+      <h1>{kindTitle("image")}</h1>
       <h2>{t.customImages}</h2>
       <OwnImages tenant={params.tenant ?? ""} caption={t.customImages} />
       <h2>{t.sharedImages}</h2>

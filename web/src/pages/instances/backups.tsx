@@ -6,6 +6,7 @@ import type { Backup, Instance, Page } from "../../api/resource";
 import { gigabytes } from "../../components/format";
 import { Table } from "../../components/listing";
 import { State } from "../../components/state";
+import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { RelativeTime, TakeBackup } from "../backups";
 import { volumesOf } from "./actions";
@@ -28,7 +29,7 @@ export function InstanceBackups({ view }: { view: Instance }) {
   return (
     <section>
       <div class="row">
-        <h2>{t.nav.backups}</h2>
+        <h2>{kindTitle("backup")}</h2>
         <span class="end row">
           <a href={all}>{t.allBackups}</a>
           <TakeBackup scope={scope} of={view} />
@@ -37,7 +38,7 @@ export function InstanceBackups({ view }: { view: Instance }) {
       {page?.metadata.skipToken && <p class="note">{t.moreBackups}</p>}
       {own.length > 0 ? (
         <Table<Backup>
-          caption={t.nav.backups}
+          caption={kindTitle("backup")}
           rows={own.slice(0, SHOWN)}
           keyOf={({ metadata }) => metadata.ref}
           columns={[

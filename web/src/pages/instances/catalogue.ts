@@ -2,6 +2,7 @@
 
 import { find, listFirst, listFirstOrEmpty } from "../../api/call";
 import { collection, tenantRef } from "../../api/path";
+import { usageOf } from "../../api/quota";
 import type { Image, Network, Region, SecurityGroup, Sku, SshKey, StorageSku, Tenant, Usages, Workspace } from "../../api/resource";
 import { listSkus } from "../../api/skus";
 import { DEFAULT_NETWORK } from "../../api/workflow";
@@ -70,7 +71,7 @@ export async function loadCatalogue(tenant: string, workspace: string): Promise<
     groups: names(groups),
     hasDefaultGroup: groups.some(({ metadata }) => metadata.name === DEFAULT_NETWORK),
     keys,
-    usage: owner?.status?.usage ?? {},
+    usage: usageOf(owner),
     isNew: !existing,
   };
 }

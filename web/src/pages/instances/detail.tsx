@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { find } from "../../api/call";
-import { endpointUrl, managerOf } from "../../api/managed";
+import { managerOf } from "../../api/managed";
 import { collection, nameOf, resolve } from "../../api/path";
 import type { Instance, Nic, PublicIp, SecurityGroup, Sku, Volume } from "../../api/resource";
 import { useWatch } from "../../api/watch";
@@ -10,10 +10,12 @@ import { Link, ErrorNotice } from "../../components/button";
 import { Commands } from "../../components/commands";
 import { gigabytes } from "../../components/format";
 import { Table } from "../../components/listing";
+import { pageUrl } from "../../components/page-link";
 import { ResourceLink } from "../../components/resource";
 import { navigate, type Params } from "../../components/router";
 import { Explanation, State } from "../../components/state";
 import { Warnings } from "../../components/warnings";
+import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/tenant";
 import { RecentActivity } from "../activity";
 import { Attach, Detach } from "../attach";
@@ -61,7 +63,7 @@ export function InstanceDetail({ params }: { params: Params }) {
         <ErrorNotice>{problem?.message}</ErrorNotice>
         {current && !problem ? (
           <p>
-            {t.instanceNotFound(name)} <a href={inside}>{t.nav.instances}</a>
+            {t.instanceNotFound(name)} <a href={inside}>{kindTitle("instance")}</a>
           </p>
         ) : (
           !problem && <p class="waiting">{t.loading}</p>
@@ -112,7 +114,7 @@ export function InstanceDetail({ params }: { params: Params }) {
       {manager && (
         <div class="notice">
           <p>{t.managedInstance}</p>
-          <a href={endpointUrl(manager)}>{t.openEndpoint(nameOf(manager))}</a>
+          <a href={pageUrl(manager)}>{t.openEndpoint(nameOf(manager))}</a>
         </div>
       )}
       <Explanation view={view} />
@@ -134,7 +136,7 @@ export function InstanceDetail({ params }: { params: Params }) {
       <Graphs of={ref} memoryGB={size?.spec.ram} />
       <section>
         <div class="row">
-          <h2>{t.nav.volumes}</h2>
+          <h2>{kindTitle("block-storage")}</h2>
           {!manager && (
             <span class="end row">
               <TakeSnapshot of={view} />
@@ -144,7 +146,7 @@ export function InstanceDetail({ params }: { params: Params }) {
           )}
         </div>
         <Table
-          caption={t.nav.volumes}
+          caption={kindTitle("block-storage")}
           rows={volumeRefs}
           keyOf={(item) => item}
           columns={[

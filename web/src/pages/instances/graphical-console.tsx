@@ -1,5 +1,6 @@
 // The graphical (VNC) console of an instance.
 
+import "../routes"; // Keeps the first page in one chunk.
 import RFB from "@novnc/novnc";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { errorMessage } from "../../components/dialog";

@@ -1,13 +1,14 @@
 // The instance list of a workspace.
 
 import { deletePermission } from "../../api/dry-run";
-import { collection, metadataOf, nameOf, resolve, type Scope } from "../../api/path";
+import { metadataOf, nameOf, resolve, type Scope } from "../../api/path";
 import type { Instance, Nic, PublicIp, Resource } from "../../api/resource";
 import { planWorkflow, runWorkflow } from "../../api/workflow";
 import { Bulk, type PreparedAction } from "../../components/bulk";
 import { Link } from "../../components/button";
 import { ago } from "../../components/format";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import { deletionBlocker } from "../../components/resource";
 import type { Params } from "../../components/router";
 import { State } from "../../components/state";
@@ -110,20 +111,17 @@ export function Instances({ params }: { params: Params }) {
     },
   ];
   return (
-    <>
-      <h1>{t.nav.instances}</h1>
-      <Listing<Instance>
-        collection={collection("instances", { tenant, workspace })}
-        caption={t.nav.instances}
-        columns={columns}
-        actions={(rows) => <BulkActions rows={rows} />}
-        related={(view, known) => (({ nicRef, publicIpRefs }) => [nicRef, ...publicIpRefs])(networkOf(view, known, scope))}
-        empty={<p>{t.noInstances}</p>}
-      >
-        <Link class="main" href={`${inside}/new-instance`} requires={createInstancePermission(scope)}>
-          {t.createInstance}
-        </Link>
-      </Listing>
-    </>
+    <ListFrame<Instance>
+      kind="instance"
+      scope={{ tenant, workspace }}
+      columns={columns}
+      actions={(rows) => <BulkActions rows={rows} />}
+      related={(view, known) => (({ nicRef, publicIpRefs }) => [nicRef, ...publicIpRefs])(networkOf(view, known, scope))}
+      empty={t.noInstances}
+    >
+      <Link class="main" href={`${inside}/new-instance`} requires={createInstancePermission(scope)}>
+        {t.createInstance}
+      </Link>
+    </ListFrame>
   );
 }

@@ -1,5 +1,6 @@
 // The serial console of an instance. Guest output is treated as plain text: it cannot open links or set the title.
 
+import "../routes"; // Keeps the first page in one chunk.
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal as Xterm } from "@xterm/xterm";
 import { useEffect, useRef, useState } from "preact/hooks";

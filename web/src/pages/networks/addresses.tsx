@@ -11,7 +11,8 @@ import { CreateButton } from "../../components/create-button";
 import { asText } from "../../components/draft";
 import { Select, NameField } from "../../components/field";
 import { ago } from "../../components/format";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
 import { KindAndLink } from "../../components/page-link";
 import type { Params } from "../../components/router";
@@ -53,17 +54,9 @@ export function Addresses({ params }: { params: Params }) {
     },
   ];
   return (
-    <>
-      <h1>{t.nav.publicIps}</h1>
-      <Listing<PublicIp>
-        collection={collection("public-ips", { tenant, workspace })}
-        caption={t.nav.publicIps}
-        columns={columns}
-        empty={<p>{t.noPublicIps}</p>}
-      >
-        <NewAddress tenant={tenant} workspace={workspace} />
-      </Listing>
-    </>
+    <ListFrame kind="public-ip" scope={{ tenant, workspace }} columns={columns} empty={t.noPublicIps}>
+      <NewAddress tenant={tenant} workspace={workspace} />
+    </ListFrame>
   );
 }
 

@@ -1,56 +1,35 @@
 // The page of a network: its CIDR blocks and its route tables.
 
-import { collection, nameOf, resolve, siblings, type Scope } from "../../api/path";
+import { nameOf, resolve, siblings, type Scope } from "../../api/path";
 import type { Network, Route, RoutingTable, Status, Subnet } from "../../api/resource";
-import { useResource, useWatch } from "../../api/watch";
-import { AbsentResource } from "../../components/absent";
+import { useWatch } from "../../api/watch";
 import { ErrorNotice } from "../../components/button";
+import { DetailFrame, detailPage, type DetailProps } from "../../components/detail-frame";
 import { Fact } from "../../components/fact";
 import { ago } from "../../components/format";
 import { Table, type Column } from "../../components/listing";
 import { KindAndLink } from "../../components/page-link";
-import { ResourceLink } from "../../components/resource";
-import type { Params } from "../../components/router";
-import { Explanation, State } from "../../components/state";
+import { State } from "../../components/state";
 import { t } from "../../locales/routing";
 import { ApiMessage } from "../../messages";
 import { AddRoute, ChangeTarget, RemoveRoute } from "./edit-routes";
 
-export function NetworkDetail({ params: { tenant = "", workspace = "", name = "" } }: { params: Params }) {
-  const scope = { tenant, workspace };
-  const ref = `${collection("networks", scope)}/${name}`;
-  const { view, gone, problem } = useResource<Network>(ref);
-  if (!view) {
-    return (
-      <AbsentResource name={name} gone={gone} problem={problem}>
-        <p>{t.networkNotFound(name)}</p>
-        <p>
-          <a href={`/t/${tenant}/w/${workspace}/networks`}>{t.nav.networks}</a>
-        </p>
-      </AbsentResource>
-    );
-  }
+export const NetworkDetail = detailPage("network", Content, (name) => t.networkNotFound(name));
+
+function Content({ view, scope }: DetailProps<Network>) {
   const blocksOf = (version: "ipv4" | "ipv6") => {
     const blocks = [view.status.cidr, ...(view.status.additionalCidrs ?? [])].flatMap((cidr) => cidr[version] ?? []);
     return blocks.length > 0 && blocks.map((block) => <code key={block}>{block}</code>);
   };
   return (
-    <>
-      <div class="row title">
-        <h1>{name}</h1>
-        <State view={view} />
-      </div>
-      <Explanation view={view} />
+    <DetailFrame view={view}>
       <dl class="facts">
         <Fact term="IPv4">{blocksOf("ipv4")}</Fact>
         <Fact term="IPv6">{blocksOf("ipv6")}</Fact>
         <Fact term={t.created}>{ago(view.metadata.createdAt)}</Fact>
       </dl>
-      <RouteTables network={ref} scope={scope} />
-      <p>
-        <ResourceLink view={view}>{t.editYaml}</ResourceLink>
-      </p>
-    </>
+      <RouteTables network={view.metadata.ref} scope={scope} />
+    </DetailFrame>
   );
 }
 

@@ -8,7 +8,8 @@ import { DialogButton } from "../../components/dialog";
 import { command, writeSnippets } from "../../components/commands";
 import { CreateButton } from "../../components/create-button";
 import { Checkbox, Select, NameField, TextField } from "../../components/field";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import { RowActions } from "../../components/managed";
 import type { Params } from "../../components/router";
 import { DeleteButton, ResourceLink } from "../../components/resource";
@@ -37,17 +38,9 @@ export function Groups({ params }: { params: Params }) {
     },
   ];
   return (
-    <>
-      <h1>{t.nav.securityGroups}</h1>
-      <Listing<SecurityGroup>
-        collection={collection("security-groups", { tenant, workspace })}
-        caption={t.nav.securityGroups}
-        columns={columns}
-        empty={<p>{t.noSecurityGroups}</p>}
-      >
-        <NewGroup tenant={tenant} workspace={workspace} />
-      </Listing>
-    </>
+    <ListFrame kind="security-group" scope={{ tenant, workspace }} columns={columns} empty={t.noSecurityGroups}>
+      <NewGroup tenant={tenant} workspace={workspace} />
+    </ListFrame>
   );
 }
 

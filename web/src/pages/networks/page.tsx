@@ -14,6 +14,7 @@ import { Listing, Table, type Column } from "../../components/listing";
 import type { Params } from "../../components/router";
 import { State } from "../../components/state";
 import { PageLink } from "../../components/page-link";
+import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/tenant";
 import { NewNetwork, RemoveNetwork } from "./actions";
@@ -71,7 +72,7 @@ export function Networks({ params }: { params: Params }) {
   }, []);
   return (
     <>
-      <h1>{t.nav.networks}</h1>
+      <h1>{kindTitle("network")}</h1>
       {size === undefined ? (
         <p class="waiting">{t.loading}</p>
       ) : size <= MAX_DRAWN ? (
@@ -82,7 +83,7 @@ export function Networks({ params }: { params: Params }) {
           <TraceForm scope={scope} />
           <Listing<Network>
             collection={collection("networks", scope)}
-            caption={t.nav.networks}
+            caption={kindTitle("network")}
             columns={columns()}
             empty={<p>{t.noNetworks}</p>}
           >
@@ -171,12 +172,12 @@ function NetworkDiagramView({ scope }: { scope: Scope }) {
           )}
           {connections.size > 0 && <Commands snippets={traceSnippets(scope, [...connections.values()].slice(0, 3))} />}
           <div class="row">
-            <h2>{t.nav.networks}</h2>
+            <h2>{kindTitle("network")}</h2>
             <span class="end">
               <NewNetwork scope={scope} />
             </span>
           </div>
-          <Table caption={t.nav.networks} rows={networks} keyOf={(item) => item.metadata.ref} columns={columns()} />
+          <Table caption={kindTitle("network")} rows={networks} keyOf={(item) => item.metadata.ref} columns={columns()} />
         </>
       )}
     </>

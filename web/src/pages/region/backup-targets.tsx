@@ -10,6 +10,7 @@ import { ago } from "../../components/format";
 import { Listing } from "../../components/listing";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { State } from "../../components/state";
+import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/region";
 
 const TARGETS = "rempart.catalogue/v1/backup-targets";
@@ -17,11 +18,11 @@ const TARGETS = "rempart.catalogue/v1/backup-targets";
 export function BackupTargets() {
   return (
     <>
-      <h1>{t.nav.backupTargets}</h1>
+      <h1>{kindTitle("backup-target")}</h1>
       <p>{t.backupTargetsIntro}</p>
       <Listing<BackupTarget>
         collection={TARGETS}
-        caption={t.nav.backupTargets}
+        caption={kindTitle("backup-target")}
         empty={
           <>
             <p>{t.noBackupTargets}</p>

@@ -1,12 +1,14 @@
 // The hosts, with their state and capacity.
 
 import { number } from "../../components/format";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import { navigate } from "../../components/router";
 import { isSettled } from "../../components/state";
+import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/region";
 import { DrainButton } from "./drain";
-import { Capacity, Cordon, HOSTS, HostExplanation, HostLink, HostState, hostPage, type Host } from "./host-status";
+import { Capacity, Cordon, HostExplanation, HostLink, HostState, hostPage, type Host } from "./host-status";
 
 const columns: () => Column<Host>[] = () => [
   { title: t.name, cell: (view) => <HostLink name={view.metadata.name} /> },
@@ -20,7 +22,7 @@ const columns: () => Column<Host>[] = () => [
     ),
   },
   { title: t.zone, cell: ({ spec }) => spec.zone, wide: true },
-  { title: t.nav.instances, cell: ({ status }) => number(status?.instances ?? 0), number: true },
+  { title: kindTitle("instance"), cell: ({ status }) => number(status?.instances ?? 0), number: true },
   { title: t.allocated, cell: ({ status }) => status && <Capacity status={status} small /> },
   {
     title: t.version,
@@ -44,16 +46,5 @@ const columns: () => Column<Host>[] = () => [
 ];
 
 export function Hosts() {
-  return (
-    <>
-      <h1>{t.nav.hosts}</h1>
-      <Listing<Host>
-        collection={HOSTS}
-        caption={t.nav.hosts}
-        columns={columns()}
-        remark={(view) => !isSettled(view) && <HostExplanation view={view} />}
-        empty={<p>{t.noHosts}</p>}
-      />
-    </>
-  );
+  return <ListFrame kind="host" columns={columns()} remark={(view) => !isSettled(view) && <HostExplanation view={view} />} empty={t.noHosts} />;
 }

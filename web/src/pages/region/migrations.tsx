@@ -13,6 +13,7 @@ import { Table, type Column } from "../../components/listing";
 import { Meter } from "../../components/meter";
 import { ResourceLink } from "../../components/resource";
 import { Badge } from "../../components/state";
+import { kindTitle } from "../../locales/kinds";
 import { t } from "../../locales/region";
 import { ApiMessage } from "../../messages";
 import { HostLink } from "./host-status";
@@ -28,7 +29,7 @@ const TONES = { succeeded: "good", failed: "bad", cancelled: "off", superseded: 
 const columns: () => Column<Migration>[] = () => [
   { title: t.resource, cell: ({ status }) => <TenantResource of={status.subject} /> },
   {
-    title: t.nav.hosts,
+    title: kindTitle("host"),
     cell: ({ status: { source, target, live, cause } }) => (
       <>
         <HostLink name={source} /> → <HostLink name={target} />
@@ -104,7 +105,7 @@ export function Migrations() {
   return (
     <>
       <div class="row title">
-        <h1>{t.nav.migrations}</h1>
+        <h1>{kindTitle("migration")}</h1>
         <span class="end row">
           <MigrateButton />
         </span>
@@ -113,7 +114,7 @@ export function Migrations() {
       {!current ? (
         <p class="waiting">{t.loading}</p>
       ) : all.length ? (
-        <Table caption={t.nav.migrations} rows={all.slice(0, limit)} keyOf={(view) => view.metadata.ref} columns={columns()} />
+        <Table caption={kindTitle("migration")} rows={all.slice(0, limit)} keyOf={(view) => view.metadata.ref} columns={columns()} />
       ) : (
         !problem && <div class="empty">{t.noMigrations}</div>
       )}

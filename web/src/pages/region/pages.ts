@@ -1,5 +1,6 @@
 // The operator pages, bundled as one chunk that is loaded on first use.
 
+import "../routes"; // Keeps the first page in one chunk.
 export { Users } from "../account/users";
 export { BackupTargets } from "./backup-targets";
 export { Catalogue } from "./catalogue";

@@ -5,7 +5,7 @@ import type { AddressPool } from "../../api/resource";
 import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { TextArea, NameField } from "../../components/field";
-import { Listing } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
 import { DeleteButton, ResourceLink } from "../../components/resource";
 import { t } from "../../locales/region";
 
@@ -13,31 +13,27 @@ const POOLS = "rempart.catalogue/v1/address-pools";
 
 export function Pools() {
   return (
-    <>
-      <h1>{t.nav.addressPools}</h1>
-      <Listing<AddressPool>
-        collection={POOLS}
-        caption={t.nav.addressPools}
-        empty={<p>{t.noAddressPools}</p>}
-        columns={[
-          {
-            title: t.name,
-            cell: (view) => <ResourceLink view={view} />,
-          },
-          { title: t.blocks, cell: ({ spec }) => spec.blocks.map((block) => [<code key={block}>{block}</code>, " "]) },
-          {
-            title: "",
-            cell: (view) => (
-              <DeleteButton view={view} kind="address-pool">
-                {t.deleteAddressPoolHint}
-              </DeleteButton>
-            ),
-          },
-        ]}
-      >
-        <NewPool />
-      </Listing>
-    </>
+    <ListFrame<AddressPool>
+      kind="address-pool"
+      empty={t.noAddressPools}
+      columns={[
+        {
+          title: t.name,
+          cell: (view) => <ResourceLink view={view} />,
+        },
+        { title: t.blocks, cell: ({ spec }) => spec.blocks.map((block) => [<code key={block}>{block}</code>, " "]) },
+        {
+          title: "",
+          cell: (view) => (
+            <DeleteButton view={view} kind="address-pool">
+              {t.deleteAddressPoolHint}
+            </DeleteButton>
+          ),
+        },
+      ]}
+    >
+      <NewPool />
+    </ListFrame>
   );
 }
 

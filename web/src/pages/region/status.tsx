@@ -9,6 +9,7 @@ import { ago, mebibytes, number } from "../../components/format";
 import { Table } from "../../components/listing";
 import { Meter } from "../../components/meter";
 import { Badge } from "../../components/state";
+import { kindTitle } from "../../locales/kinds";
 import { ApiMessage } from "../../messages";
 import { t } from "../../locales/region";
 import { TenantResource } from "./tenant-resource";
@@ -52,7 +53,7 @@ export function Status() {
             </article>
           ))}
           <section class="meters" aria-label={t.usage}>
-            <Meter label={t.nav.instances} used={now.instances} />
+            <Meter label={kindTitle("instance")} used={now.instances} />
             <Meter label={t.awaitingPlacement} used={now.waiting} />
             <Meter
               label={t.nav.controllers}

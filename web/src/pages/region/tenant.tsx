@@ -2,9 +2,11 @@
 
 import { apiPath, tenantRef } from "../../api/path";
 import { usePolled } from "../../api/poll";
+import { quotaLabel, usageOf } from "../../api/quota";
 import type { Tenant } from "../../api/resource";
 import { ErrorNotice } from "../../components/button";
 import { errorMessage } from "../../components/dialog";
+import { Fact } from "../../components/fact";
 import { dateTime, formatList } from "../../components/format";
 import { Meter } from "../../components/meter";
 import { ResourceLink } from "../../components/resource";
@@ -17,7 +19,7 @@ const POLL_MS = 2000;
 
 export function TenantDetail({ params: { name = "" } }: { params: Params }) {
   const { now: view, error } = usePolled<Tenant>(apiPath(tenantRef(name)), POLL_MS);
-  const usage = view?.status?.usage ?? {};
+  const usage = usageOf(view);
   return (
     <>
       <div class="row title">
@@ -38,21 +40,15 @@ export function TenantDetail({ params: { name = "" } }: { params: Params }) {
         <>
           <Explanation view={view} />
           <dl class="facts">
-            <div>
-              <dt>{t.owners}</dt>
-              <dd>{formatList(view.spec.owners)}</dd>
-            </div>
-            <div>
-              <dt>{t.created}</dt>
-              <dd>{view.metadata.createdAt && dateTime(view.metadata.createdAt)}</dd>
-            </div>
+            <Fact term={t.owners}>{formatList(view.spec.owners)}</Fact>
+            <Fact term={t.created}>{view.metadata.createdAt && dateTime(view.metadata.createdAt)}</Fact>
           </dl>
           <section>
             <h2>{t.usage}</h2>
             <div class="meters">
               {COUNTED.flatMap((what) => {
                 const amount = usage[what];
-                return amount ? <Meter key={what} label={t.quotas[what]} used={amount.used} limit={amount.limit} /> : [];
+                return amount ? <Meter key={what} label={quotaLabel(what)} used={amount.used} limit={amount.limit} /> : [];
               })}
             </div>
           </section>

@@ -1,7 +1,9 @@
 // Tenants, with their owners, usage and quotas.
 
 import { useState } from "preact/hooks";
+import { QUOTA_ITEMS } from "rempart-api";
 import { tenantRef } from "../../api/path";
+import { MINOR_ITEMS, quotaLabel, usageOf } from "../../api/quota";
 import type { Countable, Tenant } from "../../api/resource";
 import { DialogButton } from "../../components/dialog";
 import { writeSnippets } from "../../components/commands";
@@ -9,28 +11,19 @@ import { CreateButton } from "../../components/create-button";
 import { asList, asText } from "../../components/draft";
 import { Checkbox, NameField, TextField } from "../../components/field";
 import { formatList, number } from "../../components/format";
-import { Listing, type Column } from "../../components/listing";
+import { ListFrame } from "../../components/list-frame";
+import type { Column } from "../../components/listing";
 import { Badge, State } from "../../components/state";
 import { t } from "../../locales/region";
 import { bodyOf, change, merged } from "../../api/change";
 import { useAccounts, useSubjects } from "../account/subjects";
 
-export const COUNTED: Countable[] = [
-  "instances",
-  "vCPU",
-  "ramGB",
-  "gpus",
-  "volumes",
-  "storageGB",
-  "publicIps",
-  "loadBalancers",
-  "natGateways",
-  "addresses",
-  "resources",
-];
+const MAJOR_ITEMS = QUOTA_ITEMS.map(({ name }) => name).filter((name) => !MINOR_ITEMS.includes(name));
+/** Every quota item, starting with those of instances. */
+export const COUNTED = [...new Set<Countable>(["instances", "vCPU", "ramGB", "gpus", ...MAJOR_ITEMS, ...MINOR_ITEMS])];
 
 function Amount({ view, what }: { view: Tenant; what: Countable }) {
-  const { used = 0, limit } = view.status?.usage?.[what] ?? {};
+  const { used = 0, limit } = usageOf(view)[what] ?? {};
   return (
     <>
       {number(used)}
@@ -47,7 +40,7 @@ const columns: () => Column<Tenant>[] = () => [
   { title: t.owners, cell: ({ spec }) => formatList(spec.owners), wide: true },
   { title: t.state, cell: (view) => <TenantState view={view} /> },
   ...(["instances", "vCPU", "ramGB", "storageGB"] as const).map((what) => ({
-    title: t.quotas[what],
+    title: quotaLabel(what),
     cell: (view: Tenant) => <Amount view={view} what={what} />,
     number: true,
     wide: what !== "instances",
@@ -63,21 +56,11 @@ const columns: () => Column<Tenant>[] = () => [
   },
 ];
 
-export function Tenants() {
-  return (
-    <>
-      <h1>{t.nav.tenants}</h1>
-      <Listing<Tenant>
-        collection="rempart.tenancy/v1/tenants"
-        caption={t.nav.tenants}
-        columns={columns()}
-        empty={<p>{t.noTenants}</p>}
-      >
-        <NewTenant />
-      </Listing>
-    </>
-  );
-}
+export const Tenants = () => (
+  <ListFrame kind="tenant" columns={columns()} empty={t.noTenants}>
+    <NewTenant />
+  </ListFrame>
+);
 
 /** The quota that forms propose for a new tenant. */
 export const DEFAULT_AMOUNTS: Record<string, string> = { instances: "20", vCPU: "64", ramGB: "256", storageGB: "2000", publicIps: "8" };
@@ -90,20 +73,26 @@ export const quotaOf = (amounts: Record<string, string>) =>
       .map(([what, amount]) => [what, Number(amount)]),
   );
 
-export function Amounts({
-  amounts,
-  onAmount,
-}: {
-  amounts: Record<string, string>;
-  onAmount: (what: Countable, amount: string) => void;
-}) {
+/** Converts the limits in a tenant's spec to form values. */
+const amountsOf = ({ quota, extendedQuota }: { quota?: object; extendedQuota?: object }) =>
+  Object.fromEntries(Object.entries({ ...quota, ...extendedQuota }).map(([what, amount]) => [what, asText(amount)]));
+
+/** Replaces the limits in a tenant's spec. It omits an empty `extendedQuota`, which older clusters do not know. */
+function withAmounts({ extendedQuota: _, ...spec }: Tenant["spec"] & { extendedQuota?: object }, amounts: Record<string, string>) {
+  const limits = Object.entries(quotaOf(amounts));
+  const extended = limits.filter(([what]) => QUOTA_ITEMS.some((item) => item.name === what && item.extended));
+  const quota = Object.fromEntries(limits.filter((limit) => !extended.includes(limit)));
+  return { ...spec, quota, ...(extended.length > 0 && { extendedQuota: Object.fromEntries(extended) }) };
+}
+
+export function Amounts({ amounts, onAmount }: { amounts: Record<string, string>; onAmount: (what: Countable, amount: string) => void }) {
   return (
     <fieldset class="columns amounts">
       <legend>{t.quota}</legend>
       {COUNTED.map((what) => (
         <TextField
           key={what}
-          label={t.quotas[what]}
+          label={quotaLabel(what)}
           type="number"
           min={0}
           placeholder={t.unlimited}
@@ -120,7 +109,7 @@ function NewTenant() {
   const owners = useSubjects(t.owners, useAccounts(), true);
   const [amounts, setAmounts] = useState(DEFAULT_AMOUNTS);
   const ref = tenantRef(name || "acme");
-  const body = { spec: { owners: owners.subjects, quota: quotaOf(amounts) } };
+  const body = { spec: withAmounts({ owners: owners.subjects }, amounts) };
   return (
     <CreateButton
       label={t.createTenant}
@@ -131,7 +120,7 @@ function NewTenant() {
       read={(name, spec) => {
         setName(name);
         owners.setSubjects(asList(spec.owners).map(asText));
-        setAmounts(Object.fromEntries(Object.entries(spec.quota ?? {}).map(([what, amount]) => [what, asText(amount)])));
+        setAmounts(amountsOf(spec));
       }}
     >
       <NameField label={t.name} value={name} onValue={setName} />
@@ -166,11 +155,8 @@ export function Quota({ view, kind }: { view: Tenant; kind?: "quiet" }) {
   const { name, ref } = view.metadata;
   // Write only the edited fields, so that another operator's concurrent changes are preserved.
   const [typed, setTyped] = useState<Record<string, string>>({});
-  const amounts = ({ spec }: Tenant) => ({
-    ...Object.fromEntries(Object.entries(spec.quota ?? {}).map(([what, amount]) => [what, String(amount)])),
-    ...typed,
-  });
-  const edit = (now: Tenant) => bodyOf({ ...now, spec: { ...now.spec, quota: quotaOf(amounts(now)) } });
+  const amounts = ({ spec }: Tenant) => ({ ...amountsOf(spec), ...typed });
+  const edit = (now: Tenant) => bodyOf({ ...now, spec: withAmounts(now.spec, amounts(now)) });
   return (
     <DialogButton
       label={t.quota}
